@@ -24,6 +24,9 @@ use crate::limits::{GATHER_BYTES_MAX, GATHER_MAX};
 /// What came of a proposal.
 pub(super) type Outcome = Result<ReplyBytes, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
+/// Where a proposer that waits hears what came of it. The first one also learns which turn it waits for.
+type Waits = (Option<u64>, oneshot::Receiver<Outcome>);
+
 /// The proposals that wait for an append of others.
 #[derive(Default)]
 pub(super) struct Proposals {
@@ -35,8 +38,9 @@ struct Queue {
     /// Whatever is proposed waits.
     is_closed: bool,
     waiting: Vec<Waiting>,
-    /// How often those who waited went into appends.
-    taken: u64,
+    /// The turn of the newest append. Only its end starts the next one. Otherwise each slow append that was overtaken would leave one
+    /// more chain of small appends.
+    turn: u64,
     /// How many were answered together lately.
     crowd: usize,
     /// Who is told when so many wait.
@@ -52,11 +56,12 @@ struct Waiting {
 struct Turn {
     proposals: Arc<Proposals>,
     raft: Raft,
+    number: u64,
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.proposals.go_on(&self.raft);
+        self.proposals.go_on(&self.raft, self.number);
     }
 }
 
@@ -65,16 +70,17 @@ impl Proposals {
     pub async fn put(self: &Arc<Self>, raft: &Raft, command: CommandBytes) -> Outcome {
         match self.wait(command) {
             Ok((first_of, answered)) => {
-                if let Some(taken) = first_of {
+                if let Some(turn) = first_of {
                     // In a task of its own: others wait as well if this caller gives up.
-                    tokio::spawn(Arc::clone(self).go_on_later(raft.clone(), taken));
+                    tokio::spawn(Arc::clone(self).go_on_later(raft.clone(), turn));
                 }
                 answered.await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped)))
             }
-            Err(command) => {
+            Err((number, command)) => {
                 let _turn = Turn {
                     proposals: Arc::clone(self),
                     raft: raft.clone(),
+                    number,
                 };
                 // With memory of its own, which those who wait need not bring with them.
                 let written = raft.client_write(command).boxed().await;
@@ -83,19 +89,17 @@ impl Proposals {
         }
     }
 
-    /// Does not let those who began to wait after so many appends wait for too long.
-    async fn go_on_later(self: Arc<Self>, raft: Raft, taken: u64) {
+    /// Lets nobody wait too long for the end of a turn.
+    async fn go_on_later(self: Arc<Self>, raft: Raft, turn: u64) {
         sleep(GATHER_MAX).await;
-        if self.queue.lock().taken == taken {
-            self.go_on(&raft);
-        }
+        self.go_on(&raft, turn);
     }
 
-    /// Adds a command to those that wait; for the first of them says after how many appends. Gives it back if it need not wait.
-    fn wait(&self, command: CommandBytes) -> Result<(Option<u64>, oneshot::Receiver<Outcome>), CommandBytes> {
+    /// Adds a command to those that wait. Gives it back with its turn if it need not wait.
+    fn wait(&self, command: CommandBytes) -> Result<Waits, (u64, CommandBytes)> {
         let mut queue = self.queue.lock();
         if !std::mem::replace(&mut queue.is_closed, true) {
-            return Err(command);
+            return Err((queue.turn, command));
         }
         let (answer, answered) = oneshot::channel();
         queue.waiting.push(Waiting { command, answer });
@@ -105,13 +109,17 @@ impl Proposals {
         {
             let _ = told.send(());
         }
-        Ok(((count == 1).then_some(queue.taken), answered))
+        Ok(((count == 1).then_some(queue.turn), answered))
     }
 
     /// What the next appends hold, mostly one. If there is nothing, the next proposal waits no more.
-    fn take(&self) -> Vec<Vec<Waiting>> {
+    /// Only the first call after a turn takes anything.
+    fn take(&self, after: u64) -> Vec<Vec<Waiting>> {
         let mut queue = self.queue.lock();
-        queue.taken += 1;
+        if queue.turn != after {
+            return Vec::new();
+        }
+        queue.turn += 1;
         let mut batches: Vec<Vec<Waiting>> = Vec::new();
         let mut bytes = 0;
         for waiting in queue.waiting.drain(..) {
@@ -136,10 +144,13 @@ impl Proposals {
     }
 
     /// After so many were answered: resolves when as many wait as were answered together lately, or after this time.
-    async fn crowd(&self, answered: usize, time: Duration) {
+    async fn crowd(&self, turn: u64, answered: usize, time: Duration) {
         let (told, hears) = oneshot::channel();
         {
             let mut queue = self.queue.lock();
+            if queue.turn != turn {
+                return;
+            }
             // Some of those who came too late for the last append wait as well, and soon all go together. Of a crowd that has gone nothing
             // is expected after a few appends.
             let count = answered + queue.waiting.len() / 2;
@@ -153,15 +164,16 @@ impl Proposals {
     }
 
     /// Has what waits appended, or lets the next proposal through if nothing does.
-    fn go_on(self: &Arc<Self>, raft: &Raft) {
+    fn go_on(self: &Arc<Self>, raft: &Raft, after: u64) {
         // Without a runtime the node has ended, and nobody waits.
         let Ok(runtime) = Handle::try_current() else {
             return;
         };
-        for batch in self.take() {
+        for batch in self.take(after) {
             let turn = Turn {
                 proposals: Arc::clone(self),
                 raft: raft.clone(),
+                number: after + 1,
             };
             runtime.spawn(append(turn, batch));
         }
@@ -185,7 +197,9 @@ async fn append(turn: Turn, batch: Vec<Waiting>) {
         }
     };
     answer_all(answers, written, || why_stopped(&turn.raft)).await;
-    turn.proposals.crowd(count, begun.elapsed().min(GATHER_MAX)).await;
+    turn.proposals
+        .crowd(turn.number, count, begun.elapsed().min(GATHER_MAX))
+        .await;
 }
 
 /// Tells each proposer what came of its command. If the group stops, what is written ends early.
@@ -240,13 +254,26 @@ mod tests {
             .collect();
         let first: Vec<_> = waiting.iter().map(|(first_of, _)| *first_of).collect();
         assert_eq!(first, [Some(0), None, None, None]);
-        assert_eq!(lengths(proposals.take()), [[2, 3, 4, 5]], "in their order");
+        assert_eq!(lengths(proposals.take(0)), [[2, 3, 4, 5]], "in their order");
         let (first_of, answered) = proposals.wait(command(1)).unwrap();
         assert_eq!(first_of, Some(1), "that append is under way");
-        assert_eq!(lengths(proposals.take()), [[1]]);
+        assert_eq!(lengths(proposals.take(1)), [[1]]);
         drop(answered);
-        assert!(proposals.take().is_empty());
+        assert!(proposals.take(2).is_empty());
         assert!(proposals.wait(command(1)).is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_of_an_append_that_was_overtaken_begins_no_other() {
+        let proposals = Proposals::default();
+        let (slow, _) = proposals.wait(command(1)).unwrap_err();
+        let _second = proposals.wait(command(2)).unwrap();
+        assert_eq!(lengths(proposals.take(slow)), [[2]], "it has waited long enough");
+        let _third = proposals.wait(command(3)).unwrap();
+        assert!(proposals.crowd(slow, 8, GATHER_MAX).now_or_never().is_some());
+        assert!(proposals.take(slow).is_empty(), "the slow append ends");
+        let _fourth = proposals.wait(command(4)).unwrap();
+        assert_eq!(lengths(proposals.take(slow + 1)), [[3, 4]]);
     }
 
     #[test]
@@ -255,7 +282,7 @@ mod tests {
         assert!(proposals.wait(command(1)).is_err());
         drop(proposals.wait(command(2)).unwrap());
         let waiting = proposals.wait(command(3)).unwrap();
-        assert_eq!(lengths(proposals.take()), [[3]]);
+        assert_eq!(lengths(proposals.take(0)), [[3]]);
         drop(waiting);
     }
 
@@ -265,7 +292,7 @@ mod tests {
         assert!(proposals.wait(command(1)).is_err());
         let half = GATHER_BYTES_MAX / 2 + 1;
         let waiting = [(); 3].map(|()| proposals.wait(command(half)).unwrap());
-        assert_eq!(lengths(proposals.take()), [vec![half, half], vec![half]]);
+        assert_eq!(lengths(proposals.take(0)), [vec![half, half], vec![half]]);
         drop(waiting);
     }
 
@@ -296,19 +323,19 @@ mod tests {
             sleep(time / 4).await;
             [(); 3].map(|()| proposals.wait(command(1)).unwrap())
         };
-        let (_, answers) = tokio::join!(proposals.crowd(3, time), others);
+        let (_, answers) = tokio::join!(proposals.crowd(0, 3, time), others);
         assert!(begun.elapsed() < time / 2, "all three are there");
-        proposals.crowd(1, time).await;
+        proposals.crowd(0, 1, time).await;
         assert!(begun.elapsed() < time / 2, "they are there still");
-        proposals.crowd(8, time).await;
+        proposals.crowd(0, 8, time).await;
         assert!(begun.elapsed() >= time, "eight are not");
-        assert_eq!(lengths(proposals.take()), [[1, 1, 1]]);
+        assert_eq!(lengths(proposals.take(0)), [[1, 1, 1]]);
         drop(answers);
         // One has been answered alone since.
         let begun = Instant::now();
         for waits in [true, true, false] {
             let before = begun.elapsed();
-            proposals.crowd(1, time).await;
+            proposals.crowd(1, 1, time).await;
             assert_eq!(begun.elapsed() > before, waits);
         }
     }
