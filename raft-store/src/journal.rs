@@ -9,6 +9,7 @@
 //! ascending numbers, and each is synced before the next is written. The last one that was synced is named in a third file, which
 //! is not synced itself: it tells whether a process that was killed has left more.
 
+mod file;
 mod round;
 
 use std::fs::{self, File};
@@ -17,8 +18,8 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use bytes::Bytes;
-use throng_planted::planted;
 
+use self::file::JournalFile;
 use crate::closed;
 use crate::folder::{self, OpenError};
 use crate::store::Op;
@@ -30,15 +31,10 @@ const FILES: [&str; 2] = ["journal-0", "journal-1"];
 /// Names the last round that was synced.
 const LAST: &str = "journal-last";
 
-/// By how much a file grows at least: only the first turn of a file has syncs that take longer.
-const GROWTH: usize = 1024 * 1024;
-
 /// The journal of an open store.
 #[derive(Debug)]
 pub(crate) struct Journal {
-    files: [File; 2],
-    /// Bytes that each file has.
-    lengths: [usize; 2],
+    files: [JournalFile; 2],
     /// The one that is written, and where.
     turn: usize,
     at: usize,
@@ -55,12 +51,13 @@ impl Journal {
             options.write(true).create(true).truncate(false).mode(0o600);
             options.open(dir.join(name))
         };
-        let files = [open(FILES[0])?, open(FILES[1])?];
+        let files = [
+            JournalFile::new(open(FILES[0])?)?,
+            JournalFile::new(open(FILES[1])?)?,
+        ];
         let last = open(LAST)?;
         folder::sync_dir(dir)?;
-        let length = |file: &File| Ok::<_, io::Error>(file.metadata()?.len() as usize);
         Ok(Self {
-            lengths: [length(&files[0])?, length(&files[1])?],
             files,
             turn: 0,
             at: 0,
@@ -72,19 +69,10 @@ impl Journal {
 
     /// Writes the round that follows the one before; it is durable when this returns.
     pub fn write(&mut self, number: u64, ops: &[&Op]) -> io::Result<()> {
-        let (file, length) = (&self.files[self.turn], &mut self.lengths[self.turn]);
         self.buffer.clear();
         round::write(&mut self.buffer, &self.mark, number, ops);
-        let end = self.at + self.buffer.len();
-        if end > *length {
-            *length = end.next_multiple_of(GROWTH);
-            self.buffer.resize(*length - self.at, 0);
-        }
-        file.write_all_at(&self.buffer, self.at as u64)?;
-        if !planted!("no_sync") {
-            file.sync_data()?;
-        }
-        self.at = end;
+        self.files[self.turn].write(&self.buffer, self.at)?;
+        self.at += self.buffer.len();
         self.last.write_all_at(&last_of(number), 0)
     }
 
