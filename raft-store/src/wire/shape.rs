@@ -1,17 +1,17 @@
 //! How the messages are written. Variants are known by their places: new ones go to the end, and only to nodes that know them.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
     VoteResponse,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use throng_protocol::ids::ShardId;
 
 use super::{RaftAnswer, RaftBody, RaftRequest, Stand};
 use crate::entry;
 use crate::shape::{At, Ballot, ShapeError, Shaped, read, write};
-use crate::types::{LogId, TypeConfig};
+use crate::types::{Entry, LogId, TypeConfig};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Request {
@@ -49,7 +49,26 @@ struct Append {
     vote: Ballot,
     prev: Option<At>,
     commit: Option<At>,
+    #[serde(deserialize_with = "read_entries")]
     entries: Vec<Bytes>,
+}
+
+/// Encodes entries into one piece of memory.
+fn write_entries(entries: &[Entry]) -> Vec<Bytes> {
+    let bytes = entries.iter().map(|entry| entry::HEAD + entry::weight(entry));
+    let mut shared = BytesMut::with_capacity(bytes.sum());
+    let write = |entry| {
+        entry::put(&mut shared, entry);
+        shared.split().freeze()
+    };
+    entries.iter().map(write).collect()
+}
+
+/// Copies entries into one piece of memory: they leave the log's tail together.
+fn read_entries<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Bytes>, D::Error> {
+    let entries = Vec::<&[u8]>::deserialize(from)?;
+    let mut shared = Bytes::from(entries.concat());
+    Ok(entries.iter().map(|entry| shared.split_to(entry.len())).collect())
 }
 
 #[derive(Serialize, Deserialize)]
@@ -233,7 +252,7 @@ impl From<&AppendEntriesRequest<TypeConfig>> for Append {
             vote: request.vote.into(),
             prev: request.prev_log_id.map(At::from),
             commit: request.leader_commit.map(At::from),
-            entries: request.entries.iter().map(entry::encode).collect(),
+            entries: write_entries(&request.entries),
         }
     }
 }
