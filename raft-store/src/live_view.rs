@@ -136,7 +136,7 @@ impl<'a> LiveView<'a> {
                 stored.pop_front();
             }
             if let Some((key, Some(value))) = newer {
-                found.push((Bytes::copy_from_slice(key), value.clone()));
+                found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
             }
             newer = unflushed.next();
         }
@@ -148,7 +148,7 @@ impl View for LiveView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         self.check()?;
         if let Some(unflushed) = self.live.overlay.get(key) {
-            return Ok(unflushed.clone());
+            return Ok(unflushed.map(Bytes::copy_from_slice));
         }
         let key = keys::state(self.state.shard, self.live.applied.generation, key);
         match self.read(|reads| reads.get(Table::State, &key))? {
@@ -296,7 +296,6 @@ mod tests {
     use super::*;
     use crate::SimDisk;
     use crate::health::Health;
-    use crate::keys::MapKey;
     use crate::spool::Spool;
 
     #[tokio::test(start_paused = true)]
@@ -322,7 +321,7 @@ mod tests {
             }
             if let Some(number) = numbers.get(place) {
                 recent.change(&numbered(*number), Some(&value));
-                live.change(MapKey::from_slice(&numbered(*number)), Some(value.clone()));
+                live.change(&numbered(*number), Some(&value));
             }
         }
         // Nothing is known after a restart.
@@ -341,7 +340,7 @@ mod tests {
         numbers.sort_unstable();
         while let Some(number) = numbers.pop() {
             recent.change(&numbered(number), None);
-            live.change(MapKey::from_slice(&numbered(number)), None);
+            live.change(&numbered(number), None);
             let view = ApplyView {
                 view: LiveView::new(&state, &live),
                 recent: RefCell::new(&mut recent),

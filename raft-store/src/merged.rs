@@ -1,35 +1,29 @@
 //! Ordered maps that are read as one.
 
 use std::cmp::Ordering;
-use std::collections::btree_map;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::keys::MapKey;
-
 /// A key and its value, `None` if it was removed.
-pub(crate) type Item<'a> = (&'a [u8], Option<&'a Bytes>);
+pub(crate) type Item<'a, V = Bytes> = (&'a [u8], Option<&'a V>);
 
 /// Ranges of several maps in one direction. A key that some of them have is as the first of these has it.
-pub(crate) struct Merged<'a, V, F> {
-    sources: SmallVec<[Source<'a, V>; 3]>,
-    shown: F,
+pub(crate) struct Merged<R: Iterator> {
+    sources: SmallVec<[Source<R>; 3]>,
     back: bool,
 }
 
-struct Source<'a, V> {
-    range: btree_map::Range<'a, MapKey, V>,
-    next: Option<Item<'a>>,
+struct Source<R: Iterator> {
+    range: R,
+    next: Option<R::Item>,
 }
 
-impl<'a, V, F: Fn(&'a V) -> Option<Option<&'a Bytes>>> Merged<'a, V, F> {
-    /// `shown` says what an entry of a map stands for; `None` if the map is to be read as if it had none.
-    pub fn new(ranges: impl Iterator<Item = btree_map::Range<'a, MapKey, V>>, back: bool, shown: F) -> Self {
+impl<R: DoubleEndedIterator> Merged<R> {
+    pub fn new(ranges: impl Iterator<Item = R>, back: bool) -> Self {
         let sources = ranges.map(|range| Source { range, next: None });
         let mut merged = Self {
             sources: sources.collect(),
-            shown,
             back,
         };
         for place in 0..merged.sources.len() {
@@ -40,24 +34,18 @@ impl<'a, V, F: Fn(&'a V) -> Option<Option<&'a Bytes>>> Merged<'a, V, F> {
 
     fn advance(&mut self, place: usize) {
         let source = &mut self.sources[place];
-        source.next = loop {
-            let next = match self.back {
-                true => source.range.next_back(),
-                false => source.range.next(),
-            };
-            let Some((key, value)) = next else { break None };
-            if let Some(value) = (self.shown)(value) {
-                break Some((&key[..], value));
-            }
+        source.next = match self.back {
+            true => source.range.next_back(),
+            false => source.range.next(),
         };
     }
 }
 
-impl<'a, V, F: Fn(&'a V) -> Option<Option<&'a Bytes>>> Iterator for Merged<'a, V, F> {
-    type Item = Item<'a>;
+impl<'a, V: ?Sized + 'a, R: DoubleEndedIterator<Item = Item<'a, V>>> Iterator for Merged<R> {
+    type Item = Item<'a, V>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut first: Option<Item<'a>> = None;
+        let mut first: Option<Self::Item> = None;
         for next in self.sources.iter().filter_map(|source| source.next) {
             if first.is_none_or(|first| order(next.0, first.0, self.back).is_lt()) {
                 first = Some(next);

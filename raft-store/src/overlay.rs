@@ -2,17 +2,14 @@
 //!
 //! A batch leaves as a whole, so nothing is looked for in it when it is handed over, or when it is durable.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+mod records;
+
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
-use crate::keys::MapKey;
 use crate::merged::{Item, Merged};
 
-/// Records of a batch by their keys; `None` for a deleted one.
-pub(crate) type Records = BTreeMap<MapKey, Option<Bytes>>;
+pub(crate) use records::Records;
 
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
@@ -25,12 +22,12 @@ pub(crate) struct Overlay {
 
 impl Overlay {
     /// Changes a record, or deletes it.
-    pub fn change(&mut self, key: MapKey, value: Option<Bytes>) {
+    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.young.insert(key, value);
     }
 
     /// What a key was set to, `Some(None)` if it was deleted; `None` if the store knows it.
-    pub fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
+    pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         let older = self.handed_over.iter().rev();
         let older = || {
             older
@@ -41,12 +38,10 @@ impl Overlay {
     }
 
     /// The changed keys of a range, which must not be inverted.
-    pub fn range(&self, from: &[u8], to: &[u8], back: bool) -> impl Iterator<Item = Item<'_>> {
-        let range = (Bound::Included(from), Bound::Excluded(to));
+    pub fn range(&self, from: &[u8], to: &[u8], back: bool) -> impl Iterator<Item = Item<'_, [u8]>> {
         let older = self.handed_over.iter().rev().map(|(_, records)| &**records);
         let all = std::iter::once(&self.young).chain(older);
-        let ranges = all.map(|records| records.range::<[u8], _>(range));
-        Merged::new(ranges, back, |value: &Option<Bytes>| Some(value.as_ref()))
+        Merged::new(all.map(move |records| records.range(from, to)), back)
     }
 
     /// Begins a new batch, and gives out the one before it with its number.
@@ -73,7 +68,7 @@ impl Overlay {
 
     /// Forgets everything: a snapshot has taken its place.
     pub fn clear(&mut self) {
-        self.young.clear();
+        self.young = Records::default();
         self.handed_over.clear();
     }
 }
@@ -82,32 +77,28 @@ impl Overlay {
 mod tests {
     use super::*;
 
-    fn key(text: &[u8]) -> MapKey {
-        MapKey::from_slice(text)
+    fn value(text: &str) -> Option<&[u8]> {
+        Some(text.as_bytes())
     }
 
-    fn value(text: &'static str) -> Option<Bytes> {
-        Some(Bytes::from_static(text.as_bytes()))
-    }
-
-    fn all(overlay: &Overlay, back: bool) -> Vec<(u8, Option<Bytes>)> {
+    fn all(overlay: &Overlay, back: bool) -> Vec<(u8, Option<&[u8]>)> {
         let range = overlay.range(b"a", b"z", back);
-        range.map(|(key, value)| (key[0], value.cloned())).collect()
+        range.map(|(key, value)| (key[0], value)).collect()
     }
 
     #[test]
     fn the_newest_batch_hides_those_before_it_until_they_are_durable() {
         let mut overlay = Overlay::default();
-        overlay.change(key(b"a"), value("1"));
-        overlay.change(key(b"b"), value("1"));
+        overlay.change(b"a", value("1"));
+        overlay.change(b"b", value("1"));
         assert_eq!(overlay.hand_over().0, 1);
-        overlay.change(key(b"b"), None);
-        overlay.change(key(b"c"), value("2"));
+        overlay.change(b"b", None);
+        overlay.change(b"c", value("2"));
         assert_eq!(overlay.hand_over().0, 2);
-        overlay.change(key(b"c"), value("3"));
+        overlay.change(b"c", value("3"));
         let mut expected = vec![(b'a', value("1")), (b'b', None), (b'c', value("3"))];
         assert_eq!(all(&overlay, false), expected);
-        assert_eq!(overlay.get(b"b"), Some(&None));
+        assert_eq!(overlay.get(b"b"), Some(None));
         assert_eq!(overlay.get(b"d"), None);
         assert_eq!(overlay.trim(1).len(), 1);
         expected.remove(0);

@@ -24,7 +24,7 @@ use throng_protocol::placement::Plane;
 use tokio::sync::watch;
 
 use crate::health::Health;
-use crate::keys::{self, MapKey, Meta, STATE_PREFIX};
+use crate::keys::{self, Meta, STATE_PREFIX};
 use crate::live_view::LiveView;
 use crate::log_store::{decode_meta, load_meta, put_meta};
 use crate::overlay::{Overlay, Records};
@@ -77,9 +77,8 @@ pub(crate) struct Live {
 
 impl Live {
     /// Changes a record, or deletes it.
-    pub fn change(&mut self, key: MapKey, value: Option<Bytes>) {
-        self.held_bytes +=
-            STATE_PREFIX + key.len() + value.as_ref().map_or(0, |value| RECORD_HEAD + value.len());
+    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.held_bytes += STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
         self.overlay.change(key, value);
     }
 
@@ -119,8 +118,8 @@ struct HandedOver {
 impl HandedOver {
     fn into_batch(self) -> Batch {
         let mut shared = BytesMut::with_capacity(self.bytes);
-        let mut batch = Batch::with_capacity(self.records.len() + 1);
-        for (key, value) in &*self.records {
+        let mut batch = Batch::with_capacity(self.records.count() + 1);
+        for (key, value) in self.records.iter() {
             let key = keys::put_state(&mut shared, self.shard, self.applied.generation, key);
             match value {
                 Some(value) => {

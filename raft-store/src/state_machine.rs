@@ -9,7 +9,6 @@ use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -18,7 +17,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId};
 use throng_state::limits::Bounds;
 use throng_state::{Effect, ListChange, Outgoing};
 
-use crate::keys::{self, MapKey, Meta, STATE_KEY_BYTES_MAX};
+use crate::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::live_view::{ApplyView, LiveView, NotingReads};
 use crate::log_store::put_meta;
 use crate::recent::Recent;
@@ -173,14 +172,14 @@ impl StateMachine {
                 self.check_key(key)?;
             }
         }
-        let mut change = |key: MapKey, value: Option<Bytes>| {
-            self.recent.change(&key, value.as_deref());
+        let mut change = |key: &[u8], value: Option<&[u8]>| {
+            self.recent.change(key, value);
             live.change(key, value);
         };
         for effect in effects {
             match effect {
-                Effect::Put { key, value } => change(key, Some(value)),
-                Effect::Delete { key } => change(key, None),
+                Effect::Put { key, value } => change(&key, Some(&value)),
+                Effect::Delete { key } => change(&key, None),
                 Effect::Reply(bytes) => reply = ReplyBytes(bytes),
                 Effect::Advanced { channel, head } => round.notices.push(Notice::Advanced { channel, head }),
                 Effect::Fenced { app, group } => round.notices.push(Notice::Fenced { app, group }),

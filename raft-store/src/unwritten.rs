@@ -148,12 +148,11 @@ impl View {
         let bounds = (Bound::Included(range.0), Bound::Excluded(range.1));
         let tables: SmallVec<[RwLockReadGuard<'_, [Changes; 3]>; 2]> =
             self.layers.iter().map(|layer| layer.tables.read()).collect();
-        let ranges = tables
-            .iter()
-            .map(|tables| tables[table as usize].range::<[u8], _>(bounds));
-        read(&mut Merged::new(ranges, back, |versions| {
-            version(versions, self.round).map(Option::as_ref)
-        }))
+        let ranges = tables.iter().map(|tables| {
+            let range = tables[table as usize].range::<[u8], _>(bounds);
+            range.filter_map(|(key, versions)| Some((&key[..], version(versions, self.round)?.as_ref())))
+        });
+        read(&mut Merged::new(ranges, back))
     }
 }
 
