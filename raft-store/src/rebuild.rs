@@ -64,8 +64,8 @@ fn invalid(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
-/// What a store holds, as far as it matters for this; nothing is changed. Of what its logs have not been carried out of yet, only the
-/// time of messages is among it.
+/// What a store holds, as far as it matters for this; nothing is changed. Of entries that are not applied yet, only the
+/// times of messages are among it.
 pub fn remains(store: &NodeStore) -> io::Result<Remains> {
     let mut remains = Remains::default();
     let meta = applied_of(store, META_SHARD)?;
