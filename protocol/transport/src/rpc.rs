@@ -4,15 +4,16 @@
 //! payload`. Nothing is retried and a lost lane fails every call: whether a request took effect is
 //! the caller's question.
 
-use std::collections::HashMap;
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 use throng_protocol::cluster::NEWEST_VERSION;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{self, JoinError, JoinSet};
@@ -72,7 +73,7 @@ impl fmt::Debug for RpcClient {
 }
 
 /// Who waits for which answer.
-type Waiting = HashMap<u64, oneshot::Sender<Result<Bytes, RpcError>>>;
+type Waiting = FxHashMap<u64, oneshot::Sender<Result<Bytes, RpcError>>>;
 
 struct Shared {
     queue: mpsc::Sender<(u64, Bytes)>,
@@ -99,7 +100,7 @@ impl RpcClient {
             queue,
             permits: Semaphore::new(RPC_IN_FLIGHT_MAX),
             next: AtomicU64::new(0),
-            waiting: Mutex::new(Some(HashMap::new())),
+            waiting: Mutex::new(Some(FxHashMap::default())),
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(write_requests(shared.clone(), writer, queued));
@@ -176,6 +177,20 @@ impl Drop for Forget<'_> {
     }
 }
 
+/// Lets the tasks of this thread run that are ready now. tokio's `yield_now` would also ask the system for events, which is a system call for each
+/// request and each answer.
+async fn after_ready_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
 async fn write_requests(
     shared: Arc<Shared>,
     mut writer: LaneWriter,
@@ -183,7 +198,7 @@ async fn write_requests(
 ) {
     while let Some(first) = queued.recv().await {
         // Whoever else is about to ask at this moment does so first, and shares the packet.
-        task::yield_now().await;
+        after_ready_tasks().await;
         let mut chunks = Chunks::default();
         let mut bytes = 0;
         let mut next = Some(first);
@@ -278,7 +293,7 @@ where
             },
             Some(first) = running.tasks.join_next_with_id() => {
                 // Answers that are being made at this moment share the packet.
-                task::yield_now().await;
+                after_ready_tasks().await;
                 let mut chunks = Chunks::default();
                 let (mut bytes, mut next) = (0, Some(first));
                 while let Some(done) = next {
@@ -300,7 +315,7 @@ where
 struct Running {
     tasks: JoinSet<Bytes>,
     /// Whose answer a task makes; a task that panicked cannot say.
-    ids: HashMap<task::Id, u64>,
+    ids: FxHashMap<task::Id, u64>,
 }
 
 impl Running {
