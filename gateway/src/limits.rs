@@ -212,6 +212,9 @@ pub(crate) const RESUME_CONCURRENCY: usize = 32;
 /// in-flight requests alone would let one session hold 8 MB.
 pub(crate) const SENDS_WAITING_BYTES_MAX: usize = 1024 * 1024;
 
+/// Frames of a session that are read before its answers are written and its timers are looked at: some tens of microseconds.
+pub(crate) const TURN_STEPS_MAX: usize = 16;
+
 /// Frames of a session: four times what acks of a thousand busy channels take. Above it the session
 /// is read more slowly, so that no client has more than a tenth of a core.
 pub(crate) const FRAMES_RATE: Rate = Rate {

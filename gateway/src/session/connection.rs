@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::limits::{
     AUTHENTICATE_TIMEOUT_MS, BODY_BYTES_MAX, IDEMPOTENCY_WINDOW_MS, PING_INTERVAL_MS, REQUESTS_IN_FLIGHT_MAX,
@@ -27,7 +28,7 @@ use crate::channels::{Channel, Receiver};
 use crate::clock::Clock;
 use crate::directory::{Identity, Opens};
 use crate::floods::FloodGuard;
-use crate::limits::{CONTROL_PRIORITY, FAREWELL};
+use crate::limits::{CONTROL_PRIORITY, FAREWELL, TURN_STEPS_MAX};
 use crate::lists::{Told, Watch};
 use crate::refused::Refused;
 use crate::service::spread_over;
@@ -157,10 +158,10 @@ impl Connection {
             .as_ref()
             .map(|requests| Arc::clone(&requests.member.watch));
         tokio::select! {
-            step = self.reader.step(), if self.pause.is_none() => self.step(step)?,
+            step = self.reader.step(), if self.pause.is_none() => self.steps(step)?,
             () = at(self.pause) => self.pause = None,
             () = self.flood.flooded() => self.flooded(),
-            outcome = self.work.next(), if !self.work.is_empty() => self.outcome(outcome),
+            outcome = self.work.next(), if !self.work.is_empty() => self.outcomes(outcome),
             () = at(wake) => self.wake(),
             told = news(watch) => match told {
                 Told::Ask => self.session.list_changed(),
@@ -176,6 +177,38 @@ impl Connection {
             _ = self.link.closed() => return Err(End::Gone),
         }
         Ok(())
+    }
+
+    /// Takes in a step of the control stream, and the frames that have come with it.
+    fn steps(&mut self, first: Result<Step, FrameReadError>) -> Result<(), End> {
+        self.step(first)?;
+        for _ in 1..TURN_STEPS_MAX {
+            self.events()?;
+            if self.pause.is_some() || !self.reader.is_inside_frame() {
+                break;
+            }
+            let Some(step) = self.reader.step().now_or_never() else {
+                break;
+            };
+            self.step(step)?;
+        }
+        Ok(())
+    }
+
+    /// Takes in an outcome. Acks of the core come in crowds, so those that are there with one share its write.
+    fn outcomes(&mut self, first: Outcome) {
+        let mut next = Some(first);
+        while let Some(outcome) = next {
+            let is_ack = matches!(
+                outcome,
+                Outcome::Answered {
+                    part: Part::Send(_),
+                    ..
+                }
+            );
+            self.outcome(outcome);
+            next = is_ack.then(|| self.work.next().now_or_never()).flatten();
+        }
     }
 
     fn wake(&mut self) {
@@ -258,7 +291,13 @@ impl Connection {
             if self.unwritten.is_empty() {
                 break;
             }
-            self.write().await?;
+            if !self
+                .writer
+                .try_write(&mut self.unwritten)
+                .map_err(|_| End::Gone)?
+            {
+                self.write().await?;
+            }
         }
         if let Some(requests) = &self.requests {
             let member = &requests.member;

@@ -108,7 +108,7 @@ impl FrameReader {
         }
     }
 
-    /// Whether bytes of an incomplete frame are held: a stalled peer can be told from an idle one.
+    /// Whether bytes are held that were not handed out as a frame yet: a stalled peer can be told from an idle one.
     pub fn is_inside_frame(&self) -> bool {
         !self.buffer.is_empty()
     }
