@@ -59,7 +59,7 @@ pub(crate) struct Metrics {
     /// Subscriptions of all sessions.
     pub subscriptions: Gauge,
     /// Requests of clients.
-    requests: Family<Labels, Counter>,
+    requests: Family<[(&'static str, &'static str); 1], Counter>,
     /// Requests and connections refused, by code.
     refusals: Family<Labels, Counter>,
     /// Frames written to live lanes.
@@ -136,10 +136,8 @@ impl Metrics {
     }
 
     /// Counts a request by its kind.
-    pub fn requested(&self, kind: &str) {
-        self.requests
-            .get_or_create(&vec![("kind".to_owned(), kind.to_owned())])
-            .inc();
+    pub fn requested(&self, kind: &'static str) {
+        self.requests.get_or_create(&[("kind", kind)]).inc();
     }
 
     /// Counts a refusal by its code.

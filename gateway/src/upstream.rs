@@ -14,7 +14,9 @@ mod silence;
 mod time;
 mod ways;
 
+use std::borrow::Cow;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -190,11 +192,8 @@ impl Upstream {
         by: Deadline,
     ) -> Result<Reply, Refused> {
         let map = self.map_by(by).await?;
-        let voters = map
-            .shard(shard)
-            .map(|info| info.voters.clone())
-            .unwrap_or_default();
-        self.call(Some(shard), &voters, request, by).await
+        let voters = map.shard(shard).map_or(&[][..], |info| &info.voters);
+        self.call(Some(shard), voters, request, by).await
     }
 
     /// Carries out a request of the plane that a key is placed on.
@@ -274,7 +273,7 @@ impl Upstream {
         }
         let nodes = self.in_order(nodes);
         let mut named = shard.and_then(|shard| self.leader(shard));
-        let mut last = String::from("no core node was reached");
+        let mut last = Cow::from("no core node was reached");
         let (mut tries, mut stopped, mut older) = (0, 0, 0);
         // An attempt that may have been carried out all the same, as no answer says otherwise.
         let mut open = false;
@@ -296,7 +295,7 @@ impl Upstream {
                 }
                 Err(Miss::Silent { text, sent }) => {
                     self.metrics.upstream_failures.inc();
-                    (last, open) = (text, open || sent);
+                    (last, open) = (text.into(), open || sent);
                     if tries >= nodes.len() {
                         self.doubt(by).await;
                     }
@@ -309,7 +308,7 @@ impl Upstream {
                 Refusal::NotLeader { leader } => {
                     self.unlearn(shard, node);
                     self.metrics.redirects.inc();
-                    last = "the shard has no leader now".to_owned();
+                    last = "the shard has no leader now".into();
                     // A leader that is gone is named until its followers notice.
                     named = leader.filter(|leader| *leader != node && !self.is_silent(*leader));
                     if named.is_none() || tries > nodes.len() {
@@ -320,7 +319,7 @@ impl Upstream {
                     code: Code::Unavailable,
                     text,
                 } => {
-                    (last, open) = (text, true);
+                    (last, open) = (text.into(), true);
                     by.wait(jittered(ELECTION_WAIT)).await;
                 }
                 Refusal::Code {
@@ -390,7 +389,7 @@ impl Upstream {
         late: Duration,
     ) -> Result<Reply, Miss> {
         let (sent, tried) = (AtomicBool::new(false), OnceLock::new());
-        let asked = async {
+        let mut asked = pin!(async {
             let addr = self.address(node).await;
             let (addr, source) = addr.map_err(|text| Miss::silent(text, false))?;
             let _ = tried.set((addr, source));
@@ -412,17 +411,14 @@ impl Upstream {
                 Ok(Err(refusal)) => Err(Miss::Refused(refusal)),
                 Err(error) => Err(Miss::silent(format!("core node {node}: {error}"), true)),
             }
-        };
-        let asked = timeout_at(until, asked);
-        tokio::pin!(asked);
-        let answered = tokio::select! {
-            biased;
-            answered = &mut asked => answered,
-            () = sleep(late) => {
-                self.note_late(node);
-                asked.await
-            }
-        };
+        });
+        // One timer at a time: most answers come before the first.
+        let late = Instant::now() + late;
+        let mut answered = timeout_at(late.min(until), &mut asked).await;
+        if answered.is_err() && late < until {
+            self.note_late(node);
+            answered = timeout_at(until, asked).await;
+        }
         answered.unwrap_or_else(|_| {
             let sent = sent.load(Ordering::Relaxed);
             if let Some((addr, source)) = tried.get().filter(|_| !sent) {
