@@ -107,10 +107,14 @@ pub fn run() -> ExitCode {
         Err(explained) => return end(explain(&explained)),
     };
     log::to_stderr();
-    if let Err(failure) = threads() {
-        return end(Err(failure));
-    }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let is_node = matches!(cli.command, Command::Core(_) | Command::Gateway(_));
+    let mut runtime = match threads() {
+        // One thread has nobody to share tasks with, and is spared the bookkeeping for that.
+        Ok(Some(1)) if is_node => tokio::runtime::Builder::new_current_thread(),
+        Ok(_) => tokio::runtime::Builder::new_multi_thread(),
+        Err(failure) => return end(Err(failure)),
+    };
+    let runtime = match runtime.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             tell::note(format_args!("error: no threads could be started: {error}"));
@@ -126,11 +130,11 @@ pub fn run() -> ExitCode {
 /// Says how many threads the runtime has; without it, as many as there are processors.
 const THREADS: &str = "TOKIO_WORKER_THREADS";
 
-/// Refuses a number of threads that the runtime would panic over.
-fn threads() -> Result<(), Failure> {
+/// The number of threads, if one is set. Refuses one that the runtime would panic over.
+fn threads() -> Result<Option<usize>, Failure> {
     let threads = std::env::var_os(THREADS).map(|threads| threads.to_str()?.parse::<usize>().ok());
     match threads {
-        None | Some(Some(1..)) => Ok(()),
+        None | Some(Some(1..)) => Ok(threads.flatten()),
         Some(_) => Err(Failure::usage(
             "the value is no number of threads",
             format!("environment variable {THREADS}"),

@@ -175,7 +175,7 @@ pub fn measure(
     round: usize,
     halves: &Halves,
 ) -> Result<Sample> {
-    let server = Server::start(system, program, &halves.servers)?;
+    let server = Server::start_for_fanout(system, program, &halves.servers)?;
     let idle = machine::rss(&server.pids()?)?;
     let order = Order {
         scenario: *scenario,

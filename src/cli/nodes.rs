@@ -8,7 +8,7 @@ mod reload;
 mod repair;
 
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -124,7 +124,7 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
         None => None,
     };
     let node = start_core(&args, &config, &ports).await?;
-    Owner::of(&file).claim(&config.data)?;
+    claim(&file, &config.data).await?;
     let running = RunningCore {
         args: &args,
         ports: &ports,
@@ -167,6 +167,13 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
             "start the node again: it gets its data from the others then",
         )),
     }
+}
+
+/// Writes down whose the data folder is. The node runs already, maybe on this thread, which must not wait for the sync.
+async fn claim(file: &CoreFile, data: &Path) -> Result<(), Failure> {
+    let (file, folder) = (file.clone(), data.to_owned());
+    let claimed = tokio::task::spawn_blocking(move || Owner::of(&file).claim(&folder)).await;
+    claimed.map_err(|error| Failure::io("claiming", data, &error.into()))?
 }
 
 /// Starts a core node. Waits for what its predecessor held.

@@ -469,7 +469,7 @@ fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
             cluster: layout.cluster.clone(),
             tls: tls.clone(),
             connections_max: throng_gateway::CONNECTIONS_MAX,
-            workers: None,
+            workers: Some(threads(held).min(throng_transport::WORKERS_MAX)),
             web_origins: layout.page.as_ref().map(page::origins).unwrap_or_default(),
             handshakes: Default::default(),
             pages: Default::default(),
@@ -509,13 +509,17 @@ fn plan(
         name: name.to_owned(),
         args: args.into_iter().collect::<Vec<OsString>>(),
         log: logs.join(format!("{name}.log")),
-        threads: threads(held.layout.cores.len() + held.layout.edges.len()),
+        threads: threads(held),
     })
 }
 
-/// Threads for each of so many processes: twice its share of the processors, as not all are busy at once. With as many as there are
+/// Threads for each node, unless a number is set: twice its share of the processors, as not all are busy at once. With as many as there are
 /// processors each, most of what wakes a thread would only take time from the others.
-fn threads(processes: usize) -> usize {
+fn threads(held: &LockedFolder) -> usize {
+    if let Ok(Some(set)) = super::threads() {
+        return set;
+    }
+    let processes = held.layout.cores.len() + held.layout.edges.len();
     let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
     (2 * processors / processes.max(1)).max(1)
 }

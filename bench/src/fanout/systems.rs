@@ -115,12 +115,28 @@ impl Server {
 
     /// The same with further arguments.
     pub fn start_with(kind: Kind, program: &Path, cpus: &[usize], more: &[&str]) -> Result<Self> {
+        Self::launch(kind, program, cpus, |command| command.args(more))
+    }
+
+    /// The same for a load that keeps only the edge busy: it has a worker for each of the processors, as a peer may use all of them.
+    pub fn start_for_fanout(kind: Kind, program: &Path, cpus: &[usize]) -> Result<Self> {
+        Self::launch(kind, program, cpus, |command| {
+            command.env("TOKIO_WORKER_THREADS", cpus.len().to_string())
+        })
+    }
+
+    fn launch(
+        kind: Kind,
+        program: &Path,
+        cpus: &[usize],
+        adjust: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> Result<Self> {
         let folder = tempfile::tempdir().context("making a folder")?;
         let addr = free_addr(kind)?;
         let ca = DevCa::open(&folder.path().join("tls"))?;
         let leaf = ca.server("server", &[])?;
         let (mut command, target) = command(kind, program, folder.path(), addr, &leaf)?;
-        command.args(more);
+        adjust(&mut command);
         let child = machine::on(cpus, || spawn(command, folder.path()))?;
         let mut server = Self {
             kind,

@@ -134,7 +134,8 @@ pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> Str
         Some(reason) => reason,
         None => node.damaged().await,
     };
-    let Ok(others) = Others::of(file) else {
+    let own = file.clone();
+    let Ok(Ok(others)) = tokio::task::spawn_blocking(move || Others::of(&own)).await else {
         return std::future::pending().await;
     };
     while missing(file, &others).await.is_some() {

@@ -37,7 +37,7 @@ pub struct Plan {
     pub args: Vec<OsString>,
     /// Where its log goes; appended.
     pub log: PathBuf,
-    /// How many threads its runtime has, unless the environment says it.
+    /// How many threads its runtime has.
     pub threads: usize,
 }
 
@@ -195,9 +195,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
         // Each child has a configuration of its own. Settings for one node would reach them all.
         command.env_remove(name);
     }
-    if std::env::var_os(THREADS).is_none() {
-        command.env(THREADS, plan.threads.to_string());
-    }
+    command.env(THREADS, plan.threads.to_string());
     let mut child = command
         .args(&plan.args)
         .stdin(Stdio::piped())

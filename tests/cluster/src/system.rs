@@ -486,6 +486,10 @@ impl System {
         let mut command = Command::new(self.binary.path());
         command.arg(kind).arg("--config").arg(config);
         command.args(["--id", &id.to_string(), "--supervised"]);
+        if id == 2 {
+            // A node with one thread has another kind of runtime, and faults are to meet both kinds.
+            command.env("TOKIO_WORKER_THREADS", "1");
+        }
         command.stderr(log);
         // In a group of its own: when this process ends, the group is an orphan, and the kernel wakes
         // those of its processes that are stopped, so that they see the end of their stdin.

@@ -62,6 +62,8 @@ fn in_a_browser(file: &str, test: &str) {
     let dir = tempfile::tempdir().expect("a folder");
     let mut command = Command::new(throng().path());
     command.args(["up", "--dir"]).arg(dir.path());
+    // Browsers are to meet an edge with several workers, also on a small machine.
+    command.env("TOKIO_WORKER_THREADS", "2");
     let mut up = Running::start(&mut command).expect("up starts");
     let edge = up.wait_for_line("edge-1", START).expect("a table of nodes");
     let pid = edge.split_whitespace().nth(2).expect("a pid").to_owned();
