@@ -32,6 +32,18 @@ pub const BEATS_UNDER_WAY_MAX: usize = BEATS_IN_FLIGHT_PER_LANE;
 /// How long a follower may wait to hear of a commit while entries come one after the other: until the next ones, if those come soon.
 pub const COMMIT_WAITS_MAX: Duration = Duration::from_millis(10);
 
+/// Time between two requests to a follower that the quorum does without, while entries come one after the other. Its log, and a feed from
+/// it, are later by that much.
+pub const SPARE_FOLLOWER_PACE: Duration = Duration::from_millis(20);
+
+/// Time without a commit after which such a follower gets its entries at once. An ack is later by about that much when a replica of the
+/// quorum stalls.
+pub const QUORUM_STALLS_AFTER: Duration = Duration::from_millis(4);
+
+/// Bytes of entries in a request after which the next one is not paced: the request has paid for itself, and its follower may have
+/// much to catch up on.
+pub const PACED_BYTES_MAX: usize = 32 * 1024;
+
 /// How long a proposal waits at most for an append of others, whose followers may be far away.
 pub const GATHER_MAX: Duration = Duration::from_millis(10);
 

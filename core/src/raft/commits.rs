@@ -1,33 +1,71 @@
-//! Commits that ride with entries.
+//! Fewer requests to followers: commits ride with entries, and a spare follower gets several appends at once.
 //!
 //! A follower is told what is committed with the next entries, or by a request of its own if there are none. Such a request costs both
 //! nodes as much as one with entries. So while entries come one after the other, it waits a moment for them.
+//!
+//! A follower is *spare* when its entries were committed before it answered. Nobody waits for it, so its next request is paced, and holds
+//! all that has come meanwhile. The wait ends when commits stop. A follower that answers before a commit gets the next append at once.
+
+use std::sync::Arc;
 
 use futures_util::stream::{Stream, StreamExt as _, unfold};
+use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
 use throng_raft_store::TypeConfig;
-use tokio::time::{Instant, timeout_at};
+use throng_raft_store::types::Entry;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::limits::COMMIT_WAITS_MAX;
+use crate::limits::{COMMIT_WAITS_MAX, PACED_BYTES_MAX, QUORUM_STALLS_AFTER, SPARE_FOLLOWER_PACE};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
+/// The last committed entry that a request to any follower of a shard has named, and since when.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Committed(Arc<Mutex<Option<(u64, Instant)>>>);
+
+impl Committed {
+    fn note(&self, request: &Request) {
+        let mut known = self.0.lock();
+        if let Some(committed) = request.leader_commit
+            && known.is_none_or(|(index, _)| index < committed.index)
+        {
+            *known = Some((committed.index, Instant::now()));
+        }
+    }
+
+    /// When the last commit was, if this entry is committed.
+    fn advanced_to(&self, entry: u64) -> Option<Instant> {
+        let (index, at) = (*self.0.lock())?;
+        (index >= entry).then_some(at)
+    }
+}
+
 struct Requests<S> {
     input: S,
-    /// When entries were sent last.
+    committed: Committed,
+    /// The last entry of the request before, if the next one may be paced.
+    paced_after: Option<u64>,
+    /// When entries were sent last, or held back.
     sent: Option<Instant>,
     /// Whether entries came soon after those before.
     is_busy: bool,
     is_over: bool,
 }
 
-/// The same requests without those that only tell of a commit which the next one tells of as well.
-pub(super) fn riding<S>(input: S) -> impl Stream<Item = Request> + Send + Unpin + 'static
+/// The same requests without those that only tell of a commit which the next one tells of as well. The caller asks for the next
+/// request when the follower has answered the one before.
+pub(super) fn riding<S>(
+    input: S,
+    committed: Committed,
+) -> impl Stream<Item = Request> + Send + Unpin + 'static
 where
     S: Stream<Item = Request> + Send + Unpin + 'static,
 {
     let requests = Requests {
         input,
+        committed,
+        paced_after: None,
         sent: None,
         is_busy: false,
         is_over: false,
@@ -43,10 +81,11 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
         if self.is_over {
             return None;
         }
-        let mut request = self.input.next().await?;
+        self.pace().await;
+        let mut request = self.take().await?;
         let deadline = Instant::now() + COMMIT_WAITS_MAX;
         while self.is_busy && request.entries.is_empty() {
-            match timeout_at(deadline, self.input.next()).await {
+            match timeout_at(deadline, self.take()).await {
                 Ok(Some(newer)) => request = newer,
                 Ok(None) => {
                     self.is_over = true;
@@ -58,19 +97,54 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
                 }
             }
         }
-        if !request.entries.is_empty() {
+        if let Some(last) = request.entries.last() {
             let now = Instant::now();
             let before = self.sent.replace(now);
             self.is_busy = before.is_some_and(|before| now - before < COMMIT_WAITS_MAX);
+            self.paced_after =
+                (self.is_busy && bytes(&request) <= PACED_BYTES_MAX).then_some(last.log_id.index);
         }
+        Some(request)
+    }
+
+    /// Waits while the others commit without this follower.
+    async fn pace(&mut self) {
+        let (Some(answered), Some(sent)) = (self.paced_after.take(), self.sent) else {
+            return;
+        };
+        while let Some(advanced) = self.committed.advanced_to(answered) {
+            let until = (sent + SPARE_FOLLOWER_PACE).min(advanced + QUORUM_STALLS_AFTER);
+            if until <= Instant::now() {
+                return;
+            }
+            sleep_until(until).await;
+            // This was no gap between entries.
+            self.sent = Some(until);
+        }
+    }
+
+    async fn take(&mut self) -> Option<Request> {
+        let request = self.input.next().await?;
+        self.committed.note(&request);
         Some(request)
     }
 }
 
+/// About how many bytes the entries of a request take.
+fn bytes(request: &Request) -> usize {
+    let commands = request.entries.iter().map(|entry| match &entry.payload {
+        EntryPayload::Normal(command) => command.0.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    });
+    commands.map(|bytes| bytes + size_of::<Entry>()).sum()
+}
+
 #[cfg(test)]
 mod tests {
-    use openraft::EntryPayload;
-    use throng_raft_store::types::{Entry, Vote, log_id};
+    use std::time::Duration;
+
+    use futures_util::stream::iter;
+    use throng_raft_store::types::{CommandBytes, Vote, log_id};
     use tokio::sync::mpsc;
     use tokio::time::sleep;
 
@@ -103,12 +177,12 @@ mod tests {
         let begun = Instant::now();
         tokio::spawn(async move {
             for (after, request) in requests {
-                tokio::time::sleep_until(begun + COMMIT_WAITS_MAX * after / 4).await;
+                sleep_until(begun + COMMIT_WAITS_MAX * after / 4).await;
                 sender.send(request).await.unwrap();
             }
             sleep(2 * COMMIT_WAITS_MAX).await;
         });
-        let out = riding(from(receiver)).map(|request| {
+        let out = riding(from(receiver), Committed::default()).map(|request| {
             let quarters = 4 * begun.elapsed().as_millis() / COMMIT_WAITS_MAX.as_millis();
             let committed = request.leader_commit.map_or(0, |id| id.index);
             (quarters as u32, request.entries.len(), committed)
@@ -148,7 +222,65 @@ mod tests {
             sender.send(request).await.unwrap();
         }
         drop(sender);
-        let told = riding(from(receiver)).map(|request| request.entries.len());
+        let told = riding(from(receiver), Committed::default()).map(|request| request.entries.len());
         assert_eq!(told.collect::<Vec<_>>().await, [1, 1, 0]);
+    }
+
+    /// How long a follower waits for its next request after each answer. Each request has a command of so many bytes, which the others
+    /// commit before the answer or not.
+    async fn waits<const N: usize>(bytes: usize, committed_by_others: [bool; N]) -> Vec<Duration> {
+        let committed = Committed::default();
+        let requests = (1..).map(move |index| Request {
+            entries: vec![Entry {
+                log_id: log_id(1, index),
+                payload: EntryPayload::Normal(CommandBytes(vec![7; bytes].into())),
+            }],
+            ..request(0, index - 1)
+        });
+        let mut follower = riding(iter(requests), committed.clone());
+        follower.next().await.unwrap();
+        let mut waits = Vec::new();
+        for (index, is_committed) in (1..).zip(committed_by_others) {
+            if is_committed {
+                let mut other = riding(iter([request(0, index)]), committed.clone());
+                other.next().await.unwrap();
+            }
+            let answered = Instant::now();
+            follower.next().await.unwrap();
+            waits.push(answered.elapsed());
+        }
+        waits
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_waits_only_if_it_was_spare_and_until_commits_stop() {
+        let (none, stall) = (Duration::ZERO, QUORUM_STALLS_AFTER);
+        let waits = waits(300, [false, false, true, true, false]).await;
+        assert_eq!(waits, [none, none, stall, stall, none]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spare_follower_gets_requests_at_its_pace_while_commits_go_on() {
+        let committed = Committed::default();
+        let follower = riding(iter(vec![request(1, 1); 5]), committed.clone());
+        tokio::spawn(async move {
+            for index in 2..100 {
+                sleep(QUORUM_STALLS_AFTER / 2).await;
+                committed.note(&request(0, index));
+            }
+        });
+        let begun = Instant::now();
+        let sent: Vec<_> = follower.map(|_| begun.elapsed()).collect().await;
+        assert_eq!(sent, [0, 0, 1, 2, 3].map(|paces| SPARE_FOLLOWER_PACE * paces));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_follower_is_paced_after_a_message_that_came_alone() {
+        assert_eq!(waits(300, [true]).await, [Duration::ZERO]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_with_much_to_catch_up_on_is_not_paced() {
+        assert_eq!(waits(PACED_BYTES_MAX + 1, [true; 3]).await, [Duration::ZERO; 3]);
     }
 }

@@ -18,7 +18,7 @@ use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{Member, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
 
-use super::commits;
+use super::commits::{self, Committed};
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, SNAPSHOT_LANE, VOTE_LANE};
 use crate::limits::{APPEND_TIMEOUT, SNAPSHOT_CHUNK_TIMEOUT, SNAPSHOT_INSTALL_TIMEOUT};
 use crate::peers::{PeerError, Peers};
@@ -33,11 +33,17 @@ pub(crate) struct NetworkFactory {
     shard: ShardId,
     me: NodeId,
     peers: Arc<Peers>,
+    committed: Committed,
 }
 
 impl NetworkFactory {
     pub fn new(shard: ShardId, me: NodeId, peers: Arc<Peers>) -> Self {
-        Self { shard, me, peers }
+        Self {
+            shard,
+            me,
+            peers,
+            committed: Committed::default(),
+        }
     }
 
     fn to(&self, target: u64, append_lane: u8) -> Network {
@@ -176,7 +182,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        stream_append_sequential(self, commits::riding(input), option)
+        let requests = commits::riding(input, self.from.committed.clone());
+        stream_append_sequential(self, requests, option)
     }
 
     async fn vote(
