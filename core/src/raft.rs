@@ -17,6 +17,7 @@ mod handle;
 mod lanes;
 mod network;
 mod proposals;
+mod rivals;
 mod server;
 mod service;
 mod ticks;

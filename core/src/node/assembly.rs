@@ -258,7 +258,7 @@ impl Assembly {
             state_machine,
             reader,
         } = opened.shard;
-        let network = NetworkFactory::new(info.id, me, Arc::clone(&self.peers));
+        let network = NetworkFactory::new(info.id, me, timing, Arc::clone(&self.peers));
         let (handle, parts) = ShardHandle::new(info.id, me, timing, network, log, state_machine);
         if member.is_none_or(|member| member.life > 0) {
             // Before anybody can take the node for ready: only the others know whether this replica has a vote.

@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::proposals::Proposals;
+use super::rivals::Rivals;
 use super::service::Service;
 use super::ticks::Ticks;
 use super::{NetworkFactory, Raft};
@@ -110,6 +111,7 @@ pub(crate) struct ShardHandle {
 pub(super) struct Group {
     pub raft: Raft,
     pub member: Member,
+    pub rivals: Arc<Rivals>,
     /// Whether its store held anything when it began.
     began_with_entries: bool,
     _follows: Arc<AbortOnDropHandle<()>>,
@@ -182,6 +184,7 @@ impl ShardHandle {
             leadership,
         } = parts;
         let began_with_entries = log.holds_entries();
+        let rivals = Arc::clone(&network.rivals);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
         let raft = Raft::new(member.id(), config, network, log, state)
             .await
@@ -194,6 +197,7 @@ impl ShardHandle {
         let group = Group {
             raft,
             member,
+            rivals,
             began_with_entries,
             _follows: Arc::new(follows),
         };

@@ -15,11 +15,12 @@ use openraft::raft::{
 use openraft::{EmptyNode, OptionalSend};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
-use throng_raft_store::{Member, SnapshotData, TypeConfig};
+use throng_raft_store::{Member, ShardTiming, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
 
 use super::commits::{self, Committed};
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, SNAPSHOT_LANE, VOTE_LANE};
+use super::rivals::Rivals;
 use crate::limits::{APPEND_TIMEOUT, SNAPSHOT_CHUNK_TIMEOUT, SNAPSHOT_INSTALL_TIMEOUT};
 use crate::peers::{PeerError, Peers};
 
@@ -34,15 +35,17 @@ pub(crate) struct NetworkFactory {
     me: NodeId,
     peers: Arc<Peers>,
     committed: Committed,
+    pub(super) rivals: Arc<Rivals>,
 }
 
 impl NetworkFactory {
-    pub fn new(shard: ShardId, me: NodeId, peers: Arc<Peers>) -> Self {
+    pub fn new(shard: ShardId, me: NodeId, timing: ShardTiming, peers: Arc<Peers>) -> Self {
         Self {
             shard,
             me,
             peers,
             committed: Committed::default(),
+            rivals: Arc::new(Rivals::new(timing.tick())),
         }
     }
 
@@ -206,6 +209,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        if !self.from.rivals.asks(&rpc) {
+            return Err(Unreachable::from_string("another replica has just asked for the same term").into());
+        }
         let body = RaftBody::PreVote(rpc);
         match self
             .call(VOTE_LANE, body, RPCTypes::Vote, option.soft_ttl())

@@ -134,10 +134,14 @@ impl Group {
         if let RaftBody::Look = body {
             return Ok(RaftAnswer::Stands(self.handle.stand()));
         }
-        let raft = &self.member(life)?.raft;
+        let MemberGroup { raft, rivals, .. } = self.member(life)?;
         match body {
             RaftBody::Vote(request) => raft.vote(request).await.map(RaftAnswer::Vote).map_err(text),
-            RaftBody::PreVote(request) => raft.pre_vote(request).await.map(RaftAnswer::Vote).map_err(text),
+            RaftBody::PreVote(request) => {
+                let mut answer = raft.pre_vote(request.clone()).await.map_err(text)?;
+                answer.vote_granted = answer.vote_granted && rivals.grants(&request);
+                Ok(RaftAnswer::Vote(answer))
+            }
             RaftBody::Transfer(request) => {
                 let answer = raft.handle_transfer_leader(request).await;
                 answer.map(RaftAnswer::Transfer).map_err(text)

@@ -1,0 +1,106 @@
+//! Which of two replicas stands for election when both time out at the same moment.
+//!
+//! A pre-vote changes no state, so two that cross are both granted. Both replicas then vote for themselves, and the shard has no leader
+//! for one more election timeout. Here the one that asked first goes on, or the one with the lower id if the requests crossed. Only
+//! pre-votes are held back, which no safety of Raft depends on, and only for a moment, as the other replica may not reach a quorum.
+
+use std::time::Duration;
+
+use openraft::raft::VoteRequest;
+use parking_lot::Mutex;
+use throng_raft_store::TypeConfig;
+use tokio::time::Instant;
+
+type Request = VoteRequest<TypeConfig>;
+
+/// The last pre-vote that a replica has asked for or granted.
+#[derive(Debug)]
+pub(super) struct Rivals {
+    /// For how long that counts.
+    moment: Duration,
+    last: Mutex<Option<PreVote>>,
+}
+
+#[derive(Debug)]
+struct PreVote {
+    request: Request,
+    is_own: bool,
+    at: Instant,
+}
+
+impl Rivals {
+    pub fn new(moment: Duration) -> Self {
+        Self {
+            moment,
+            last: Mutex::default(),
+        }
+    }
+
+    /// Whether this replica asks for a pre-vote: not if it has just granted one for the same term.
+    pub fn asks(&self, own: &Request) -> bool {
+        self.admit(own, true, |last| !last.is_own)
+    }
+
+    /// Whether this replica grants a pre-vote that Raft would grant: not if it has just asked itself, with the same log and a lower id.
+    pub fn grants(&self, rival: &Request) -> bool {
+        let id = |request: &Request| request.vote.leader_id.voted_for;
+        self.admit(rival, false, |last| {
+            last.is_own && last.request.last_log_id == rival.last_log_id && id(&last.request) < id(rival)
+        })
+    }
+
+    fn admit(&self, request: &Request, is_own: bool, precedes: impl FnOnce(&PreVote) -> bool) -> bool {
+        let (at, mut last) = (Instant::now(), self.last.lock());
+        let term = request.vote.leader_id.term;
+        let counts = |last: &&PreVote| at - last.at < self.moment && last.request.vote.leader_id.term == term;
+        if last.as_ref().filter(counts).is_some_and(precedes) {
+            return false;
+        }
+        let request = request.clone();
+        *last = Some(PreVote { request, is_own, at });
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_raft_store::types::{Vote, log_id};
+
+    use super::*;
+
+    const MOMENT: Duration = Duration::from_millis(60);
+
+    fn request(term: u64, id: u64, last: u64) -> Request {
+        Request::new(Vote::new(term, id), Some(log_id(1, last)))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn of_two_requests_that_cross_one_is_granted() {
+        let (low, high) = (Rivals::new(MOMENT), Rivals::new(MOMENT));
+        for _each_voter in 0..2 {
+            assert!(low.asks(&request(2, 1, 9)) && high.asks(&request(2, 2, 9)));
+        }
+        assert!(high.grants(&request(2, 1, 9)));
+        assert!(!low.grants(&request(2, 2, 9)));
+        tokio::time::advance(MOMENT).await;
+        assert!(low.grants(&request(2, 2, 9)), "its own has come to nothing");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replica_that_has_just_granted_does_not_ask() {
+        let rivals = Rivals::new(MOMENT);
+        assert!(rivals.grants(&request(2, 2, 9)));
+        assert!(!rivals.asks(&request(2, 1, 9)));
+        tokio::time::advance(MOMENT).await;
+        assert!(rivals.asks(&request(2, 1, 9)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_longer_log_or_a_later_term_is_granted_whatever_its_id() {
+        for rival in [request(2, 2, 10), request(3, 2, 9)] {
+            let rivals = Rivals::new(MOMENT);
+            assert!(rivals.asks(&request(2, 1, 9)));
+            assert!(rivals.grants(&rival), "{rival}");
+        }
+    }
+}
