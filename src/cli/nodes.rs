@@ -18,6 +18,7 @@ use throng_gateway::{
 };
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
+use throng_transport::WORKERS_MAX;
 use tokio::time::Instant;
 
 use self::data_folder::Owner;
@@ -197,7 +198,11 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let ports = Ports::of_edge(own_edge(&file)?).await?;
     distinct(&file.nodes)?;
     ports.check()?;
-    let config = gateway_config(&file, &ports)?;
+    let mut config = gateway_config(&file, &ports)?;
+    if args.supervised && config.workers.is_none() {
+        // It shares the machine with the other nodes of `up`, which has set its share of threads.
+        config.workers = super::threads()?.map(|threads| threads.min(WORKERS_MAX));
+    }
     if let Some(advice) = unnamed(&file.edges) {
         tracing::warn!("{advice}");
     }

@@ -469,7 +469,7 @@ fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
             cluster: layout.cluster.clone(),
             tls: tls.clone(),
             connections_max: throng_gateway::CONNECTIONS_MAX,
-            workers: Some(threads(held).min(throng_transport::WORKERS_MAX)),
+            workers: None,
             web_origins: layout.page.as_ref().map(page::origins).unwrap_or_default(),
             handshakes: Default::default(),
             pages: Default::default(),
