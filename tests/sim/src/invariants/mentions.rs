@@ -8,12 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{ClientMessageId, Seq};
+use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 
 use super::access::Access;
 use super::edits::{Edit, Edits};
 use super::fences::first_seen;
 use super::{HEARD_US, Invariant, Violation, log, roles};
-use crate::history::{Answer, Ask, Channel, Group, Mention, User};
+use crate::history::{Answer, Ask, Channel, Group, Mention, User, What};
 use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
@@ -27,6 +28,12 @@ pub const INVARIANT: Invariant = Invariant {
 /// A send that is acked within this time was not passed on without an answer of management, for which an edge waits
 /// longer.
 const PROMPT_US: u64 = 1_000_000;
+
+/// How long a shard may be without a leader: longest where only a node with a wrong clock can be elected, and has to hand over.
+const LEADERLESS_US: u64 = 2 * HEARD_US;
+
+/// How long outboxes may take to reach a new leader with what has waited for it.
+const RESENT_US: u64 = 2_000_000;
 
 fn check(run: &Run) -> Result<(), Violation> {
     let edits = Edits::of(run)?;
@@ -75,6 +82,7 @@ struct Message {
 
 /// The messages that mention somebody.
 fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
+    let elections = session_elections(run);
     let mut sends: BTreeMap<_, &Asked> = BTreeMap::new();
     for (key, _, asked) in run.sends() {
         let first = sends.entry(key).or_insert(asked);
@@ -97,7 +105,11 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
             if let (1, true, Some(send)) = (stored.shown.kind, mentions(&said), send) {
                 let stored_at_once = matches!(send.answer(), Some(Answer::Acked { repeat: false, .. }));
                 let known_us = seen.get(&at).map_or(u64::MAX, |(at_us, _)| *at_us);
-                let late_us = if is_wide(&said) { 0 } else { HEARD_US };
+                let found_us = if is_wide(&said) {
+                    known_us
+                } else {
+                    in_inboxes_us(known_us, &elections)
+                };
                 messages.push(Message {
                     channel,
                     seq: stored.seen.seq,
@@ -107,13 +119,32 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
                     gone: stored.shown.hole != 0,
                     asked_us: send.at_us,
                     known_us,
-                    found_us: known_us.saturating_add(late_us),
+                    found_us,
                     prompt: stored_at_once && send.answered_us() - send.at_us < PROMPT_US,
                 });
             }
         }
     }
     Ok(messages)
+}
+
+/// When session shards, which hold the inboxes, got new leaders.
+fn session_elections(run: &Run) -> Vec<u64> {
+    let events = run.history.events().iter();
+    let elections = events.filter(
+        |event| matches!(event.what, What::LeaderChanged { shard, .. } if shard.0 > 2 * SHARDS_PER_PLANE_MAX),
+    );
+    elections.map(|event| event.at_us).collect()
+}
+
+/// When inboxes must have heard of a message. They hear nothing while their shard has no leader.
+fn in_inboxes_us(known_us: u64, elections: &[u64]) -> u64 {
+    let awaited = elections
+        .iter()
+        .filter(|at_us| at_us.saturating_sub(known_us) < LEADERLESS_US);
+    awaited
+        .map(|at_us| at_us + RESENT_US)
+        .fold(known_us.saturating_add(HEARD_US), u64::max)
 }
 
 /// What says whom a message mentions: its place, and its sender with the key.

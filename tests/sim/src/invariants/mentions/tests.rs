@@ -1,7 +1,9 @@
+use throng_protocol::ids::ShardId;
+
 use super::super::story::{C0, D0, D1, D2, MESSAGE, Story, keyed, seen};
 use super::*;
 use crate::changes::{Deed, Shown};
-use crate::history::{Client, Seen};
+use crate::history::{Client, Host, Seen};
 
 const GROUP: Group = Group(0);
 const ALL: u8 = 1;
@@ -68,6 +70,37 @@ fn a_member_is_told_of_what_is_for_everybody_by_name_and_of_nothing_else() {
     let mut soon = story(said(named));
     asks(&mut soon, D1, true, &[]);
     assert!(soon.judged(INVARIANT).is_ok(), "an inbox hears later");
+}
+
+#[test]
+fn an_inbox_may_hear_late_only_while_its_shard_gets_a_leader() {
+    let (message, session) = (ShardId(101), ShardId(201));
+    for (shard, elected_us, asked_us, fine) in [
+        (session, HEARD_US, 0, true),
+        (session, HEARD_US, RESENT_US, false),
+        (session, LEADERLESS_US, 0, false),
+        (message, HEARD_US, 0, false),
+    ] {
+        let mut story = Story::new();
+        story.join(D1);
+        says(&mut story, said(|said| said.users == [D1.user()]), false);
+        story.wait(elected_us);
+        story.event(
+            Host::Core(1),
+            What::LeaderChanged {
+                shard,
+                term: 2,
+                node: 1,
+            },
+        );
+        story.wait(asked_us);
+        asks(&mut story, D1, true, &[]);
+        assert_eq!(
+            story.judged(INVARIANT).is_ok(),
+            fine,
+            "{shard} {elected_us} {asked_us}"
+        );
+    }
 }
 
 #[test]
