@@ -9,6 +9,7 @@ use crate::support::{
     FaultyStore, HeldStore, SHARD, Seen, apply, dump, heed, model, normal, put_app, settled, shard, simulated,
 };
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use tempfile::TempDir;
 use throng_protocol::ids::ShardId;
@@ -275,11 +276,9 @@ async fn what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot() {
     let held = HeldStore::new(Arc::clone(&inner));
     let store: Arc<dyn Store> = held.clone();
     let mut receiver = shard(&store, dir.path()).await;
-    // More than is held back: all of it goes to the writer at once.
-    let much: Vec<Bytes> = (0..60)
-        .map(|number| put_app(&format!("much{number}"), 15_000))
-        .collect();
-    apply_all(&mut receiver, 1, &much).await;
+    apply_all(&mut receiver, 1, &[put_app("replaced", 100)]).await;
+    // Beginning a snapshot hands the record to the writer.
+    assert!(build(&mut receiver).now_or_never().is_none(), "the disk is held");
     receiver.reader.read(|_, _| {
         held.release();
         std::thread::scope(|scope| {
