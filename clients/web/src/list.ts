@@ -9,7 +9,17 @@ export interface Listed extends Omit<Row, 'last'> {
   last: LastMessage | undefined;
   /** The last entry that the cluster has counted for the user. */
   counted: number;
+  /** Set while the channel is known from `ListNews` alone: no `List` has named it yet. */
+  unconfirmed?: true;
 }
+
+/** Tombstones kept per list. They only have to outlast updates that are in flight: the `ListChanged` that follows corrects any others. */
+const TOMBSTONES_MAX = 256;
+/** Updates kept for replay while a `ReadList` is in flight. After more than these the client asks again. */
+const REPLAY_MAX = 64;
+
+/** A channel that has left the list. A late `ListNews` must not create its row again. */
+type Tombstone = Pick<Listed, 'group' | 'channel' | 'epoch'>;
 
 /** When a client asks again: not, within a minute, or at once. */
 export type Ask = 'no' | 'soon' | 'now';
@@ -31,6 +41,9 @@ export class ChannelList {
   hasLost = false;
   private groups = new Map<string, Map<string, Listed>>();
   private heard = new Map<number, bigint>();
+  private tombstones: Tombstone[] = [];
+  /** Updates received since `question()`; `undefined` while no request is in flight. */
+  private replay: (() => Ask)[] | undefined;
 
   /** The list of the last answer, for a store. */
   get kept(): Kept {
@@ -43,32 +56,73 @@ export class ChannelList {
     this.groups = kept.groups;
   }
 
+  /** The fields of a live `ReadList` that is about to be sent. Its answer may be older than updates that arrive first, so `apply` replays those. */
+  question(): { version: Uint8Array; live: true } {
+    this.replay = [];
+    return { version: this.version, live: true };
+  }
+
   /** Takes an answer; whether to ask again at once. */
   apply(said: List): boolean {
+    const before = this.all;
     if (said.others) for (const group of this.groups.keys()) if (!said.all.includes(group)) this.groups.delete(group);
     for (const told of said.groups) {
       const rows = (!told.whole && this.groups.get(told.group)) || new Map<string, Listed>();
       for (const row of unpack(told.rows, Number(said.now_s))) rows.set(row.channel, { ...row, group: told.group, counted: row.head });
       this.groups.set(told.group, rows);
     }
+    for (const row of before) {
+      const now = this.get(row.group, row.channel);
+      // The version did not cover an unconfirmed channel, so the answer would name it if the user were still in it.
+      if (!now || (now.unconfirmed && !said.more)) this.remove(row);
+    }
     this.version = said.version;
     this.heard.clear();
     this.isCurrent = !said.more;
-    return said.more;
+    const replay = this.replay ?? [];
+    this.replay = undefined;
+    const asks = replay.map((update) => update());
+    return said.more || asks.includes('now') || replay.length > REPLAY_MAX;
   }
 
   /** Takes news in, as the user of a number. */
   take(said: ListNews, user: bigint): Ask {
+    if (this.replay && this.replay.length <= REPLAY_MAX) this.replay.push(() => this.take(said, user));
     const rows = this.groups.get(said.group);
     if (!rows) return 'now';
     let ask: Ask = 'no';
     for (const news of unpackNews(said.rows, Number(said.now_s))) {
-      ask = later(ask, come(rows, said.group, news, user));
+      ask = later(ask, this.come(rows, said.group, news, user));
       this.hasLost ||= news.gone;
     }
     const before = this.heard.get(said.shard) ?? 0n;
     if (ask !== 'now' && said.index > before) this.heard.set(said.shard, said.index);
     return ask;
+  }
+
+  /** Takes in what has come to one channel of a group. */
+  private come(rows: Map<string, Listed>, group: string, news: NewsRow, user: bigint): Ask {
+    const { channel, epoch } = news;
+    let held = rows.get(channel);
+    if (held && held.epoch > epoch) return 'no';
+    if (news.gone) {
+      this.remove({ group, channel, epoch });
+      return 'no';
+    }
+    if (!held || held.epoch !== epoch) {
+      if (news.from > 0 || this.tombstones.some((one) => one.group === group && one.channel === channel && one.epoch >= epoch)) return 'now';
+      const none = { private: false, pinned: false, hidden: false, draft: false, head: 0, unread: 0, mentions: 0, read: 0, generation: 0, counted: 0 };
+      held = { ...none, group, channel, epoch, oldest: news.oldest, last: undefined, unconfirmed: true };
+    }
+    const [ask, row] = taken(held, news, user);
+    rows.set(channel, row);
+    return ask;
+  }
+
+  /** Replaces the row of a channel, if there is one, with a tombstone. */
+  private remove({ group, channel, epoch }: Tombstone): void {
+    this.groups.get(group)?.delete(channel);
+    if (this.tombstones.push({ group, channel, epoch }) > TOMBSTONES_MAX) this.tombstones.shift();
   }
 
   /** Another device has read a channel up to a place. */
@@ -100,24 +154,6 @@ export class ChannelList {
   }
 }
 
-/** Takes in what has come to one channel of a group. */
-function come(rows: Map<string, Listed>, group: string, news: NewsRow, user: bigint): Ask {
-  let held = rows.get(news.channel);
-  if (held && held.epoch > news.epoch) return 'no';
-  if (news.gone) {
-    rows.delete(news.channel);
-    return 'no';
-  }
-  if (!held || held.epoch !== news.epoch) {
-    if (news.from > 0) return 'now';
-    const none = { private: false, pinned: false, hidden: false, draft: false, head: 0, unread: 0, mentions: 0, read: 0, generation: 0, counted: 0 };
-    held = { ...none, group, channel: news.channel, epoch: news.epoch, oldest: news.oldest, last: undefined };
-  }
-  const [ask, row] = taken(held, news, user);
-  rows.set(news.channel, row);
-  return ask;
-}
-
 function taken(held: Listed, news: NewsRow, user: bigint): [Ask, Listed] {
   if (news.from > held.head) return ['now', held];
   const row: Listed = { ...held, last: held.last && { ...held.last } };
@@ -139,7 +175,8 @@ function taken(held: Listed, news: NewsRow, user: bigint): [Ask, Listed] {
       row.unread -= 1;
     }
   }
-  if (news.last && (news.last.seq > held.head || row.last?.seq === news.last.seq)) {
+  // News that are older than the row would undo a later edit or recall.
+  if (news.last && news.head >= held.head && (news.last.seq > held.head || row.last?.seq === news.last.seq)) {
     row.hidden &&= news.last.seq <= held.head;
     row.last = news.last;
   }
