@@ -26,6 +26,8 @@ export interface Carrier {
 /** Who hears what comes. */
 export interface Heard {
   frame(frame: Uint8Array): void;
+  /** Part of a frame has arrived. WebSocket does not report that. */
+  progress?(): void;
   /** Once, when the connection is over; `code` is 0 where the edge has given none. */
   closed(code: number, reason: string): void;
 }
@@ -53,6 +55,7 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard)
       let early: string | undefined;
       const mine: Heard = {
         frame: (frame) => heard.frame(frame),
+        progress: () => heard.progress?.(),
         closed: (code, reason) => {
           if (!own) early = reason;
           else if (own === chosen) heard.closed(code, reason);
@@ -141,6 +144,7 @@ async function webTransport({ url, certificate }: Edge, heard: Heard): Promise<C
           if (!LANES.includes(kind)) return void reader.cancel();
         }
         for (const frame of frames.push(data)) heard.frame(frame);
+        if (frames.isWithinFrame) heard.progress?.();
       }
       // To finish its control stream is how an edge ends a session.
       if (!isLane) close(0, 'the edge has ended the session');

@@ -1,31 +1,37 @@
 // A channel for people: its newest messages, older ones as somebody scrolls to them, and what is on its way.
 import type { Client } from './client.ts';
 import type { ThrongError } from './errors.ts';
-import { keep, keepOnly, kept } from './kept.ts';
+import { keep, keepOnly, kept, prune } from './kept.ts';
 import { type Entry, entry, type Position } from './model.ts';
-import type { Wanted } from './originals.ts';
+import type { Original, Wanted } from './originals.ts';
 import type { Draft, Fate } from './outbox.ts';
 import { Quotes } from './quotes.ts';
 import { reactionKey } from './reactions.ts';
+import { ReadPosition } from './reading.ts';
 import type { Told } from './receiving.ts';
+import { Removed } from './removed.ts';
 import type { Outgoing } from './store.ts';
 import { type Range, type Stretch, Timeline } from './timeline.ts';
 import { bytes } from './wire/flat.ts';
-import type { Ack, KeptDraft, Page, ReadUpTo, Versions } from './wire/schema.ts';
+import type { KeptDraft, Page, Versions } from './wire/schema.ts';
 
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
 const PAGE = 60;
 /** `Changes` names at most so many entries. */
 const CHANGES_MAX = 300;
-const READ_EVERY_MS = 5_000;
+/** `Hide` names at most so many messages. */
+const HIDE_MAX = 300;
+const DRAFT_BYTES_MAX = 4_096;
 const TYPING_EVERY_MS = 3_000;
 /** A page that ends without a word loses so much of what it keeps; the next one asks the cluster for it. */
 const KEEP_EVERY_MS = 10_000;
 
 /** A channel that a person looks at. */
 export class Channel {
-  readonly timeline = new Timeline();
+  readonly timeline: Timeline = new Timeline((epoch, seq) => this.removed.has(epoch, seq));
+  /** Messages that are hidden, or removed by retention. */
+  readonly removed: Removed;
   /** The last entry of the log that is known. */
   head = 0;
   /** Why it cannot be read, if it cannot. */
@@ -35,9 +41,7 @@ export class Channel {
   private stop: (() => void) | undefined;
   private loading: Promise<void> | undefined;
   private prev = 0;
-  private readTo = 0;
-  private reported = 0;
-  private isReporting = false;
+  private readonly position: ReadPosition;
   private typed = Number.NEGATIVE_INFINITY;
   private isKeeping = false;
 
@@ -46,9 +50,17 @@ export class Channel {
     readonly group: string,
     readonly name: string,
   ) {
-    const read = ({ channel, epoch, seqs }: Wanted): Promise<Page> =>
-      client.ask('ReadMessages', { group, channel, epoch, seqs: seqs.map(BigInt) }, Number.POSITIVE_INFINITY);
-    this.quotes = new Quotes(name, this.timeline, read, () => this.tell());
+    this.removed = new Removed(client, this.place, () => {
+      void prune(client.store, [group, name], this.removed);
+      client.prune(group);
+    });
+    this.position = new ReadPosition(client, this.place);
+    const read = async ({ channel, epoch, seqs }: Wanted): Promise<Page> => {
+      const { removed } = client.channel(group, channel);
+      return removed.load(client.ask('ReadMessages', { group, channel, epoch, seqs: seqs.map(BigInt) }, Number.POSITIVE_INFINITY));
+    };
+    const isRemoved = ({ channel, epoch, seq }: Original): boolean => client.channel(group, channel).removed.has(epoch, seq);
+    this.quotes = new Quotes(name, this.timeline, read, isRemoved, () => this.tell());
   }
 
   private get place(): { group: string; channel: string } {
@@ -76,12 +88,41 @@ export class Channel {
 
   private follow(): void {
     const from = this.head > 0 ? { epoch: this.timeline.epoch, seq: this.prev } : undefined;
-    const told = (one: Told, epoch: number): void => this.take(one, epoch);
-    const begun = (at: Position): void => {
-      this.prev = at.seq;
+    let isOver = false;
+    const inTurn = (action: () => void): void => this.removed.whenKnown(() => isOver || action());
+    const stop = this.client.subscribe(this.group, this.name, from, ABSENCE_MAX, {
+      subscribing: () => this.revalidate(),
+      begun: (at) =>
+        inTurn(() => {
+          this.prev = at.seq;
+        }),
+      told: (one, epoch) => inTurn(() => this.take(one, epoch)),
+      skipped: () => inTurn(() => void this.comeBack()),
+    });
+    this.stop = () => {
+      isOver = true;
+      stop();
     };
-    this.stop = this.client.subscribe(this.group, this.name, from, ABSENCE_MAX, { begun, told, skipped: () => void this.comeBack() });
     if (!from) void this.newest();
+  }
+
+  /** Finds messages that were removed while the channel was not followed: a subscription that resumes reports none of them. */
+  private revalidate(): void {
+    this.removed.hold();
+    if (this.head === 0) return;
+    // The smallest response that names the oldest entry.
+    const [epoch, head] = [this.timeline.epoch, BigInt(this.head)];
+    this.client.ask<Versions>('ReadVersions', { ...this.place, epoch, from: head, to: head, since: head }).then(
+      ({ oldest }) => this.removed.add(epoch, Number(oldest)),
+      // The subscription reports a channel that is closed or rebuilt.
+      () => {},
+    );
+  }
+
+  /** Drops removed messages from the timeline and from quotes. */
+  prune(): void {
+    if ([this.timeline.prune(), this.quotes.prune()].includes(true)) this.tell();
+    else this.shareOldest();
   }
 
   get isOpen(): boolean {
@@ -92,7 +133,7 @@ export class Channel {
   close(): void {
     this.stop?.();
     this.stop = undefined;
-    void this.report();
+    void this.position.report();
     void this.keep();
   }
 
@@ -143,19 +184,20 @@ export class Channel {
     return this.expand(seq, { [reactionKey(reaction, this.client.user)]: isSet ? '' : undefined });
   }
 
+  /** Hides messages for this user, on all devices and for good. */
+  async hide(...seqs: number[]): Promise<void> {
+    const { epoch } = this.timeline;
+    const sorted = [...new Set(seqs)].sort((one, other) => one - other);
+    for (let at = 0; at < sorted.length; at += HIDE_MAX) {
+      const part = sorted.slice(at, at + HIDE_MAX);
+      await this.client.ask('Hide', { ...this.place, epoch, seqs: part.map(BigInt) });
+      this.removed.add(epoch, 1, part);
+    }
+  }
+
   /** The user has seen everything up to an entry. */
   read(seq: number): void {
-    if (seq <= this.readTo) return;
-    this.readTo = seq;
-    if (this.isReporting) return;
-    this.isReporting = true;
-    // The first one goes at once, so that other devices hear of it.
-    void this.report().finally(() =>
-      this.client.host.after(READ_EVERY_MS, () => {
-        this.isReporting = false;
-        void this.report();
-      }),
-    );
+    this.position.advance(this.timeline.epoch, seq);
   }
 
   /** The user writes something: others are told, every few seconds at most. */
@@ -167,33 +209,30 @@ export class Channel {
 
   /** What the user has begun to write, on whatever device. */
   async draft(): Promise<string> {
+    return (this.client.settings.pending(this.key('draft')) as string | undefined) ?? this.storedDraft();
+  }
+
+  /** Keeps what the user has begun to write; an empty text for nothing. The last call wins. */
+  keepDraft(text: string): Promise<void> {
+    const draft = bytes(text).slice(0, DRAFT_BYTES_MAX);
+    const write = { value: new TextDecoder().decode(draft), fields: { ...this.place, change: 4, draft }, read: () => this.storedDraft() };
+    return this.client.settings.set(this.key('draft'), write);
+  }
+
+  private async storedDraft(): Promise<string> {
     const { draft } = await this.client.ask<KeptDraft>('ReadDraft', this.place);
     return new TextDecoder().decode(draft);
   }
 
-  /** Keeps what the user has begun to write; an empty text for nothing. */
-  async keepDraft(text: string): Promise<void> {
-    await this.client.ask('KeepChannel', { ...this.place, change: 4, draft: bytes(text).slice(0, 4_096) });
-  }
-
-  private async report(): Promise<void> {
-    const [seq, row] = [this.readTo, this.client.list.get(this.group, this.name)];
-    if (seq <= this.reported || this.timeline.epoch === 0) return;
-    const read = { ...this.place, epoch: this.timeline.epoch, seq: BigInt(seq), generation: row?.generation ?? 0, back: false };
-    try {
-      const { generation } = await this.client.ask<ReadUpTo>('MarkRead', read);
-      this.reported = Math.max(this.reported, seq);
-      this.client.hasRead({ ...read, generation });
-    } catch {
-      // The next report says it as well.
-    }
+  private key(of: string | number): string {
+    return `${this.group}\n${this.name}\n${of}`;
   }
 
   private async change(seq: number, kind: number, made: object): Promise<void> {
     const key = crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
     const first = BigInt(Math.round(this.client.now));
     const target = { epoch: this.timeline.epoch, target: BigInt(seq), kind };
-    await this.client.ask<Ack>('Change', { ...this.place, client_message_id: key, first_attempt_ms: first, ...target, ...made });
+    await this.client.askInOrder(this.key(seq), 'Change', { ...this.place, client_message_id: key, first_attempt_ms: first, ...target, ...made });
   }
 
   /** Begins with what an earlier page has kept. */
@@ -263,13 +302,13 @@ export class Channel {
     // A channel that is closed to the user refuses everything.
     if (from > 0 && (this.closed !== undefined || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
     this.loading = (async () => {
-      const page = await this.client.ask<Page>('History', { ...this.place, anchor: BigInt(from), direction, limit: PAGE }, Number.POSITIVE_INFINITY);
+      const asked = { ...this.place, anchor: BigInt(from), direction, limit: PAGE };
+      const page = await this.removed.load(this.client.ask<Page>('History', asked, Number.POSITIVE_INFINITY));
       this.timeline.page(page);
-      this.quotes.follow(page.entries.map(entry));
       this.head = Math.max(this.head, Number(page.head));
       // Nothing before it is for the user.
       if (from > 0 && direction === 'Before' && page.entries.length === 0) this.timeline.keepFrom(from);
-      this.delivered(this.timeline.messages);
+      this.delivered(page.entries.map(entry));
       this.tell();
     })();
     try {
@@ -303,7 +342,7 @@ export class Channel {
 
   private begin(at: Position): void {
     // The places of another log say nothing of this one.
-    if (at.epoch !== this.timeline.epoch) this.head = this.readTo = this.reported = 0;
+    if (at.epoch !== this.timeline.epoch) this.head = 0;
     this.prev = at.seq;
     this.timeline.follow(at.epoch, at.seq, []);
     void this.newest();
@@ -315,7 +354,15 @@ export class Channel {
     this.client.outbox.delivered(own.map((one) => one.key));
   }
 
+  /** The timeline learns the oldest entry from pages and deliveries, `removed` from the list: each needs the other's. */
+  private shareOldest(): void {
+    const { timeline, removed } = this;
+    if (timeline.epoch === removed.epoch) timeline.keepFrom(removed.oldest);
+    removed.add(timeline.epoch, timeline.oldest);
+  }
+
   private tell(): void {
+    this.shareOldest();
     for (const listener of this.listeners) listener();
     if (this.isKeeping) return;
     this.isKeeping = true;

@@ -5,15 +5,18 @@ import { Edges } from './edges.ts';
 import { ThrongError } from './errors.ts';
 import { Follow, type Follower } from './follow.ts';
 import { type Host, here, inWorker } from './host.ts';
-import { keepOnly } from './kept.ts';
+import { keepOnly, keptChannels } from './kept.ts';
 import { ChannelList, type Kept } from './list.ts';
 import type { Position } from './model.ts';
 import { Outbox } from './outbox.ts';
+import { Queues } from './queues.ts';
 import type { Told } from './receiving.ts';
-import { Session } from './session.ts';
+import { type Events, Session } from './session.ts';
+import { Settings } from './settings.ts';
 import { memoryStore, type Store } from './store.ts';
 import type { Message } from './wire/frames.ts';
-import type { Channels, Deliver, Groups, List, ListRead, Messages, Service, Signalled } from './wire/schema.ts';
+import { unpackNews } from './wire/rows.ts';
+import type { Channels, Deliver, Groups, KeepChannel, List, ListNews, ListRead, Messages, Service, Signalled } from './wire/schema.ts';
 
 /** What a client needs to know. */
 export interface Options {
@@ -47,6 +50,8 @@ interface Happenings {
   signal: Signalled;
   /** Messages on their way have changed. */
   outgoing: undefined;
+  /** A problem with the setup that the client works around. Without a listener it goes to the console. */
+  warning: string;
 }
 
 const CLIENT = 'throng-web/0.1.0';
@@ -62,10 +67,14 @@ const QUIET_MS = 7_500;
 const LEAP_MS = 10_000;
 const SOON_MS = 60_000;
 const SERVED_WITHIN_MS = 300;
+/** A list of thousands of rows is not saved at each update. */
+const SAVE_LIST_AFTER_MS = 2_000;
 const EARLY_MAX = 200;
 /** Under these names the store keeps the list, and who the user is. */
 const LIST = 'list';
 const USER = 'user';
+/** Set once the stored messages have been checked: releases that did not know hidden messages have stored them. */
+const PRUNED = 'pruned';
 /** An `Authenticate` names at most so many channels. */
 const OPENS_MAX = 16;
 
@@ -78,6 +87,8 @@ export class Client {
   /** All channels of the user, kept current. */
   readonly list = new ChannelList();
   readonly outbox: Outbox;
+  /** Pins, hidden channels and drafts that are being written. The list shows the first two at once. */
+  readonly settings: Settings = new Settings(this, ANSWER_WITHIN_MS, ({ value }) => typeof value === 'boolean' && this.refresh());
   readonly host: Host;
   readonly store: Store;
   private session: Session | undefined;
@@ -87,18 +98,20 @@ export class Client {
   private channels = new Map<string, Channel>();
   private early: Deliver[] = [];
   private readonly edges = new Edges();
+  private readonly queues = new Queues<string>();
   /** The session, while its edge does not reach the cluster. */
   private unserved: Session | undefined;
   private listeners = new Map<string, Set<(happened: never) => void>>();
   private readonly restored: Promise<void>;
   private isListAsked = false;
   private isListOld = false;
+  private isListSaving = false;
   /** Whoever waits to try again. */
   private sleepers = new Set<() => void>();
   private cleanups: (() => void)[] = [];
 
   constructor(private readonly options: Options) {
-    this.host = options.worker ? inWorker(options.worker) : here();
+    this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here();
     this.store = options.store ?? memoryStore();
     this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.tell('outgoing', undefined));
     void this.outbox.begin();
@@ -182,8 +195,8 @@ export class Client {
 
   createGroup = (group: string): Promise<void> => this.done('CreateGroup', { group });
   createChannel = (group: string, channel: string): Promise<void> => this.done('CreateChannel', { group, channel });
-  join = (group: string): Promise<void> => this.done('Join', { group });
-  leave = (group: string): Promise<void> => this.done('Leave', { group });
+  join = (group: string): Promise<void> => this.askInOrder(group, 'Join', { group }).then(() => this.refresh());
+  leave = (group: string): Promise<void> => this.askInOrder(group, 'Leave', { group }).then(() => this.refresh());
 
   /** The groups that the user is in. */
   async groups(): Promise<string[]> {
@@ -218,16 +231,43 @@ export class Client {
     await this.done('MarkAllRead', { version: this.list.version, news: this.list.news });
   }
 
-  /** Pins a channel in the list, or takes that back. */
-  pin = (group: string, channel: string, pinned: boolean): Promise<void> => this.done('KeepChannel', { group, channel, change: pinned ? 1 : 2 });
+  /** Pins a channel in the list, or takes that back. The last call wins. */
+  pin = (group: string, channel: string, pinned: boolean): Promise<void> => this.setFlag('pinned', pinned, { group, channel, change: pinned ? 1 : 2 });
+
+  /** Hides a channel from the list until its next message, or shows it again. The last call wins. */
+  async hideChannel(group: string, channel: string, hidden: boolean): Promise<void> {
+    const row = this.list.get(group, channel);
+    if (!row) throw new ThrongError('channel_unknown', `${group}/${channel} is not in the list`);
+    await this.setFlag('hidden', hidden, { group, channel, change: 3, epoch: row.epoch, seq: BigInt(hidden ? row.head : 0) });
+  }
+
+  private setFlag(flag: 'pinned' | 'hidden', value: boolean, fields: Partial<KeepChannel> & { group: string; channel: string }): Promise<void> {
+    const { group, channel } = fields;
+    return this.settings.set(`${group}\n${channel}\n${flag}`, { value, fields, read: async () => this.list.get(group, channel)?.[flag] });
+  }
 
   /** Asks, and repeats the question until there is an answer; at most for a time. */
-  async ask<Answer>(name: keyof Messages, fields: object, withinMs = ANSWER_WITHIN_MS): Promise<Answer> {
+  ask<Answer>(name: keyof Messages, fields: object, withinMs = ANSWER_WITHIN_MS): Promise<Answer> {
+    return this.retry(async (session) => {
+      const answer = await session.ask(name, fields as Partial<Messages[typeof name]>);
+      if (answer.name === 'Ack') for (const follow of this.numbered(answer.fields.channel)) follow.expect(Number(answer.fields.seq));
+      return answer.fields as Answer;
+    }, withinMs);
+  }
+
+  /** Like `ask`, after all earlier requests with the same key: otherwise a retry could overtake a later call. */
+  askInOrder(key: string, name: keyof Messages, fields: object): Promise<unknown> {
+    const until = performance.now() + ANSWER_WITHIN_MS;
+    return this.queues.run(key, () => this.ask(name, fields, until - performance.now()));
+  }
+
+  /** Repeats an attempt after temporary errors, with backoff and across connections, until a deadline. */
+  async retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number): Promise<T> {
     const until = performance.now() + withinMs;
     for (let tries = 0; ; tries += 1) {
       const session = await this.connected(until);
       try {
-        return (await session.ask(name, fields as Partial<Messages[typeof name]>)).fields as Answer;
+        return await attempt(session);
       } catch (error) {
         const why = error as ThrongError & { retryAfterMs?: number };
         if (!why.isTemporary || this.state.is === 'closed') throw why;
@@ -256,6 +296,16 @@ export class Client {
   hasRead(read: ListRead): void {
     this.list.hasRead(read);
     this.tell('list', this.list);
+  }
+
+  /** Messages of a group were removed: any of its channels may show them as quotes. */
+  prune(group: string): void {
+    for (const channel of [...this.channels.values()]) if (channel.group === group) channel.prune();
+  }
+
+  private warn(why: string): void {
+    if (this.listeners.get('warning')?.size) this.tell('warning', why);
+    else console.warn(`throng: ${why}`);
   }
 
   private async done(name: keyof Messages, fields: object): Promise<void> {
@@ -348,7 +398,12 @@ export class Client {
     // What comes together with the `Welcome` is heard once the session is this client's.
     const early: Message[] = [];
     let hear = (message: Message): unknown => early.push(message);
-    const events = { heard: (message: Message) => void hear(message), closed: over };
+    const events: Events = {
+      heard: (message) => void hear(message),
+      closed: over,
+      silent: (kind) => this.edges.distrust(kind),
+      isReceiving: () => [...this.follows].some((follow) => follow.isReceiving),
+    };
     const session = await Session.open(this.host, this.edges.choose(addresses), opening, events).catch((error: ThrongError) => {
       if (error.code === 'no_connection' || error.code === 'no_answer') this.edges.silent();
       throw error;
@@ -408,7 +463,9 @@ export class Client {
       this.list.hasRead(fields);
       this.tell('list', this.list);
     } else if (name === 'ListNews') {
+      this.saveListIfCut(fields);
       const ask = this.list.take(fields, this.userNumber);
+      this.applyRetention();
       if (this.list.hasLost) this.forget();
       if (ask === 'now') this.refresh();
       if (ask === 'soon') this.host.after(SOON_MS * Math.random(), () => this.refresh());
@@ -450,6 +507,33 @@ export class Client {
     void keepOnly(this.store, (group, channel) => this.list.get(group, channel) !== undefined);
   }
 
+  /** Messages leave the store also in channels that are not open, and in those that another tab has stored. */
+  private async watchStored(): Promise<void> {
+    const [places, isPruned] = await Promise.all([keptChannels(this.store), this.store.get(PRUNED)]);
+    const all = places.map((place) => this.channel(...place).removed);
+    for (const removed of all) removed.isWatched = true;
+    if (!isPruned) void Promise.all(all.map((removed) => removed.refresh())).then(() => this.store.set(PRUNED, !this.isClosed));
+  }
+
+  /** Each row of the list names the oldest entry that its channel keeps. */
+  private applyRetention(): void {
+    for (const { group, name, removed } of [...this.channels.values()]) {
+      const row = this.list.get(group, name);
+      if (row) removed.add(row.epoch, row.oldest);
+    }
+  }
+
+  /** The stored list has the text of last messages, which retention may have removed. */
+  private saveListIfCut({ group, rows, now_s }: ListNews): void {
+    if (this.isListSaving) return;
+    this.isListSaving = unpackNews(rows, Number(now_s)).some(({ channel, oldest }) => oldest > (this.list.get(group, channel)?.oldest ?? oldest));
+    if (!this.isListSaving) return;
+    this.host.after(SAVE_LIST_AFTER_MS, () => {
+      this.isListSaving = false;
+      void this.store.set(LIST, this.list.kept);
+    });
+  }
+
   /** Brings the list up to date, one question at a time. */
   private refresh(): void {
     this.isListOld = true;
@@ -458,16 +542,23 @@ export class Client {
     void (async () => {
       try {
         await this.restored;
+        await this.watchStored();
         while (this.isListOld) {
           this.isListOld = false;
-          const answer = await this.ask<List>('ReadList', { version: this.list.version, live: true }, Number.POSITIVE_INFINITY);
+          const answer = await this.ask<List>('ReadList', this.list.question(), Number.POSITIVE_INFINITY);
+          const rows = new Map([...this.channels.values()].map((one) => [one, this.list.get(one.group, one.name)]));
           // Taken in also when more has changed meanwhile: in a lively group something always has.
           const isMore = this.list.apply(answer);
           this.isListOld ||= isMore;
+          // Hiding a message changes the row of its channel, and there is no other notification.
+          for (const [one, row] of rows) if (one.removed.isWatched && row !== this.list.get(one.group, one.name)) void one.removed.refresh();
+          this.applyRetention();
           this.tell('list', this.list);
         }
-        await this.store.set(LIST, this.list.kept);
+        // Not awaited: a change that is announced meanwhile would be missed.
+        void this.store.set(LIST, this.list.kept);
         this.forget();
+        this.settings.repair();
       } catch {
         // The client is closed, or the cluster has no lists yet.
       } finally {

@@ -6,6 +6,9 @@ export const AVOIDED_MS = 60_000;
 /** The same for one that did not answer: it may be the network of this machine that was away. */
 export const SILENT_MS = 3_000;
 
+/** How long WebSocket is used alone after a WebTransport session that was silent. */
+export const FALLBACK_MS = 300_000;
+
 type Kind = Carrier['kind'];
 const KINDS: Kind[] = ['WebTransport', 'WebSocket'];
 
@@ -15,6 +18,7 @@ export class Edges {
   private readonly avoided = new Map<string, number>();
   private known: Record<Kind, string[]> = { WebTransport: [], WebSocket: [] };
   private chosen: Record<Kind, string | undefined> = { WebTransport: undefined, WebSocket: undefined };
+  private fallbackUntil = 0;
 
   constructor(private readonly now: () => number = () => performance.now()) {}
 
@@ -25,7 +29,8 @@ export class Edges {
       const among = good.length > 0 ? good : all;
       return among.slice(Math.floor(Math.random() * among.length)).slice(0, 1);
     };
-    const chosen = { edges: better(edges, (edge) => edge.url), webSockets: better(webSockets, (url) => url) };
+    const isFallback = webSockets.length > 0 && this.now() < this.fallbackUntil;
+    const chosen = { edges: better(isFallback ? [] : edges, (edge) => edge.url), webSockets: better(webSockets, (url) => url) };
     this.known = { WebTransport: edges.map((edge) => edge.url), WebSocket: webSockets };
     this.chosen = { WebTransport: chosen.edges[0]?.url, WebSocket: chosen.webSockets[0] };
     return chosen;
@@ -39,7 +44,14 @@ export class Edges {
 
   /** Neither way has led to the chosen edges. */
   silent(): void {
+    // If WebSocket was tried alone, WebTransport may be the only transport that works.
+    if (!this.chosen.WebTransport) this.fallbackUntil = 0;
     for (const kind of KINDS) this.leaveOut(kind, SILENT_MS);
+  }
+
+  /** A transport has opened and carried nothing. It would win the next race for a connection again. */
+  distrust(kind: Kind): void {
+    this.fallbackUntil = kind === 'WebTransport' ? this.now() + FALLBACK_MS : 0;
   }
 
   private leaveOut(kind: Kind, ms: number): void {

@@ -3,11 +3,13 @@ import { codeName, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import type { Position } from './model.ts';
 import { Receiver, type Told } from './receiving.ts';
-import type { Session } from './session.ts';
+import { FRAME_TRANSFER_MS, type Session } from './session.ts';
 import type { Deliver, Ended, Page, Subscribed } from './wire/schema.ts';
 
 /** Who is told. */
 export interface Follower {
+  /** Called before each `Subscribe`: at the start, and on every new connection. */
+  subscribing?(): void;
   /** It begins after this place, which is the head of the channel unless a position was given. */
   begun?(at: Position): void;
   /** `epoch` is that of the log that entries are from. */
@@ -42,6 +44,9 @@ export class Follow {
   private isLooking = false;
   private untold = 0;
   private isAcking = false;
+  /** The last entry that is known to exist, and when the subscription last made progress. */
+  private expected = 0;
+  private progressAt = 0;
 
   constructor(
     private readonly host: Host,
@@ -63,6 +68,7 @@ export class Follow {
     this.number = 0n;
     this.receiver.lost();
     const { group, channel } = this;
+    this.follower.subscribing?.();
     try {
       let said = await this.subscribe(session, this.last);
       if (this.last && said.start === 'Resumed' && Number(said.head - said.seq) > this.skips) {
@@ -77,6 +83,7 @@ export class Follow {
         this.follower.begun?.({ epoch: said.epoch, seq: Number(said.seq) });
       }
       this.receiver.subscribed(said, performance.now());
+      this.expect(Number(said.head));
       this.after();
     } catch (error) {
       if (this.isOver || session !== this.session) return;
@@ -99,7 +106,20 @@ export class Follow {
     });
   }
 
+  /** Entries up to this one exist, and are about to be delivered. */
+  expect(seq: number): void {
+    this.expected = seq;
+    this.progressAt = performance.now();
+  }
+
+  /** Whether a delivery is probably in transit. That expires: the missing entries may be for other users alone. */
+  get isReceiving(): boolean {
+    const { position } = this.receiver;
+    return position !== undefined && position.seq < this.expected && performance.now() < this.progressAt + FRAME_TRANSFER_MS;
+  }
+
   deliver(said: Deliver): void {
+    this.progressAt = performance.now();
     this.receiver.deliver(said, performance.now());
     this.after();
   }

@@ -1,6 +1,9 @@
 // Where connections and timers run. Browsers wake a hidden page once a minute, and an edge waits as long for a sign: a worker is woken in time.
 import { type Addresses, type Carrier, connect, type Heard } from './carriers.ts';
 
+/** A worker that has not answered by then is taken for missing: its `error` event may have fired before the client was made. */
+const WORKER_STARTS_WITHIN_MS = 5_000;
+
 /** What a client runs on. */
 export interface Host {
   /** Calls something after a time; returns how to give it up. */
@@ -45,15 +48,90 @@ export type Answered =
   | { is: 'open'; id: number; kind: Carrier['kind'] }
   | { is: 'failed'; id: number; reason: string }
   | { is: 'frame'; id: number; frame: Uint8Array }
+  | { is: 'progress'; id: number }
   | { is: 'closed'; id: number; code: number; reason: string };
 
-/** In a worker, whose script is `worker.js` of this package. */
-export function inWorker(worker: Worker): Host {
+/** The worker's side: returns the handler for the client's requests. */
+export function serve(host: Host, tell: (answered: Answered) => void): (asked: Asked) => void {
+  const timers = new Map<number, () => void>();
+  const carriers = new Map<number, Carrier>();
+  return (data) => {
+    const { id } = data;
+    switch (data.do) {
+      case 'timer':
+        timers.set(
+          id,
+          host.after(data.ms, () => {
+            timers.delete(id);
+            tell({ is: 'timer', id });
+          }),
+        );
+        break;
+      case 'give_up':
+        timers.get(id)?.();
+        timers.delete(id);
+        break;
+      case 'connect': {
+        const closed = (code: number, reason: string): void => {
+          carriers.delete(id);
+          tell({ is: 'closed', id, code, reason });
+        };
+        host
+          .connect(data.addresses, data.first, {
+            frame: (frame) => tell({ is: 'frame', id, frame: frame.slice() }),
+            progress: () => tell({ is: 'progress', id }),
+            closed,
+          })
+          .then(
+            (carrier) => {
+              carriers.set(id, carrier);
+              tell({ is: 'open', id, kind: carrier.kind });
+            },
+            (error: Error) => tell({ is: 'failed', id, reason: error.message }),
+          );
+        break;
+      }
+      case 'send':
+        carriers.get(id)?.send(data.frame);
+        break;
+      case 'close':
+        carriers.get(id)?.close(data.code, data.reason);
+        break;
+    }
+  };
+}
+
+/** In a worker, whose script is `worker.js` of this package. If that does not start, `failed` is called and the page takes over. */
+export function inWorker(worker: Worker, failed: (why: string) => void): Host {
   const timers = new Map<number, () => void>();
   const links = new Map<number, { heard: Heard; resolve(carrier: Carrier): void; reject(error: Error): void }>();
   let last = 0;
-  const ask = (asked: Asked): void => worker.postMessage(asked);
+  const page = here();
+  /** The requests made before the worker's first answer. */
+  let early: Asked[] | undefined = [];
+  let ask = (asked: Asked): void => {
+    early?.push(asked);
+    worker.postMessage(asked);
+  };
+  const takeOver = (): void => {
+    if (!early) return;
+    const requests = early;
+    early = undefined;
+    worker.onmessage = null;
+    worker.terminate();
+    ask = serve(page, take);
+    for (const asked of requests) ask(asked);
+    failed('the worker does not start: serve worker.js of @throng/client at the URL given to `new Worker`. Until then a hidden page may lose its connection');
+  };
+  page.after(WORKER_STARTS_WITHIN_MS, takeOver);
+  worker.onerror = takeOver;
   worker.onmessage = ({ data }: MessageEvent<Answered>) => {
+    early = undefined;
+    take(data);
+  };
+  // Provokes the first answer.
+  ask({ do: 'timer', id: 0, ms: 0 });
+  const take = (data: Answered): void => {
     if (data.is === 'timer') {
       const call = timers.get(data.id);
       timers.delete(data.id);
@@ -62,6 +140,7 @@ export function inWorker(worker: Worker): Host {
     const { id } = data;
     const link = links.get(id);
     if (data.is === 'frame') return link?.heard.frame(data.frame);
+    if (data.is === 'progress') return link?.heard.progress?.();
     if (data.is === 'open') {
       return link?.resolve({
         kind: data.kind,
@@ -89,6 +168,10 @@ export function inWorker(worker: Worker): Host {
       ask({ do: 'connect', id, addresses, first });
       return new Promise((resolve, reject) => links.set(id, { heard, resolve, reject }));
     },
-    end: () => worker.terminate(),
+    end() {
+      early = undefined;
+      worker.terminate();
+      page.end();
+    },
   };
 }

@@ -1,5 +1,7 @@
 // Messages that a store keeps, so that the next page shows something at once, and without a connection.
 import type { Entry } from './model.ts';
+import { Queues } from './queues.ts';
+import type { Removed } from './removed.ts';
 import type { Store } from './store.ts';
 
 /** The newest messages of a channel, without a gap. */
@@ -20,7 +22,11 @@ const CHANNELS = 'kept channels';
 type Place = [group: string, channel: string];
 
 const nameOf = ([group, channel]: Place): string => `messages ${group}\n${channel}`;
-const channelsOf = async (store: Store): Promise<Place[]> => ((await store.get(CHANNELS)) as Place[] | undefined) ?? [];
+/** Each update reads before it writes: two at once could restore messages that one of them has removed. */
+const updates = new Queues<Store>();
+
+/** The channels that have messages in the store. */
+export const keptChannels = async (store: Store): Promise<Place[]> => ((await store.get(CHANNELS)) as Place[] | undefined) ?? [];
 
 /** What was kept of a channel. */
 export async function kept(store: Store, ...of: Place): Promise<KeptMessages | undefined> {
@@ -28,25 +34,37 @@ export async function kept(store: Store, ...of: Place): Promise<KeptMessages | u
 }
 
 /** Keeps the messages of a channel. */
-export async function keep(store: Store, of: Place, messages: KeptMessages): Promise<void> {
-  const before = await channelsOf(store);
-  const last = before.at(-1);
-  if (!last || nameOf(last) !== nameOf(of)) {
-    const all = [...before.filter((one) => nameOf(one) !== nameOf(of)), of];
-    for (const old of all.splice(0, Math.max(0, all.length - CHANNELS_MAX))) await store.set(nameOf(old), undefined);
-    await store.set(CHANNELS, all);
-  }
-  await store.set(nameOf(of), messages);
+export function keep(store: Store, of: Place, messages: KeptMessages): Promise<void> {
+  return updates.run(store, async () => {
+    const before = await keptChannels(store);
+    const last = before.at(-1);
+    if (!last || nameOf(last) !== nameOf(of)) {
+      const all = [...before.filter((one) => nameOf(one) !== nameOf(of)), of];
+      for (const old of all.splice(0, Math.max(0, all.length - CHANNELS_MAX))) await store.set(nameOf(old), undefined);
+      await store.set(CHANNELS, all);
+    }
+    await store.set(nameOf(of), messages);
+  });
+}
+
+/** Deletes the stored messages of a channel that are hidden or removed by retention. */
+export function prune(store: Store, of: Place, removed: Removed): Promise<void> {
+  return updates.run(store, async () => {
+    const before = await kept(store, ...of);
+    if (!before) return;
+    const messages = before.messages.filter((one) => !removed.has(before.epoch, one.seq));
+    if (messages.length === before.messages.length) return;
+    const oldest = Math.max(before.oldest, removed.oldest);
+    await store.set(nameOf(of), messages.length > 0 ? { ...before, oldest, from: Math.max(before.from, oldest), messages } : undefined);
+  });
 }
 
 /** Gives up what was kept of other channels than some. */
-export async function keepOnly(store: Store, isWanted: (...of: Place) => boolean): Promise<void> {
-  const before = await channelsOf(store);
-  const lost = before.filter((one) => !isWanted(...one));
-  for (const one of lost) await store.set(nameOf(one), undefined);
-  if (lost.length > 0)
-    await store.set(
-      CHANNELS,
-      before.filter((one) => isWanted(...one)),
-    );
+export function keepOnly(store: Store, isWanted: (...of: Place) => boolean): Promise<void> {
+  return updates.run(store, async () => {
+    const before = await keptChannels(store);
+    const wanted = before.filter((one) => isWanted(...one));
+    for (const one of before) if (!wanted.includes(one)) await store.set(nameOf(one), undefined);
+    if (wanted.length < before.length) await store.set(CHANNELS, wanted);
+  });
 }

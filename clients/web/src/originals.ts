@@ -88,6 +88,18 @@ export class Originals {
     });
   }
 
+  /** Marks originals as gone and forgets their content; returns whether any had content. */
+  prune(isRemoved: (original: Original) => boolean): boolean {
+    let isChanged = false;
+    for (const original of this.all.values()) {
+      if (!isRemoved(original)) continue;
+      isChanged ||= original.entry !== undefined;
+      original.state = 'gone';
+      delete original.entry;
+    }
+    return isChanged;
+  }
+
   /** All of them, by channel and place. */
   get known(): Original[] {
     const order = (one: Original, other: Original): number => Number(one.number - other.number) || one.epoch - other.epoch || one.seq - other.seq;

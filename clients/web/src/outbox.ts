@@ -2,6 +2,7 @@
 import type { Client } from './client.ts';
 import { ThrongError } from './errors.ts';
 import type { Position } from './model.ts';
+import { Queues } from './queues.ts';
 import type { Outgoing, Store } from './store.ts';
 import type { Ack, Page } from './wire/schema.ts';
 
@@ -24,10 +25,13 @@ export interface Draft {
 const placeOf = ({ group, channel }: { group: string; channel: string }): string => `${group}\n${channel}`;
 
 /** Does something while no other tab does. */
-async function alone(name: string, work: () => Promise<void>): Promise<void> {
-  if (!name || typeof navigator === 'undefined' || !navigator.locks) return work();
+async function alone(name: string, work: () => Promise<void>, withoutLocks = work): Promise<void> {
+  if (!name || typeof navigator === 'undefined' || !navigator.locks) return withoutLocks();
   await navigator.locks.request(name, work);
 }
+
+/** Orders appends to a store where there are no Web Locks. */
+const appends = new Queues<Store>();
 
 /** The messages of all channels. */
 export class Outbox {
@@ -37,6 +41,8 @@ export class Outbox {
   private sending = new Map<string, boolean>();
   private waiters = new Map<bigint, (fate: Fate) => void>();
   private tabs: BroadcastChannel | undefined;
+  /** The messages of this tick, which are appended to the store together. */
+  private batch: { messages: Outgoing[]; stored: Promise<void> } | undefined;
 
   constructor(
     private readonly client: Client,
@@ -66,15 +72,37 @@ export class Outbox {
   async add(group: string, channel: string, body: Uint8Array, draft: Draft): Promise<Fate> {
     const key = crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
     const { contentType = '', quote, mentions = [] } = draft;
-    const message: Outgoing = { group, channel, order: Date.now() + Math.random(), key, firstAttemptMs: 0, body, contentType, mentions };
+    const message: Outgoing = { group, channel, order: Date.now(), key, firstAttemptMs: 0, body, contentType, mentions };
     if (quote) message.quote = quote;
     const fate = new Promise<Fate>((resolve) => this.waiters.set(key, resolve));
     this.all.push(message);
+    // Before the listeners, which may send as well.
+    const stored = this.append(message);
     this.changed();
-    await this.store.put(message);
+    await stored;
     this.tabs?.postMessage(message);
     void this.send(message);
     return fate;
+  }
+
+  /** Stores a message after all others. Its order comes from the store, under a lock that tabs get in call order: the clock may step back. */
+  private append(message: Outgoing): Promise<void> {
+    if (!this.batch) {
+      const messages: Outgoing[] = [];
+      const write = async (): Promise<void> => {
+        let last = (await this.store.outgoing()).reduce((most, one) => Math.max(most, one.order), 0);
+        // Not one that was discarded meanwhile.
+        const wanted = new Set(this.all);
+        for (const one of messages) one.order = last = Math.max(one.order, last + 1);
+        await Promise.all(messages.filter((one) => wanted.has(one)).map((one) => this.store.put(one)));
+      };
+      queueMicrotask(() => {
+        this.batch = undefined;
+      });
+      this.batch = { messages, stored: alone(this.name && `throng ${this.name} append`, write, () => appends.run(this.store, write)) };
+    }
+    this.batch.messages.push(message);
+    return this.batch.stored;
   }
 
   /** Sends a message again that was refused. */
@@ -124,6 +152,8 @@ export class Outbox {
 
   close(): void {
     this.tabs?.close();
+    // A message that is still being stored must not be posted to a closed channel, which throws.
+    this.tabs = undefined;
   }
 
   /** Sends what waits in the channel of a message, one after the other. */

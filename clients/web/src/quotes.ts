@@ -1,7 +1,7 @@
 // What the messages of a channel quote: messages that are loaded anyway, and others that are read alone (SPEC.md section 5.5).
 import { ThrongError } from './errors.ts';
 import { type Entry, entry } from './model.ts';
-import { Originals, type Wanted } from './originals.ts';
+import { type Original, Originals, type Wanted } from './originals.ts';
 import type { Timeline } from './timeline.ts';
 
 /** Stands for the channel itself, whose number clients need not know. */
@@ -19,6 +19,7 @@ export class Quotes {
     private readonly name: string,
     private readonly timeline: Timeline,
     private readonly read: Read,
+    private readonly isRemoved: (original: Original) => boolean,
     private readonly changed: () => void,
   ) {}
 
@@ -42,6 +43,11 @@ export class Quotes {
     void this.load();
   }
 
+  /** Forgets originals that are hidden or removed by retention; returns whether any was shown. */
+  prune(): boolean {
+    return this.originals.prune(this.isRemoved);
+  }
+
   /** What a message quotes; `undefined` if that is not there for the user, or not yet. */
   of(one: Entry): Entry | undefined {
     const quote = one.qualities?.quote;
@@ -56,6 +62,7 @@ export class Quotes {
     try {
       for (let [of] = this.originals.wanted; of; [of] = this.originals.wanted) {
         this.originals.read(of, (await this.ask(of)).map(entry));
+        this.prune();
         this.changed();
       }
     } catch {

@@ -2,7 +2,7 @@
 import type { Addresses, Carrier } from './carriers.ts';
 import { codeName, codeNumber, refusal, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
-import { decodeFrame, encodeFrame, type Message, Refused } from './wire/frames.ts';
+import { decodeFrame, encodeFrame, FRAME_BYTES_MAX, type Message, Refused } from './wire/frames.ts';
 import type { Intent, Messages, Welcome, Error as WireError } from './wire/schema.ts';
 
 /** What a session tells its client. */
@@ -11,6 +11,10 @@ export interface Events {
   heard(message: Message): void;
   /** Once, when the session is over. */
   closed(why: ThrongError): void;
+  /** Before that, if the transport opened and then carried nothing, or stopped doing so at once. */
+  silent(kind: Carrier['kind']): void;
+  /** Whether a delivery is in transit, which may be a large frame. */
+  isReceiving(): boolean;
 }
 
 /** Who opens it. */
@@ -32,8 +36,22 @@ const IN_FLIGHT_MAX = 60;
 const ANSWER_MS = 2_000;
 /** How long answers may take on a connection that is left. */
 const LEAVE_WITHIN_MS = 1_500;
+/** An edge answers `Hello` without the core. WebTransport that stays silent for so long gives way to WebSocket. */
+const FIRST_FRAME_WITHIN_MS = 4_000;
+/** The slowest link that is not taken for dead: 48 kbit/s, which leaves room for packet headers and loss at 64 kbit/s. */
+const BYTES_PER_MS_MIN = 6;
+/** How long the largest frame takes on that link. */
+export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
+/** A shorter transfer fits into the ordinary timeouts. */
+const LONG_TRANSFER_MS = 1_000;
+/** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
+const LARGE_RESPONSES = /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|Subscribe)$/;
 
 interface Waiting {
+  /** How long it and its response may block the connection on a slow link. */
+  transferMs: number;
+  /** Whether the connection has shown life since it was sent. */
+  isInTransit: boolean;
   frame(request: bigint): Uint8Array;
   resolve(answer: Message): void;
   reject(why: ThrongError): void;
@@ -49,6 +67,7 @@ export class Session {
   private judge: (() => void) | undefined;
   private judgedAt = 0;
   private heardAt = performance.now();
+  private firstHeardAt: number | undefined;
   private isOver = false;
   /** Why the session is left once it has its answers. */
   private leaving: ThrongError | undefined;
@@ -76,16 +95,20 @@ export class Session {
     try {
       session.carrier = await host.connect(addresses, first, {
         frame: (frame) => session.take(frame),
+        progress: () => session.alive(),
         closed: (code, reason) => session.over(session.why(code, reason)),
       });
     } catch (error) {
       throw new ThrongError('no_connection', `no connection: ${(error as Error).message}`, true);
     }
-    const late = host.after(WELCOME_WITHIN_MS, () => session.close(new ThrongError('no_answer', 'the edge does not open the session', true)));
+    const giveUp = (): void => session.close(new ThrongError('no_answer', 'the edge does not open the session', true));
+    const timers = [host.after(WELCOME_WITHIN_MS, giveUp)];
+    const hasFallback = session.kind === 'WebTransport' && addresses.webSockets.length > 0;
+    if (hasFallback) timers.push(host.after(FIRST_FRAME_WITHIN_MS, () => session.firstHeardAt ?? giveUp()));
     try {
       session.welcome = await welcomed;
     } finally {
-      late();
+      for (const cancel of timers) cancel();
       session.greet = undefined;
     }
     session.keep();
@@ -105,7 +128,8 @@ export class Session {
   ask<Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>): Promise<Message> {
     return new Promise((resolve, reject) => {
       if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection has ended', true));
-      this.queue.push({ frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
+      const transferMs = LARGE_RESPONSES.test(name) ? FRAME_TRANSFER_MS : 0;
+      this.queue.push({ transferMs, isInTransit: false, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
       this.fill();
     });
   }
@@ -135,8 +159,9 @@ export class Session {
   /** Ends the session. */
   close(why: ThrongError): void {
     if (this.isOver) return;
-    this.carrier.close(codeNumber(why.code), why.message);
+    // First, because a carrier may report its closing at once, with a less exact reason.
     this.over(why);
+    this.carrier.close(codeNumber(why.code), why.message);
   }
 
   private fill(): void {
@@ -147,6 +172,10 @@ export class Session {
       try {
         const frame = next.frame(this.last);
         const request = this.last;
+        // Twice: a message comes back to its sender as a delivery, possibly ahead of the `Ack`.
+        next.transferMs = Math.max(next.transferMs, (2 * frame.length) / BYTES_PER_MS_MIN);
+        // A ping behind a large frame waits for it. One ahead of it still finds a dead connection quickly.
+        if (next.transferMs > LONG_TRANSFER_MS && !this.judge) this.ping(ANSWER_MS + DOUBT_MS);
         this.waiting.set(request, next);
         this.carrier.send(frame);
         this.host.after(ANSWER_MS, () => {
@@ -175,14 +204,32 @@ export class Session {
     if (this.judge && this.judgedAt <= at) return;
     this.judge?.();
     this.judgedAt = at;
-    this.judge = this.host.after(within, () => this.close(new ThrongError('no_answer', 'the edge does not answer', true)));
+    this.judge = this.host.after(within, () => this.timeOut());
   }
 
-  private take(frame: Uint8Array): void {
-    // Whatever comes shows that the edge is there.
+  /** A ping is overdue. That ends the session, unless a large frame may still be ahead of it in either direction. */
+  private timeOut(): void {
+    // The longest transfer, not their sum: each one ends with a response, which restarts the clock.
+    const transfers = [...this.waiting.values()].filter((one) => one.isInTransit).map((one) => one.transferMs);
+    const transferMs = Math.max(this.events.isReceiving() ? FRAME_TRANSFER_MS : 0, ...transfers);
+    const left = transferMs > LONG_TRANSFER_MS ? DOUBT_MS + transferMs - this.quietMs : 0;
+    if (left > 0) this.judge = this.host.after(left, () => this.timeOut());
+    else this.close(new ThrongError('no_answer', 'the edge does not answer', true));
+  }
+
+  /** Any received byte shows that the edge is there. */
+  private alive(): void {
     this.judge?.();
     this.judge = undefined;
     this.heardAt = performance.now();
+    this.firstHeardAt ??= this.heardAt;
+    for (const one of this.waiting.values()) one.isInTransit = true;
+  }
+
+  private take(frame: Uint8Array): void {
+    // A connection that was given up may still drain.
+    if (this.isOver) return;
+    this.alive();
     try {
       const message = decodeFrame(frame);
       if (message) this.hear(message);
@@ -224,6 +271,10 @@ export class Session {
     if (this.isOver) return;
     this.isOver = true;
     this.judge?.();
+    const { firstHeardAt } = this;
+    const isSilent = firstHeardAt === undefined || (why.code === 'no_answer' && this.heardAt - firstHeardAt < WELCOME_WITHIN_MS);
+    // There is no carrier yet if it closes while it is being handed over.
+    if (isSilent && this.carrier) this.events.silent(this.kind);
     const ended = new ThrongError('closed', 'the connection has ended', true);
     for (const one of [...this.waiting.values(), ...this.queue]) one.reject(ended);
     this.waiting.clear();

@@ -41,73 +41,101 @@ export function memoryStore(): Store {
   };
 }
 
-const done = <T>(request: IDBRequest<T>): Promise<T> =>
-  new Promise((resolve, reject) => {
-    request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(request.error);
-  });
+type Table = 'kept' | 'outgoing';
+const TABLES: Table[] = ['kept', 'outgoing'];
 
-/** Keeps things in IndexedDB, in a database of this name. Where that fails, as on a full disk, things are kept in memory. */
+/** One request in a transaction of its own. Resolves at the commit: a full disk may be reported only then. */
+function transact<T>(database: IDBDatabase, table: Table, use: (store: IDBObjectStore) => IDBRequest<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const transaction = database.transaction(table, 'readwrite');
+    const request = use(transaction.objectStore(table));
+    transaction.oncomplete = () => resolve(request.result);
+    transaction.onabort = () => reject(transaction.error ?? new Error('the transaction was aborted'));
+  });
+}
+
+/**
+ * Keeps things in IndexedDB, in a database of this name, and reopens it when the browser has closed it.
+ * While that fails, as on a full disk, `failed` is called and things are kept in memory.
+ */
 export function indexedStore(name: string, failed: (why: string) => void = () => {}): Store {
-  const memory = memoryStore();
-  const opening = (async () => {
-    const request = indexedDB.open(name, 1);
-    request.onupgradeneeded = () => {
-      request.result.createObjectStore('kept');
-      request.result.createObjectStore('outgoing');
-    };
-    return done(request);
-  })();
-  // biome-ignore lint/suspicious/noExplicitAny: the type of a request's result is that of its answer
-  const within = async <T>(store: string, use: (store: IDBObjectStore) => IDBRequest<any>, instead: () => Promise<T>): Promise<T> => {
+  /** Writes that are not committed, by key; the value `undefined` deletes. Reads see them. */
+  const unsaved: Record<Table, Map<string, { value: unknown }>> = { kept: new Map(), outgoing: new Map() };
+  /** The outbox as last seen, so that newer messages do not overtake it while the database cannot be read. */
+  let outbox = new Map<string, Outgoing>();
+  let connection: Promise<IDBDatabase> | undefined;
+
+  const open = (): Promise<IDBDatabase> =>
+    new Promise((resolve, reject) => {
+      const request = indexedDB.open(name, 1);
+      request.onupgradeneeded = () => {
+        for (const table of TABLES) request.result.createObjectStore(table);
+        // The database may have been deleted under a running client.
+        for (const [key, value] of outbox) if (!unsaved.outgoing.has(key)) unsaved.outgoing.set(key, { value });
+      };
+      request.onerror = () => reject(request.error);
+      request.onsuccess = () => {
+        const database = request.result;
+        // An open connection would block the deletion of the database, as at sign-out.
+        database.onversionchange = () => database.close();
+        for (const table of TABLES) for (const key of unsaved[table].keys()) save(database, table, key).catch(() => {});
+        resolve(database);
+      };
+    });
+
+  /** Commits the latest write of a key, so that a retry never restores an older one. */
+  const save = async (database: IDBDatabase, table: Table, key: string): Promise<void> => {
+    const write = unsaved[table].get(key);
+    if (!write) return;
+    await transact<unknown>(database, table, (store) => (write.value === undefined ? store.delete(key) : store.put(write.value, key)) as IDBRequest);
+    if (unsaved[table].get(key) === write) unsaved[table].delete(key);
+  };
+
+  /** Runs an operation, and once more on a new connection if it fails; `undefined` if both attempts do. */
+  const attempt = async <T>(operation: (database: IDBDatabase) => Promise<T>, isRetry = false): Promise<T | undefined> => {
+    connection ??= open();
+    const used = connection;
     try {
-      const transaction = (await opening).transaction(store, 'readwrite');
-      const request = use(transaction.objectStore(store));
-      // Only then it is on the disk: a full one may say so at the very end.
-      await new Promise<void>((resolve, reject) => {
-        transaction.oncomplete = () => resolve();
-        transaction.onabort = () => reject(transaction.error ?? request.error ?? new Error('the disk is full'));
-      });
-      return request.result;
+      return await operation(await used);
     } catch (error) {
+      const isFull = (error as Error).name === 'QuotaExceededError';
+      if (!isFull && connection === used) {
+        connection = undefined;
+        used.then((database) => database.close()).catch(() => {});
+      }
+      if (!isFull && !isRetry) return attempt(operation, true);
       failed(`the browser does not keep it: ${(error as Error).message}`);
-      return instead();
+      return undefined;
     }
   };
+
+  const write = (table: Table, key: string, value: unknown): Promise<void> => {
+    unsaved[table].set(key, { value });
+    return attempt((database) => save(database, table, key));
+  };
+
   return {
-    get: (key) =>
-      within(
-        'kept',
-        (store) => store.get(key),
-        () => memory.get(key),
-      ),
-    set: async (key, value) =>
-      void (await within<unknown>(
-        'kept',
-        (store) => store.put(value, key),
-        () => memory.set(key, value),
-      )),
-    async outgoing() {
-      const all = await within<Outgoing[]>(
-        'outgoing',
-        (store) => store.getAll(),
-        async () => [],
-      );
-      return [...all, ...(await memory.outgoing())].sort((one, other) => one.order - other.order);
+    async get(key) {
+      const stored = await attempt((database) => transact<unknown>(database, 'kept', (store) => store.get(key)));
+      return (unsaved.kept.get(key) ?? { value: stored }).value;
     },
-    put: async (message) =>
-      void (await within<unknown>(
-        'outgoing',
-        (store) => store.put(message, String(message.key)),
-        () => memory.put(message),
-      )),
-    async remove(key) {
-      await memory.remove(key);
-      await within<unknown>(
-        'outgoing',
-        (store) => store.delete(String(key)),
-        async () => undefined,
-      );
+    set: (key, value) => write('kept', key, value),
+    async outgoing() {
+      const stored = await attempt((database) => transact<Outgoing[]>(database, 'outgoing', (store) => store.getAll()));
+      if (stored) outbox = new Map(stored.map((one) => [String(one.key), one]));
+      for (const [key, { value }] of unsaved.outgoing) {
+        if (value) outbox.set(key, value as Outgoing);
+        else outbox.delete(key);
+      }
+      return [...outbox.values()].sort((one, other) => one.order - other.order);
+    },
+    put(message) {
+      outbox.set(String(message.key), message);
+      return write('outgoing', String(message.key), message);
+    },
+    remove(key) {
+      outbox.delete(String(key));
+      return write('outgoing', String(key), undefined);
     },
   };
 }

@@ -29,6 +29,17 @@ export class Timeline {
   private waiting = new Map<number, Map<number, Entry>>();
   private sorted: Entry[] | undefined;
 
+  /** Messages for which `isRemoved` holds are never held; their positions count as loaded. */
+  constructor(private readonly isRemoved: (epoch: number, seq: number) => boolean = () => false) {}
+
+  /** Drops held messages that have been removed since; returns whether there were any. */
+  prune(): boolean {
+    const before = this.held.size;
+    for (const all of [this.held, this.waiting]) for (const seq of all.keys()) if (this.isRemoved(this.epoch, seq)) all.delete(seq);
+    this.sorted = undefined;
+    return this.held.size < before;
+  }
+
   /** Entries as they came. */
   deliver(said: Pick<Deliver, 'epoch' | 'prev' | 'entries' | 'oldest'>): void {
     this.enter(said.epoch);
@@ -200,8 +211,9 @@ export class Timeline {
   private take(entries: Entry[]): Entry[] {
     this.sorted = undefined;
     for (const one of entries) {
+      if (one.target > 0 && one.hole === 'retention') this.keepFrom(one.target + 1);
+      if (this.isRemoved(this.epoch, one.target || one.seq)) continue;
       if (one.target > 0) {
-        if (one.hole === 'retention') this.keepFrom(one.target + 1);
         const waiting = this.waiting.get(one.target) ?? new Map<number, Entry>();
         this.waiting.set(one.target, waiting.set(one.seq, one));
         this.catchUp(one.target);

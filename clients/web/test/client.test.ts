@@ -48,6 +48,7 @@ function library(entries: Messages['Page']['entries'], also: Parameters<typeof e
     const { name, fields } = asked;
     const head = (entries.at(-1)?.seq ?? 0n) + others();
     const place = { epoch: EPOCH, head, channel: 5n };
+    if (name === 'ReadHidden') say('Hidden', { request: fields.request, ...place });
     if (name === 'History') say('Page', { request: fields.request, ...place, entries });
     if (name === 'Subscribe')
       say('Subscribed', {

@@ -1,5 +1,5 @@
 // One channel: its messages, and what the user writes.
-import { type Channel, type Client, type Entry, type Outgoing, type Range, reactions, text } from '../../src/index.ts';
+import { type Channel, type Client, type Entry, type Outgoing, type Range, reactions, type ThrongError, text } from '../../src/index.ts';
 import { dayOf, gathered, h, hue, type Item, show, timeOf } from './dom.ts';
 import { scaled } from './picture.ts';
 import { titleOf } from './sidebar.ts';
@@ -52,7 +52,8 @@ export class Conversation {
   private isClosed = false;
   private quote: Entry | undefined;
   private edited: Entry | undefined;
-  private kept = '';
+  /** The draft that the cluster has; `undefined` after a save that failed, so that it is retried. */
+  private kept: string | undefined = '';
   private typists = new Map<string, number>();
 
   constructor(
@@ -184,7 +185,9 @@ export class Conversation {
   private async keepDraft(): Promise<void> {
     if (this.edited || this.box.value === this.kept) return;
     this.kept = this.box.value;
-    await this.channel.keepDraft(this.kept).catch(() => {});
+    await this.channel.keepDraft(this.kept).catch((error: ThrongError) => {
+      if (error.isTemporary) this.kept = undefined;
+    });
   }
 
   private drop(): void {

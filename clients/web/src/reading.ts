@@ -1,0 +1,66 @@
+// The read position of one channel. It only advances within a generation; another device starts the next one by moving it back (SPEC.md section 5.9).
+import type { Client } from './client.ts';
+import type { ReadUpTo } from './wire/schema.ts';
+
+const REPORT_EVERY_MS = 5_000;
+
+/** Reports how far the user has read. */
+export class ReadPosition {
+  private epoch = 0;
+  /** The generation that `seq` belongs to; `undefined` until the list or a response has given one. */
+  private generation: number | undefined;
+  private seq = 0;
+  private reported = 0;
+  private isThrottled = false;
+
+  constructor(
+    private readonly client: Client,
+    private readonly place: { group: string; channel: string },
+  ) {}
+
+  /** The user has seen everything up to an entry. */
+  advance(epoch: number, seq: number): void {
+    // Positions in another log do not apply to this one.
+    if (epoch !== this.epoch) [this.epoch, this.seq, this.reported] = [epoch, 0, 0];
+    const { list } = this.client;
+    const row = list.isCurrent ? list.get(this.place.group, this.place.channel) : undefined;
+    if (row) this.enter(row.generation);
+    if (seq <= this.seq) return;
+    this.seq = seq;
+    void this.throttle();
+  }
+
+  /** Sends the position unless the cluster has it, and retries until it is answered. */
+  async report(): Promise<void> {
+    const { epoch, seq, generation } = this;
+    if (seq <= this.reported) return;
+    const read = { ...this.place, epoch, seq: BigInt(seq), generation: generation ?? 0, back: false };
+    const stored = await this.client.ask<ReadUpTo>('MarkRead', read, Number.POSITIVE_INFINITY).catch(() => undefined);
+    if (epoch !== this.epoch) return;
+    if (stored) {
+      this.enter(stored.generation);
+      this.client.hasRead({ ...this.place, epoch: stored.epoch, seq: stored.seq, generation: stored.generation });
+    }
+    // A report made before any generation was known has guessed 0, and is repeated if that was wrong.
+    if (generation === undefined && stored && stored.generation > 0) return this.report();
+    // A position that was refused for good is not sent again either.
+    if ((generation ?? 0) === (this.generation ?? 0)) this.reported = Math.max(this.reported, seq);
+  }
+
+  /** A later generation voids the positions of earlier ones, reported or not. */
+  private enter(generation: number): void {
+    if (this.generation !== undefined && generation > this.generation) this.seq = this.reported = 0;
+    this.generation = Math.max(generation, this.generation ?? 0);
+  }
+
+  /** The first report goes at once, so that other devices see it; later ones are spaced. */
+  private async throttle(): Promise<void> {
+    if (this.isThrottled || this.seq <= this.reported) return;
+    this.isThrottled = true;
+    await this.report();
+    this.client.host.after(REPORT_EVERY_MS, () => {
+      this.isThrottled = false;
+      void this.throttle();
+    });
+  }
+}

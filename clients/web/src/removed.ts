@@ -1,0 +1,99 @@
+// Messages of one channel that must not be shown or stored: hidden by the user, or removed by retention (SPEC.md sections 5.7 and 5.8).
+import type { Client } from './client.ts';
+import type { Hidden } from './wire/schema.ts';
+
+/** How long received entries wait for the hidden set. Its shard may be down while the channel's shard works. */
+const HOLD_MAX_MS = 1_500;
+
+/** The removed messages of a channel, as far as they are known. Within an epoch the set only grows. */
+export class Removed {
+  /** The log that `oldest` and the hidden set refer to; 0 while none is known. */
+  epoch = 0;
+  /** Retention has removed the entries before this one. */
+  oldest = 1;
+  /** Whether the client has messages of the channel, so that the hidden set must be kept current. */
+  isWatched = false;
+  private readonly hidden = new Set<number>();
+  private reading: Promise<void> | undefined;
+  private isStale = false;
+  /** Actions that wait for the hidden set; `undefined` while they need not. */
+  private held: (() => void)[] | undefined;
+  private cancelHold = (): void => {};
+
+  constructor(
+    private readonly client: Client,
+    private readonly place: { group: string; channel: string },
+    private readonly changed: () => void,
+  ) {}
+
+  has(epoch: number, seq: number): boolean {
+    return epoch === this.epoch && (seq < this.oldest || this.hidden.has(seq));
+  }
+
+  /** Records the oldest entry that a log keeps, and hidden messages in it. */
+  add(epoch: number, oldest: number, hidden: number[] = []): void {
+    if (epoch < this.epoch || (oldest <= 1 && hidden.length === 0)) return;
+    if (epoch > this.epoch) {
+      [this.epoch, this.oldest] = [epoch, 1];
+      this.hidden.clear();
+    }
+    const isNew = oldest > this.oldest || hidden.some((seq) => !this.has(epoch, seq));
+    this.oldest = Math.max(this.oldest, oldest);
+    for (const seq of hidden) this.hidden.add(seq);
+    if (isNew) this.changed();
+  }
+
+  /** Reads the hidden set again. */
+  refresh(): Promise<void> {
+    this.isWatched = this.isStale = true;
+    this.reading ??= this.read();
+    return this.reading;
+  }
+
+  /** Reads the hidden set again, and delays `whenKnown` meanwhile: a hidden message is not to appear even briefly. */
+  hold(): void {
+    this.held ??= [];
+    void this.refresh();
+  }
+
+  /** Runs actions in call order, once the hidden set is known or has taken too long. */
+  whenKnown(action: () => void): void {
+    if (!this.held) return action();
+    if (this.held.push(action) === 1) this.cancelHold = this.client.host.after(HOLD_MAX_MS, () => this.release());
+  }
+
+  /** Loads entries of the channel, in parallel with the hidden set if that was never read. */
+  async load<T>(request: Promise<T>): Promise<T> {
+    if (!this.isWatched) this.hold();
+    const response = await request;
+    await new Promise<void>((resolve) => this.whenKnown(resolve));
+    return response;
+  }
+
+  private async read(): Promise<void> {
+    while (this.isStale) {
+      this.isStale = false;
+      // Refused if the user may not read the channel, or the cluster has no session shards: nothing is hidden then.
+      await this.readPages().catch(() => {});
+      this.release();
+    }
+    this.reading = undefined;
+  }
+
+  private async readPages(): Promise<void> {
+    for (let [after, epoch, more] = [0n, 0, true]; more; ) {
+      const page = await this.client.ask<Hidden>('ReadHidden', { ...this.place, after }, Number.POSITIVE_INFINITY);
+      this.add(page.epoch, 1, page.seqs.map(Number));
+      // A log that was rebuilt between two pages is read from its start (HI-5.8-M7).
+      const isRebuilt = after > 0n && page.epoch !== epoch;
+      [after, epoch, more] = isRebuilt ? [0n, 0, true] : [page.seqs.at(-1) ?? 0n, page.epoch, page.more && page.seqs.length > 0];
+    }
+  }
+
+  private release(): void {
+    const actions = this.held ?? [];
+    this.held = undefined;
+    this.cancelHold();
+    for (const action of actions) action();
+  }
+}

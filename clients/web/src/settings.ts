@@ -1,0 +1,101 @@
+// Pins, hidden channels and drafts: last-writer-wins values in the cluster (SPEC.md section 5.10).
+//
+// An edge executes concurrent requests in any order, so each value has one write in flight, and every attempt sends the latest call.
+// A request on an abandoned connection can still arrive after a later one. The protocol cannot fence it, so it is detected and undone.
+import type { Client } from './client.ts';
+import type { ThrongError } from './errors.ts';
+import { Queues } from './queues.ts';
+import type { KeepChannel } from './wire/schema.ts';
+
+/** How long an unanswered write may still take effect: twice the idle timeout of its connection. */
+const LATE_WITHIN_MS = 120_000;
+
+type Value = string | boolean;
+
+/** One call. */
+export interface Write {
+  value: Value;
+  fields: Partial<KeepChannel>;
+  /** Reads the value that the cluster has now. */
+  read(): Promise<Value | undefined>;
+}
+
+interface Setting {
+  latest: Write;
+  /** The last write that the cluster has confirmed. */
+  confirmed?: Write;
+  /** Calls that have not returned. */
+  calls: number;
+  /** Values of unanswered attempts, with the time until which each may still arrive. */
+  unanswered: Map<Value, number>;
+}
+
+/** The values that this client is writing, or has written lately. */
+export class Settings {
+  private readonly all = new Map<string, Setting>();
+  private readonly queues = new Queues<string>();
+
+  constructor(
+    private readonly client: Client,
+    private readonly withinMs: number,
+    private readonly written: (write: Write) => void,
+  ) {}
+
+  /** Resolves when the cluster has this value, or that of a later call. */
+  async set(key: string, write: Write): Promise<void> {
+    const setting = this.all.get(key) ?? { latest: write, calls: 0, unanswered: new Map() };
+    this.all.set(key, setting);
+    setting.latest = write;
+    setting.calls += 1;
+    const until = performance.now() + this.withinMs;
+    try {
+      await this.queues.run(key, () => this.flush(setting, until));
+    } finally {
+      setting.calls -= 1;
+      this.expire(key, setting);
+    }
+  }
+
+  /** The value of the latest call, while that is not confirmed. */
+  pending(key: string): Value | undefined {
+    const setting = this.all.get(key);
+    return setting?.calls ? setting.latest.value : undefined;
+  }
+
+  /** Rewrites values that a late request has overwritten. Called when the list is up to date, since every write changes the list. */
+  repair(): void {
+    for (const [key, setting] of this.all) {
+      this.expire(key, setting);
+      const { latest, unanswered } = setting;
+      const isSettled = (): boolean => setting.calls === 0 && setting.confirmed === latest;
+      if (!isSettled() || [...unanswered.keys()].every((value) => value === latest.value)) continue;
+      const check = async (): Promise<void> => {
+        const value = await latest.read();
+        if (isSettled() && value !== undefined && value !== latest.value && unanswered.delete(value)) await this.set(key, { ...latest });
+      };
+      // The call has returned long ago: there is no caller to report a failure to.
+      check().catch(() => {});
+    }
+  }
+
+  private async flush(setting: Setting, until: number): Promise<void> {
+    if (setting.confirmed === setting.latest) return;
+    await this.client.retry(async (session) => {
+      const write = setting.latest;
+      try {
+        await session.ask('KeepChannel', write.fields);
+      } catch (error) {
+        // An empty draft more likely comes from another device that has sent the text, which must not come back.
+        if ((error as ThrongError).isTemporary && write.value !== '') setting.unanswered.set(write.value, performance.now() + LATE_WITHIN_MS);
+        throw error;
+      }
+      setting.confirmed = write;
+      this.written(write);
+    }, until - performance.now());
+  }
+
+  private expire(key: string, setting: Setting): void {
+    for (const [value, until] of setting.unanswered) if (until < performance.now()) setting.unanswered.delete(value);
+    if (setting.calls === 0 && setting.unanswered.size === 0) this.all.delete(key);
+  }
+}
