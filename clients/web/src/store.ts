@@ -95,13 +95,15 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
   const attempt = async <T>(operation: (database: IDBDatabase) => Promise<T>, isRetry = false): Promise<T | undefined> => {
     connection ??= open();
     const used = connection;
+    let database: IDBDatabase | undefined;
     try {
-      return await operation(await used);
+      database = await used;
+      return await operation(database);
     } catch (error) {
-      const isFull = (error as Error).name === 'QuotaExceededError';
+      const isFull = database !== undefined && (error as Error).name === 'QuotaExceededError';
       if (!isFull && connection === used) {
         connection = undefined;
-        used.then((database) => database.close()).catch(() => {});
+        database?.close();
       }
       if (!isFull && !isRetry) return attempt(operation, true);
       failed(`the browser does not keep it: ${(error as Error).message}`);
