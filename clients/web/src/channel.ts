@@ -121,8 +121,9 @@ export class Channel {
 
   /** Drops removed messages from the timeline and from quotes. */
   prune(): void {
-    if ([this.timeline.prune(), this.quotes.prune()].includes(true)) this.tell();
-    else this.shareOldest();
+    const { timeline, removed } = this;
+    const isCut = this.head > 0 && timeline.epoch === removed.epoch && timeline.oldest < removed.oldest;
+    if ([isCut, timeline.prune(), this.quotes.prune()].includes(true)) this.tell();
   }
 
   get isOpen(): boolean {

@@ -112,7 +112,7 @@ export class Follow {
     this.progressAt = performance.now();
   }
 
-  /** Whether a delivery is probably in transit. That expires: the missing entries may be for other users alone. */
+  /** Whether a delivery is probably in transit. That expires, since a log may be rebuilt without the expected entries. */
   get isReceiving(): boolean {
     const { position } = this.receiver;
     return position !== undefined && position.seq < this.expected && performance.now() < this.progressAt + FRAME_TRANSFER_MS;

@@ -10,7 +10,7 @@ import puppeteer, { type Browser, type BrowserContext, type HTTPRequest, type Pa
 const BUILT = process.env['PAGE'];
 
 /** How long anything may take on a busy machine. */
-const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = 60_000;
 
 export async function launch(name: 'chrome' | 'firefox' = 'chrome'): Promise<Browser> {
   const executablePath = name === 'chrome' ? '/usr/bin/chromium' : '/usr/bin/firefox-esr';
@@ -162,6 +162,8 @@ async function answer(request: HTTPRequest, told: Told): Promise<void> {
   if (BUILT && type) return request.respond({ contentType: type, body: readFileSync(join(BUILT, pathname)) });
   const change = told[pathname];
   if (!change) return request.continue();
-  const truth = await fetch(request.url(), { method: request.method(), headers: request.headers(), body: request.postData() ?? null });
+  // Firefox gives no access to bodies, so that of a GET is not asked for.
+  const body = request.method() === 'GET' ? null : (request.postData() ?? null);
+  const truth = await fetch(request.url(), { method: request.method(), headers: request.headers(), body });
   await request.respond({ contentType: 'application/json', body: await change(truth) });
 }

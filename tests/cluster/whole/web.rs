@@ -54,7 +54,7 @@ fn script(args: &[&str], environment: &[(&str, &str)]) {
     );
 }
 
-/// Runs one of the tests with a browser, against a system of its own.
+/// Runs one of the tests with a browser, or all of a file for the name `.*`, against a system of its own.
 fn in_a_browser(file: &str, test: &str) {
     if !*PACKAGES || !throng_tools::has("chromium") {
         return;
@@ -68,7 +68,8 @@ fn in_a_browser(file: &str, test: &str) {
     let edge = up.wait_for_line("edge-1", START).expect("a table of nodes");
     let pid = edge.split_whitespace().nth(2).expect("a pid").to_owned();
     let link = up.wait_for_line("  http://localhost:", START).expect("a link");
-    let environment = [("LINK", link.trim()), ("EDGE_PID", &pid)];
+    let cluster = dir.path().to_str().expect("a path in UTF-8");
+    let environment = [("LINK", link.trim()), ("EDGE_PID", &pid), ("CLUSTER", cluster)];
     script(&["scripts/test.mjs", file, test], &environment);
 }
 
@@ -106,8 +107,21 @@ fn what_a_window_cannot_send_or_keep_is_not_lost() {
 }
 
 #[test]
+fn the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links() {
+    in_a_browser("sdk", ".*");
+}
+
+#[test]
 fn firefox_sends_and_receives() {
-    if !Path::new("/usr/bin/firefox-esr").exists() {
+    let has_firefox = Path::new("/usr/bin/firefox-esr").exists();
+    if std::env::var_os("THRONG_RELEASE_CHECKS").is_some_and(|value| value == "1") {
+        assert!(has_firefox, "the release checks need /usr/bin/firefox-esr");
+        assert!(
+            *PACKAGES && throng_tools::has("chromium"),
+            "the release checks need Node, npm and Chromium"
+        );
+    }
+    if !has_firefox {
         throng_tools::tell("Firefox is not installed");
         return;
     }
