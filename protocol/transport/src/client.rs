@@ -54,7 +54,7 @@ impl Trust {
         Self::with_alpn(rustls::RootCertStore::empty(), &[message::ALPN])
     }
 
-    #[cfg(any(test, feature = "bare"))]
+    #[cfg(any(all(test, feature = "server"), feature = "bare"))]
     pub(crate) fn crypto(&self) -> Arc<QuicClientConfig> {
         self.crypto.clone()
     }

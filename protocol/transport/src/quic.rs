@@ -14,7 +14,9 @@ use crate::link::{
 };
 use crate::socket::canonical;
 
-pub(crate) use carrier::{QuicCarrier, established};
+pub(crate) use carrier::QuicCarrier;
+#[cfg(feature = "server")]
+pub(crate) use carrier::established;
 
 /// TLS alert `no_application_protocol`.
 const ALERT_NO_ALPN: u8 = 120;

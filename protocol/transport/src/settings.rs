@@ -5,11 +5,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
+#[cfg(feature = "server")]
+use quinn::{AckFrequencyConfig, VarInt};
+use quinn::{IdleTimeout, MtuDiscoveryConfig, TransportConfig};
 use throng_protocol::limits::{IDLE_TIMEOUT_MS, LIVE_LANES};
 use throng_protocol::rate::Rate;
 
+#[cfg(feature = "server")]
 use crate::cluster::OpenWindows;
+#[cfg(feature = "server")]
 use crate::congestion::FilledWindows;
 
 /// Streams a client may open: one control stream, and room for later kinds. quinn allocates every
@@ -154,6 +158,7 @@ impl Default for NetworkLimits {
     }
 }
 
+#[cfg(feature = "server")]
 pub(crate) fn server_transport() -> Arc<TransportConfig> {
     let mut transport = base(idle(Duration::from_millis(u64::from(IDLE_TIMEOUT_MS))));
     let mut acks = AckFrequencyConfig::default();
@@ -200,6 +205,7 @@ fn client_config(keep_alive: Option<Duration>) -> TransportConfig {
     transport
 }
 
+#[cfg(feature = "server")]
 pub(crate) fn cluster_transport() -> Arc<TransportConfig> {
     let mut transport = base(idle(CLUSTER_IDLE_TIMEOUT));
     let mut acks = AckFrequencyConfig::default();

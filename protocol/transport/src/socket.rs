@@ -8,14 +8,16 @@ use std::time::Duration;
 use quinn::{ConnectionId, ConnectionIdGenerator, EndpointConfig};
 use rand::RngCore;
 use ring::hmac;
-use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::settings::RESET_INTERVAL;
 use crate::trains::TrainRuntime;
 
-/// Bytes the kernel may hold per socket and direction: bursts of a whole fan-out wait there. The
-/// kernel grants less if `net.core.rmem_max` or `wmem_max` is lower.
+/// Bytes the kernel may hold per socket and direction: bursts of a whole fan-out wait there. Linux
+/// grants less if `net.core.rmem_max` or `wmem_max` is lower.
 const SOCKET_BUFFER: usize = 4 * 1024 * 1024;
+/// The smallest buffer worth requesting; below it the system's default stays.
+const SOCKET_BUFFER_MIN: usize = 256 * 1024;
 /// Bytes of a connection id: enough that random ids never meet.
 pub(crate) const CID_BYTES: usize = 8;
 
@@ -58,8 +60,8 @@ fn open(addr: SocketAddr, shared: bool) -> io::Result<UdpSocket> {
     if addr.is_ipv6() {
         socket.set_only_v6(!addr.ip().is_unspecified())?;
     }
-    socket.set_recv_buffer_size(SOCKET_BUFFER)?;
-    socket.set_send_buffer_size(SOCKET_BUFFER)?;
+    grow_buffer(|bytes| socket.set_recv_buffer_size(bytes));
+    grow_buffer(|bytes| socket.set_send_buffer_size(bytes));
     if shared {
         socket.set_reuse_port(true)?;
     }
@@ -67,14 +69,26 @@ fn open(addr: SocketAddr, shared: bool) -> io::Result<UdpSocket> {
     Ok(socket.into())
 }
 
+/// Sets the largest buffer that the system accepts: macOS and iOS can refuse a size above `kern.ipc.maxsockbuf`, where Linux
+/// caps it.
+fn grow_buffer(mut set: impl FnMut(usize) -> io::Result<()>) {
+    let mut bytes = SOCKET_BUFFER;
+    while bytes >= SOCKET_BUFFER_MIN && set(bytes).is_err() {
+        bytes /= 2;
+    }
+}
+
 /// Sockets on one address, among which the system divides the peers. The first is bound alone, so that an
 /// address that is another's is refused, as if there were one socket.
+#[cfg(feature = "server")]
 pub(crate) fn bind_many(addr: SocketAddr, sockets: usize) -> Result<Vec<UdpSocket>, BindError> {
     let first = bind(addr)?;
     let addr = local_addr(&first)?;
     let failed = |source| BindError::new(addr, source);
     if sockets > 1 {
-        SockRef::from(&first).set_reuse_port(true).map_err(failed)?;
+        socket2::SockRef::from(&first)
+            .set_reuse_port(true)
+            .map_err(failed)?;
     }
     let mut bound = vec![first];
     while bound.len() < sockets {
@@ -93,6 +107,7 @@ pub(crate) fn bind_any() -> Result<UdpSocket, BindError> {
 pub(crate) struct ResetSecret(Arc<hmac::Key>);
 
 impl ResetSecret {
+    #[cfg(feature = "server")]
     pub(crate) fn new(private_key: &[u8]) -> Self {
         let root = hmac::Key::new(hmac::HMAC_SHA256, private_key);
         let derived = hmac::sign(&root, b"throng stateless reset");
@@ -121,6 +136,7 @@ pub(crate) fn endpoint(
 }
 
 /// The settings of an endpoint on a socket.
+#[cfg(feature = "server")]
 pub(crate) fn config_at(socket: &UdpSocket, secret: &ResetSecret) -> Result<EndpointConfig, BindError> {
     Ok(config(Some(secret), local_addr(socket)?))
 }
@@ -174,5 +190,22 @@ impl ConnectionIdGenerator for RandomCids {
 
     fn cid_lifetime(&self) -> Option<Duration> {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_buffer_size_is_halved_until_the_system_accepts_it() {
+        for (limit, expected) in [(usize::MAX, Some(4 << 20)), (3_700_000, Some(2 << 20)), (0, None)] {
+            let mut granted = None;
+            grow_buffer(|bytes| {
+                granted = (bytes <= limit).then_some(bytes);
+                granted.map(drop).ok_or(io::ErrorKind::OutOfMemory.into())
+            });
+            assert_eq!(granted, expected, "{limit}");
+        }
     }
 }

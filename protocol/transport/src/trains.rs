@@ -118,5 +118,5 @@ impl AsyncUdpSocket for TrainSocket {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "server"))]
 mod tests;

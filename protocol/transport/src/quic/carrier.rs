@@ -12,6 +12,7 @@ use rustls_pki_types::CertificateDer;
 
 use super::QuicLink;
 use crate::carrier::{Carrier, ConnectFailure, Established, Incoming};
+#[cfg(feature = "server")]
 use crate::cluster::dns_names;
 use crate::link::{Link, LinkClosed};
 use crate::socket::{self, BindError, canonical, unspecified};
@@ -38,6 +39,7 @@ impl QuicCarrier {
     }
 
     /// The same between nodes, which know each other by the names in their certificates.
+    #[cfg(feature = "server")]
     pub fn between_nodes(endpoint: quinn::Endpoint, client: quinn::ClientConfig) -> Self {
         Self {
             names: |leaf| dns_names(leaf).unwrap_or_default(),
@@ -46,6 +48,7 @@ impl QuicCarrier {
     }
 
     /// Connects and, if `server` is given, listens with other certificates from now on. Open connections go on.
+    #[cfg(feature = "server")]
     pub fn renew(&self, client: quinn::ClientConfig, server: Option<quinn::ServerConfig>) {
         *self.client.write() = Some(client);
         if server.is_some() {

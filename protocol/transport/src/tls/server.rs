@@ -1,0 +1,202 @@
+//! TLS for edges and core nodes: their certificates and keys, and the configurations for listeners and mutual TLS.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::crypto::CryptoProvider;
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::{RootCertStore, ServerConfig};
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use x509_parser::asn1_rs::{Any, Class};
+use x509_parser::prelude::{FromDer, Validity};
+
+use super::{TlsError, any_client_builder, config_error, load_certificates, read};
+use crate::in_use::Certificate;
+use crate::socket::ResetSecret;
+use crate::tls_session::ServerCrypto;
+
+/// A certificate chain and its key, as loaded.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    cert_path: PathBuf,
+    key_path: PathBuf,
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+}
+
+impl Identity {
+    pub(crate) fn load(cert: &Path, key: &Path) -> Result<Self, TlsError> {
+        let chain = load_certificates(cert)?;
+        check_validity(cert, &chain[0])?;
+        let pem = read(key)?;
+        let der =
+            PrivateKeyDer::from_pem_slice(&pem).map_err(|_| TlsError::NoKey { path: key.to_owned() })?;
+        Ok(Self {
+            cert_path: cert.to_owned(),
+            key_path: key.to_owned(),
+            chain,
+            key: der,
+        })
+    }
+
+    pub(crate) fn leaf(&self) -> &CertificateDer<'static> {
+        &self.chain[0]
+    }
+
+    pub(crate) fn certificate(&self) -> Certificate {
+        Certificate::new(self.leaf(), &self.chain)
+    }
+
+    /// The one of some CAs that this certificate is of.
+    pub(crate) fn issuer<'a>(
+        &self,
+        cas: &'a [CertificateDer<'static>],
+    ) -> Option<&'a CertificateDer<'static>> {
+        cas.iter()
+            .find(|ca| is_signed_by(self.leaf(), &self.chain[1..], ca))
+    }
+
+    pub(crate) fn cert_path(&self) -> &Path {
+        &self.cert_path
+    }
+
+    /// A secret that stays the same as long as the key does, and says nothing about it.
+    pub(crate) fn reset_secret(&self) -> ResetSecret {
+        ResetSecret::new(self.key.secret_der())
+    }
+
+    fn pair_error(&self, error: &rustls::Error) -> TlsError {
+        TlsError::Pair {
+            cert: self.cert_path.clone(),
+            key: self.key_path.clone(),
+            reason: error.to_string(),
+        }
+    }
+}
+
+/// The SHA-256 of the first certificate of a PEM file: by it browsers take a development certificate.
+pub fn fingerprint(path: &Path) -> Result<[u8; 32], TlsError> {
+    let chain = load_certificates(path)?;
+    let digest = ring::digest::digest(&ring::digest::SHA256, &chain[0]);
+    let mut bytes = [0; 32];
+    bytes.copy_from_slice(digest.as_ref());
+    Ok(bytes)
+}
+
+/// Whom this machine trusts.
+pub(crate) fn roots_of_this_machine() -> Result<RootCertStore, TlsError> {
+    let found = rustls_native_certs::load_native_certs();
+    let mut roots = RootCertStore::empty();
+    // Some machines have certificates that are no anchors, and go on without them.
+    if roots.add_parsable_certificates(found.certs).0 == 0 {
+        return Err(TlsError::NoAuthority);
+    }
+    Ok(roots)
+}
+
+/// For clients: the server's certificate only, tickets without state.
+pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerConfig, TlsError> {
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(config_error)?
+        .with_no_client_auth()
+        .with_single_cert(identity.chain.clone(), identity.key.clone_key())
+        .map_err(|error| identity.pair_error(&error))?;
+    config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
+    // Sealed tickets cost no memory here, spare a reconnecting crowd the signatures, and rule out
+    // early data, which rustls offers with stored sessions only.
+    config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(config_error)?;
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 1;
+    Ok(config)
+}
+
+/// [`tcp_config`] for clients over QUIC.
+pub(crate) fn server_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerCrypto, TlsError> {
+    let config = Arc::new(tcp_config(identity, alpn)?);
+    let quinn = QuicServerConfig::try_from(Arc::clone(&config)).map_err(config_error)?;
+    Ok(ServerCrypto::new(quinn, config))
+}
+
+/// Both sides of mutual TLS. Nothing is resumed, so that every connection checks certificates anew.
+pub(crate) fn mutual_configs(
+    identity: &Identity,
+    roots: RootCertStore,
+    alpn: &[u8],
+) -> Result<(QuicServerConfig, QuicClientConfig), TlsError> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider())
+        .build()
+        .map_err(config_error)?;
+    let mut server = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(config_error)?
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(identity.chain.clone(), identity.key.clone_key())
+        .map_err(|error| identity.pair_error(&error))?;
+    server.alpn_protocols = vec![alpn.to_vec()];
+    server.session_storage = Arc::new(NoServerSessionStorage {});
+    server.send_tls13_tickets = 0;
+    let mut client = any_client_builder(provider())?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
+        .map_err(|error| identity.pair_error(&error))?;
+    client.alpn_protocols = vec![alpn.to_vec()];
+    client.resumption = Resumption::disabled();
+    Ok((
+        QuicServerConfig::try_from(server).map_err(config_error)?,
+        QuicClientConfig::try_from(client).map_err(config_error)?,
+    ))
+}
+
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Whether a certificate is signed by a CA, directly or by others in between, and valid now, as a server's.
+pub(crate) fn is_signed_by(
+    leaf: &CertificateDer<'_>,
+    between: &[CertificateDer<'_>],
+    ca: &CertificateDer<'static>,
+) -> bool {
+    let mut roots = RootCertStore::empty();
+    let (Ok(()), Ok(parsed)) = (roots.add(ca.clone()), ParsedCertificate::try_from(leaf)) else {
+        return false;
+    };
+    let algorithms = provider().signature_verification_algorithms.all;
+    verify_server_cert_signed_by_trust_anchor(&parsed, &roots, between, UnixTime::now(), algorithms).is_ok()
+}
+
+/// When a certificate is valid (RFC 5280, section 4.1). What comes after that is not read: the code for it would be a fiftieth of the
+/// library for phones.
+fn validity(certificate: &[u8]) -> Option<Validity> {
+    let (_, certificate) = Any::from_der(certificate).ok()?;
+    let (_, signed) = Any::from_der(certificate.data).ok()?;
+    let (mut rest, first) = Any::from_der(signed.data).ok()?;
+    // The version may be left out. The serial number, the algorithm and the issuer follow.
+    let before = if first.class() == Class::ContextSpecific {
+        3
+    } else {
+        2
+    };
+    for _ in 0..before {
+        rest = Any::from_der(rest).ok()?.0;
+    }
+    Some(Validity::from_der(rest).ok()?.1)
+}
+
+fn check_validity(path: &Path, certificate: &CertificateDer<'_>) -> Result<(), TlsError> {
+    let validity = validity(certificate).ok_or_else(|| TlsError::NoCertificate {
+        path: path.to_owned(),
+    })?;
+    if validity.is_valid() {
+        return Ok(());
+    }
+    Err(TlsError::NotValidNow {
+        path: path.to_owned(),
+        from: validity.not_before.to_string(),
+        until: validity.not_after.to_string(),
+    })
+}
