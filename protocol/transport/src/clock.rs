@@ -1,10 +1,19 @@
 //! The time, as all parts of a process take it: the machine's clock without its leaps.
 
 use std::sync::LazyLock;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
+use rustix::time::{ClockId, clock_gettime};
 use throng_protocol::steady::Steady;
+
+/// A monotonic clock that keeps counting while the machine sleeps. `Instant` stops then, so waking up would look like a leap of
+/// the wall clock, and fresh tokens would be refused for minutes.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+const UPTIME: ClockId = ClockId::Boottime;
+/// On Apple's systems `CLOCK_MONOTONIC` counts sleep; `Instant` uses `CLOCK_UPTIME_RAW`, which does not.
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+const UPTIME: ClockId = ClockId::Monotonic;
 
 static STEADY: LazyLock<Mutex<Steady>> =
     LazyLock::new(|| Mutex::new(Steady::start(machine_ms(), passed_ms())));
@@ -21,17 +30,8 @@ fn machine_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Milliseconds since the machine has started, those in which it slept included.
-#[cfg(target_os = "linux")]
+/// Milliseconds since boot, sleep included.
 fn passed_ms() -> u64 {
-    let passed = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-    let (seconds, nanos) = (passed.tv_sec.unsigned_abs(), passed.tv_nsec.unsigned_abs());
-    seconds * 1_000 + nanos / 1_000_000
-}
-
-/// Milliseconds since this was asked first.
-#[cfg(not(target_os = "linux"))]
-fn passed_ms() -> u64 {
-    static BEGAN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
-    u64::try_from(BEGAN.elapsed().as_millis()).unwrap_or(u64::MAX)
+    let passed = Duration::try_from(clock_gettime(UPTIME)).unwrap_or_default();
+    u64::try_from(passed.as_millis()).unwrap_or(u64::MAX)
 }
