@@ -24,5 +24,7 @@ arch=$(uname -m | sed 's/x86_64/x86-64/; s/arm64/aarch64/')
 mkdir -p "$into/native/$os-$arch"
 bindgen generate --language kotlin --no-format --out-dir "$into/bindings" "$library"
 cp "$library" "$into/native/$os-$arch/"
-strip "$into/native/$os-$arch/$(basename "$library")"
+# Apple's strip refuses to remove the global symbols of a dynamic library.
+case $os in darwin) only=-x ;; *) only= ;; esac
+strip $only "$into/native/$os-$arch/$(basename "$library")"
 touch "$stamp"

@@ -18,7 +18,7 @@ for target in aarch64-apple-ios aarch64-apple-ios-sim aarch64-apple-darwin; do
         mv "$made/ThrongFFI.swift" Sources/ThrongFFI/
     }
     mkdir -p "$made/$target"
-    strip -S -o "$made/$target/libthrong_ffi.a" "$library"
+    strip -S -x -o "$made/$target/libthrong_ffi.a" "$library"
     set -- "$@" -library "$made/$target/libthrong_ffi.a" -headers "$made/headers"
 done
 xcodebuild -create-xcframework "$@" -output throng_ffi.xcframework

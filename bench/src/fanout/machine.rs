@@ -4,7 +4,6 @@
 use std::fs;
 
 use anyhow::{Context, Result, bail};
-use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
 /// Ticks a second of `/proc/PID/stat`: `USER_HZ`, the same on every Linux.
 const TICKS_PER_S: f64 = 100.0;
@@ -16,10 +15,31 @@ pub struct Halves {
     pub load: Vec<usize>,
 }
 
-/// The processors this process may use.
+/// The cores this thread may use.
+#[cfg(target_os = "linux")]
 pub fn all() -> Result<Vec<usize>> {
-    let set = sched_getaffinity(None).context("asking which processors may be used")?;
+    use rustix::thread::{CpuSet, sched_getaffinity};
+
+    let set = sched_getaffinity(None).context("reading the CPU affinity")?;
     Ok((0..CpuSet::MAX_CPU).filter(|cpu| set.is_set(*cpu)).collect())
+}
+
+#[cfg(target_os = "linux")]
+fn pin(cpus: &[usize]) -> Result<()> {
+    let mut set = rustix::thread::CpuSet::new();
+    cpus.iter().for_each(|cpu| set.set(*cpu));
+    rustix::thread::sched_setaffinity(None, &set).context("setting the CPU affinity")
+}
+
+/// The cores this thread may use, which only Linux reports.
+#[cfg(not(target_os = "linux"))]
+pub fn all() -> Result<Vec<usize>> {
+    bail!("this benchmark needs Linux: it pins processes to cores and reads /proc")
+}
+
+#[cfg(not(target_os = "linux"))]
+fn pin(_: &[usize]) -> Result<()> {
+    all().map(drop)
 }
 
 impl Halves {
@@ -39,12 +59,10 @@ impl Halves {
 
 /// Does something on certain processors, which a process that is started there keeps.
 pub fn on<R>(cpus: &[usize], work: impl FnOnce() -> Result<R>) -> Result<R> {
-    let before = sched_getaffinity(None).context("asking which processors may be used")?;
-    let mut set = CpuSet::new();
-    cpus.iter().for_each(|cpu| set.set(*cpu));
-    sched_setaffinity(None, &set).context("choosing processors")?;
+    let before = all()?;
+    pin(cpus)?;
     let done = work();
-    sched_setaffinity(None, &before).context("choosing processors")?;
+    pin(&before)?;
     done
 }
 
@@ -128,6 +146,7 @@ fn read(path: &str) -> Result<String> {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 
@@ -151,10 +170,8 @@ mod tests {
 
     #[test]
     fn work_is_done_where_it_is_told_and_the_thread_comes_back() {
-        let before = sched_getaffinity(None).unwrap();
-        let first = (0..CpuSet::MAX_CPU).find(|cpu| before.is_set(*cpu)).unwrap();
-        let there = on(&[first], || Ok(sched_getaffinity(None)?)).unwrap();
-        assert_eq!(there.count(), 1);
-        assert_eq!(sched_getaffinity(None).unwrap(), before);
+        let before = all().unwrap();
+        assert_eq!(on(&before[..1], all).unwrap(), before[..1]);
+        assert_eq!(all().unwrap(), before);
     }
 }

@@ -8,9 +8,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rand::Rng;
-use rustix::fd::OwnedFd;
-use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use rustix::process::{Pid, test_kill_process};
+use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep};
 
 use super::layout::{self, Layout, LockedFolder, Process};
@@ -77,7 +76,7 @@ fn free_at(port: u16) -> io::Result<SocketAddr> {
 #[derive(Debug)]
 pub struct Kept {
     _udp: Vec<UdpSocket>,
-    _tcp: Vec<OwnedFd>,
+    _tcp: Vec<TcpSocket>,
 }
 
 /// Holds each port for the protocol that its process does not use: [`free`] wants both. A port that somebody else has for
@@ -94,13 +93,12 @@ pub fn keep(layout: &Layout) -> Kept {
 }
 
 /// A socket that only has the port: whoever connects there is refused, as if there were none.
-fn hold_tcp(addr: SocketAddr) -> rustix::io::Result<OwnedFd> {
-    let family = match addr {
-        SocketAddr::V4(_) => AddressFamily::INET,
-        SocketAddr::V6(_) => AddressFamily::INET6,
-    };
-    let socket = rustix::net::socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-    rustix::net::bind(&socket, &addr)?;
+fn hold_tcp(addr: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    socket.bind(addr)?;
     Ok(socket)
 }
 
