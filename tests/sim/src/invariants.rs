@@ -169,7 +169,7 @@ pub fn broken(run: &Run) -> Vec<(Invariant, Violation)> {
 
 /// How late an edge may hear what has become of what it hands out: it is cut off or down for up to 2.5 s, and its
 /// connections may hang for as long before it finds another node.
-const HEARD_US: u64 = 7_000_000;
+pub(crate) const HEARD_US: u64 = 7_000_000;
 
 /// The log of a channel, which every run has at its end.
 fn log(run: &Run, channel: crate::history::Channel) -> Result<&crate::logs::ChannelLog, Violation> {

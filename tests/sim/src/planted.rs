@@ -62,6 +62,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("mention_outlives_edit", "mentions"),
     mistake("mention_outlives_message", "mentions"),
     mistake("mute_lost_by_leaving", "mutes"),
+    mistake("named_mention_lost", "mentions"),
     mistake("newcomers_mentioned", "mentions"),
     mistake("old_grant_is_final", "refusals"),
     mistake("old_report_counts", "unread"),
@@ -90,6 +91,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("ts_without_max", "ascending"),
     mistake("unquoted_still_told", "deleted"),
     mistake("vote_not_saved", "one_leader"),
+    mistake("wide_mention_lost", "mentions"),
 ];
 
 /// The mistake of a name.

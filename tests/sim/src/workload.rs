@@ -18,12 +18,16 @@ mod settling;
 use throng_protocol::ids::ClientMessageId;
 
 use crate::history::{Answer, Ask, BodyHash, Client, Event, Host, Op, Phase, Sub, What};
+use crate::invariants::HEARD_US;
 use crate::workload::known::Known;
 use crate::workload::player::Player;
 use crate::world;
 
 /// How long everybody has had nothing left to do when they ask for what may come a moment late.
 const MOMENT_US: u64 = 600_000;
+
+/// How long outboxes may take to deliver their backlog after an election.
+const RESENT_US: u64 = 2_000_000;
 
 /// What a driver does next for a client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,6 +61,8 @@ pub struct Workload {
     settling: bool,
     /// Since when everybody has had nothing left to do, in microseconds.
     rests_us: Option<u64>,
+    /// When the latest leader of any shard was elected, in microseconds.
+    elected_us: u64,
 }
 
 /// Numbers given out to players.
@@ -89,6 +95,7 @@ impl Workload {
             subs: 0,
             settling: false,
             rests_us: None,
+            elected_us: 0,
         }
     }
 
@@ -101,6 +108,7 @@ impl Workload {
     /// What a client does now. Steps are for at once; the driver asks again right after each.
     pub fn next(&mut self, client: Client, now_us: u64) -> Step {
         let looks_back = self.settling && self.has_rested(now_us);
+        let mentions_due = self.are_mentions_due(now_us);
         let mut numbers = Numbers {
             ops: &mut self.ops,
             subs: &mut self.subs,
@@ -109,7 +117,9 @@ impl Workload {
         if looks_back {
             player.looks_back = true;
             let wait = player.settle(now_us, &self.known, &mut numbers);
-            player.look_back(&self.known, &mut numbers).unwrap_or(wait)
+            player
+                .look_back(&self.known, mentions_due, &mut numbers)
+                .unwrap_or(wait)
         } else if self.settling {
             player.settle(now_us, &self.known, &mut numbers)
         } else {
@@ -131,6 +141,14 @@ impl Workload {
         rested
     }
 
+    /// Whether every mention of the run must have reached its inbox: outboxes deliver them asynchronously.
+    fn are_mentions_due(&self, now_us: u64) -> bool {
+        let delivered = self
+            .rests_us
+            .is_some_and(|since_us| since_us + HEARD_US <= now_us);
+        delivered && self.elected_us + RESENT_US <= now_us
+    }
+
     /// Takes notice of what was recorded.
     pub fn observe(&mut self, event: &Event) {
         if let Some((group, user)) = self.known.kicked(event) {
@@ -143,6 +161,7 @@ impl Workload {
         self.known.observe(event);
         match (event.host, &event.what) {
             (Host::World, What::Phase(Phase::Liveness)) => self.settling = true,
+            (_, What::LeaderChanged { .. }) => self.elected_us = event.at_us,
             (Host::Client(client), what) => {
                 self.players[usize::from(client.0)].observe(event.at_us, what, &self.known)
             }

@@ -202,7 +202,9 @@ fn write(
     };
     let Some(told) = told else {
         let key = keys::mention(&info.app, &info.group, at.index);
-        effects.put(key, &record(named.into_keys().collect()));
+        if !(planted!("wide_mention_lost") && at.index.is_multiple_of(8)) {
+            effects.put(key, &record(named.into_keys().collect()));
+        }
         (qualities.found.place, qualities.found.inboxes) = (at.index, Vec::new());
         return unmention(at.view, info, said.position, before, effects);
     };

@@ -1,6 +1,7 @@
 //! Where a user was mentioned by name: an inbox for each group, so that one in which much is said drives nothing out of
 //! another. In the order in which this shard heard of it.
 
+use throng_planted::planted;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Position, UserId};
 use throng_protocol::model::{KeptMentions, Mentions};
 
@@ -35,6 +36,9 @@ impl<'a> Inbox<'a> {
         mention: &MentionRecord,
         effects: &mut Effects,
     ) -> Result<(), ApplyError> {
+        if planted!("named_mention_lost") && index.is_multiple_of(8) {
+            return Ok(());
+        }
         let message = keys::user_mentioned(self.app, self.user, mention.number, mention.position);
         match read::<MentionedRecord>(self.view, &message)? {
             // It was modified, and mentions the user anew.

@@ -4,17 +4,18 @@
 //! The model knows when a membership, a role or a place in a user group must have begun and when it may have. A message
 //! from between is granted either way, and so is one that an edge may have passed on without having reached the
 //! management of its group.
+//!
+//! No mention is excused for being late: the workload sends its final queries only when all mentions are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{ClientMessageId, Seq};
-use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 
 use super::access::Access;
 use super::edits::{Edit, Edits};
 use super::fences::first_seen;
-use super::{HEARD_US, Invariant, Violation, log, roles};
-use crate::history::{Answer, Ask, Channel, Group, Mention, User, What};
+use super::{Invariant, Violation, log, roles};
+use crate::history::{Answer, Ask, Channel, Group, Mention, User};
 use crate::qualities::{self, SimQualities};
 use crate::run::{Asked, Run};
 use crate::world::{self, PRIVATE};
@@ -28,12 +29,6 @@ pub const INVARIANT: Invariant = Invariant {
 /// A send that is acked within this time was not passed on without an answer of management, for which an edge waits
 /// longer.
 const PROMPT_US: u64 = 1_000_000;
-
-/// How long a shard may be without a leader: longest where only a node with a wrong clock can be elected, and has to hand over.
-const LEADERLESS_US: u64 = 2 * HEARD_US;
-
-/// How long outboxes may take to reach a new leader with what has waited for it.
-const RESENT_US: u64 = 2_000_000;
 
 fn check(run: &Run) -> Result<(), Violation> {
     let edits = Edits::of(run)?;
@@ -74,15 +69,12 @@ struct Message {
     asked_us: u64,
     /// When it was there for certain.
     known_us: u64,
-    /// When whoever it means must find it. Of one that names users alone their inboxes hear later, by the outbox.
-    found_us: u64,
     /// It was sent while management could be reached.
     prompt: bool,
 }
 
 /// The messages that mention somebody.
 fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
-    let elections = session_elections(run);
     let mut sends: BTreeMap<_, &Asked> = BTreeMap::new();
     for (key, _, asked) in run.sends() {
         let first = sends.entry(key).or_insert(asked);
@@ -105,11 +97,6 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
             if let (1, true, Some(send)) = (stored.shown.kind, mentions(&said), send) {
                 let stored_at_once = matches!(send.answer(), Some(Answer::Acked { repeat: false, .. }));
                 let known_us = seen.get(&at).map_or(u64::MAX, |(at_us, _)| *at_us);
-                let found_us = if is_wide(&said) {
-                    known_us
-                } else {
-                    in_inboxes_us(known_us, &elections)
-                };
                 messages.push(Message {
                     channel,
                     seq: stored.seen.seq,
@@ -119,32 +106,12 @@ fn messages(run: &Run, edits: &Edits) -> Result<Vec<Message>, Violation> {
                     gone: stored.shown.hole != 0,
                     asked_us: send.at_us,
                     known_us,
-                    found_us,
                     prompt: stored_at_once && send.answered_us() - send.at_us < PROMPT_US,
                 });
             }
         }
     }
     Ok(messages)
-}
-
-/// When session shards, which hold the inboxes, got new leaders.
-fn session_elections(run: &Run) -> Vec<u64> {
-    let events = run.history.events().iter();
-    let elections = events.filter(
-        |event| matches!(event.what, What::LeaderChanged { shard, .. } if shard.0 > 2 * SHARDS_PER_PLANE_MAX),
-    );
-    elections.map(|event| event.at_us).collect()
-}
-
-/// When inboxes must have heard of a message. They hear nothing while their shard has no leader.
-fn in_inboxes_us(known_us: u64, elections: &[u64]) -> u64 {
-    let awaited = elections
-        .iter()
-        .filter(|at_us| at_us.saturating_sub(known_us) < LEADERLESS_US);
-    awaited
-        .map(|at_us| at_us + RESENT_US)
-        .fold(known_us.saturating_add(HEARD_US), u64::max)
 }
 
 /// What says whom a message mentions: its place, and its sender with the key.
@@ -235,8 +202,6 @@ struct Model {
     member: Begun,
     role: Begun,
     crew: Begun,
-    /// When the question was asked.
-    asked_us: u64,
     /// Whether the user may get into the private channel, which decides when the question is answered.
     may_enter: bool,
     /// Whether the user certainly does.
@@ -274,7 +239,6 @@ impl Model {
                 |asked| assigned(asked, false) || left(asked),
             ),
             crew: Begun::between(run, to_us, enlisted, left),
-            asked_us: span.0,
             may_enter: !access.certainly_not(span),
             enters: access.certainly(span),
         }
@@ -318,7 +282,7 @@ fn judge(messages: &[Message], model: &Model, told: &BTreeMap<(Channel, Seq), u8
         let must = ways
             .iter()
             .filter(|(_, since)| message.prompt && since.latest_us < message.asked_us)
-            .filter(|_| message.found_us < model.asked_us && (message.channel != PRIVATE || model.enters));
+            .filter(|_| message.channel != PRIVATE || model.enters);
         let must = must.fold(0, |bits, (bit, _)| bits | bit);
         if how & !may != 0 || must & !how != 0 {
             let user = model.user;
@@ -381,10 +345,7 @@ fn news(run: &Run, messages: &[Message], edits: &Edits) -> Result<(), Violation>
             let must = ways
                 .iter()
                 .any(|(_, since)| message.prompt && since.latest_us < message.asked_us);
-            if must
-                && message.found_us < model.asked_us
-                && !read.told.contains(&(message.channel, message.seq))
-            {
+            if must && !read.told.contains(&(message.channel, message.seq)) {
                 let text = format!("{client} has read all news and was never told of {message:?}");
                 return Err(Violation::at(last.event, text));
             }

@@ -1,9 +1,7 @@
-use throng_protocol::ids::ShardId;
-
 use super::super::story::{C0, D0, D1, D2, MESSAGE, Story, keyed, seen};
 use super::*;
 use crate::changes::{Deed, Shown};
-use crate::history::{Client, Host, Seen};
+use crate::history::{Client, Seen};
 
 const GROUP: Group = Group(0);
 const ALL: u8 = 1;
@@ -40,7 +38,6 @@ fn asks(story: &mut Story, client: Client, whole: bool, told: &[(u64, u8)]) {
 }
 
 fn is_fine(mut story: Story, told: &[(u64, u8)]) -> bool {
-    story.wait(HEARD_US);
     asks(&mut story, D1, true, told);
     story.judged(INVARIANT).is_ok()
 }
@@ -67,40 +64,6 @@ fn a_member_is_told_of_what_is_for_everybody_by_name_and_of_nothing_else() {
     }
     assert!(is_fine(story(said(other)), &[]));
     assert!(!is_fine(story(said(other)), &[(1, NAMED)]));
-    let mut soon = story(said(named));
-    asks(&mut soon, D1, true, &[]);
-    assert!(soon.judged(INVARIANT).is_ok(), "an inbox hears later");
-}
-
-#[test]
-fn an_inbox_may_hear_late_only_while_its_shard_gets_a_leader() {
-    let (message, session) = (ShardId(101), ShardId(201));
-    for (shard, elected_us, asked_us, fine) in [
-        (session, HEARD_US, 0, true),
-        (session, HEARD_US, RESENT_US, false),
-        (session, LEADERLESS_US, 0, false),
-        (message, HEARD_US, 0, false),
-    ] {
-        let mut story = Story::new();
-        story.join(D1);
-        says(&mut story, said(|said| said.users == [D1.user()]), false);
-        story.wait(elected_us);
-        story.event(
-            Host::Core(1),
-            What::LeaderChanged {
-                shard,
-                term: 2,
-                node: 1,
-            },
-        );
-        story.wait(asked_us);
-        asks(&mut story, D1, true, &[]);
-        assert_eq!(
-            story.judged(INVARIANT).is_ok(),
-            fine,
-            "{shard} {elected_us} {asked_us}"
-        );
-    }
 }
 
 #[test]

@@ -113,8 +113,8 @@ impl Player {
         self.ask(numbers, Ask::Enlist { group, user })
     }
 
-    /// What is left to be asked for when everything has been said: where the user was mentioned, all of it by one device,
-    /// and what each has not read yet; what the user has hidden; and what is unread.
+    /// The next of the final queries: hidden messages, unread counts, the list, and last the user's mentions (all of them on one
+    /// device, and the new ones on each).
     fn looks_back(&self, known: &Known) -> Option<Ask> {
         let of_group = |group: Group| {
             let speaks = self.client.twin().is_none_or(|twin| self.client < twin);
@@ -125,12 +125,11 @@ impl Player {
         let hidden = HIDES.iter().map(|channel| Ask::Hidden { channel: *channel });
         let reads = HIDES.iter().flat_map(|channel| reads(*channel));
         let listed = LISTED.map(|channel| Ask::Listed { channel });
-        let mut asks = world::groups()
-            .flat_map(of_group)
-            .chain(hidden)
+        let mut asks = hidden
             .chain(reads)
             .chain(listed)
-            .chain(self.lives(known));
+            .chain(self.lives(known))
+            .chain(world::groups().flat_map(of_group));
         asks.find(|ask| !self.looked_back.contains(ask))
     }
 
@@ -159,9 +158,15 @@ impl Player {
         HIDES.iter().map(live).chain([secret]).collect()
     }
 
-    /// The next of that.
-    pub fn look_back(&mut self, known: &Known, numbers: &mut Numbers<'_>) -> Option<Step> {
-        let ask = self.looks_back(known).filter(|_| self.in_flight.is_empty())?;
+    /// Sends the next of the final queries. Those for mentions wait until all mentions are due.
+    pub fn look_back(
+        &mut self,
+        known: &Known,
+        mentions_due: bool,
+        numbers: &mut Numbers<'_>,
+    ) -> Option<Step> {
+        let ask = self.looks_back(known).filter(|_| self.in_flight.is_empty());
+        let ask = ask.filter(|ask| mentions_due || !matches!(ask, Ask::Mentions { .. }))?;
         Some(self.ask(numbers, ask))
     }
 
