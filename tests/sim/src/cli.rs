@@ -62,7 +62,7 @@ struct Args {
     /// Begins with this one of them, and goes round.
     #[arg(long, requires = "planted_all", default_value_t = 0)]
     from: usize,
-    /// Looks for mistakes for so many seconds; what is left then counts as neither found nor missed.
+    /// Fails if the mistakes are not all found within so many seconds.
     #[arg(long, value_name = "SECONDS", requires = "planted_all")]
     within: Option<u64>,
     /// Prints reports as JSON, one a line.

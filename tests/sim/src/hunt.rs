@@ -178,8 +178,8 @@ impl FromStr for Part {
     }
 }
 
-/// Looks for every mistake of a part, beginning with one of them and going round; tells whether none was missed. What there was no time
-/// for is no miss.
+/// Looks for every mistake of a part, beginning with one of them and going round; returns whether all were found. Running
+/// out of time is a failure too.
 #[must_use]
 pub fn all(part: Part, from: usize, effort: &Effort) -> bool {
     let began = Instant::now();
@@ -204,7 +204,7 @@ pub fn all(part: Part, from: usize, effort: &Effort) -> bool {
     }
     println!("{:.1} s on the wall", began.elapsed().as_secs_f64());
     println!("{found} found, {missed} missed, {left} without time");
-    missed == 0
+    missed + left == 0
 }
 
 #[cfg(test)]
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_there_was_no_time_for_is_no_miss() {
+    fn running_out_of_time_is_a_failure() {
         let effort = Effort {
             seeds: 0..5,
             jobs: 1,
@@ -280,7 +280,7 @@ mod tests {
             hunt.to_string().ends_with("not found in the time that there was"),
             "{hunt}"
         );
-        assert!(all(Part::WHOLE, 3, &effort));
+        assert!(!all(Part::WHOLE, 3, &effort));
     }
 
     #[test]
