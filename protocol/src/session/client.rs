@@ -15,7 +15,7 @@
 //! send that is being retried can then not be overtaken, whichever edge or leader answers it;
 //! pipelining would need the server to refuse a later send while an earlier one is missing.
 //! Throughput of a user in one channel is one message per round trip, and channels are independent.
-//! Mutes of one member keep their order in the same way.
+//! Last-writer-wins requests (mutes, drafts, pins, marks as unread) keep their order in the same way.
 
 mod absence;
 mod calls;

@@ -1,9 +1,10 @@
 //! Which commands are carried out in the order of the calls, whoever answers them and however often each is tried.
 
-use super::operations::Task;
+use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};
+use crate::cluster::KeepChange;
 use crate::ids::{GroupId, UserId};
-use crate::message::{self, Change, CreateGroup, Join, Leave, Request, Send};
+use crate::message::{self, Change, CreateGroup, Join, Leave, MarkRead, Request, Send};
 
 /// What keeps an order of its own.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,20 +15,87 @@ pub(super) enum Line {
     Mute(GroupId, UserId),
     /// Whether the user itself is in a group.
     Own(GroupId),
+    /// Whether a channel is pinned.
+    Pin(Key),
+    /// Whether a channel is hidden from the list.
+    Hide(Key),
+    /// Writes and reads of a channel's draft.
+    Draft(Key),
+    /// Marking a channel as unread, and the changes of its read position that follow.
+    Unread(Key),
+    /// Marking all channels as read, and the marks as unread that follow.
+    AllRead,
 }
 
-impl Task {
-    pub(super) fn line(&self) -> Option<Line> {
-        let Self::Ask(request) = self else { return None };
-        match request {
+impl Operations {
+    /// The lines that a new command joins. It is sent when it is the first in all of them.
+    pub(super) fn lines_for(&self, task: &Task) -> Vec<Line> {
+        let Task::Ask(request) = task else {
+            return Vec::new();
+        };
+        vec![match request {
             Request::Send(Send { group, channel, .. }) | Request::Change(Change { group, channel, .. }) => {
-                Some(Line::Channel((group.clone(), channel.clone())))
+                Line::Channel((group.clone(), channel.clone()))
             }
-            Request::Mute(mute) => Some(Line::Mute(mute.group.clone(), mute.user.clone())),
+            Request::Mute(mute) => Line::Mute(mute.group.clone(), mute.user.clone()),
             Request::CreateGroup(CreateGroup { group, .. })
             | Request::Join(Join { group, .. })
-            | Request::Leave(Leave { group, .. }) => Some(Line::Own(group.clone())),
-            _ => None,
+            | Request::Leave(Leave { group, .. }) => Line::Own(group.clone()),
+            Request::KeepChannel(keep) => {
+                let key = (keep.group.clone(), keep.channel.clone());
+                match keep.change {
+                    KeepChange::Pin(_) => Line::Pin(key),
+                    KeepChange::Hide(_) => Line::Hide(key),
+                    KeepChange::Draft(_) => Line::Draft(key),
+                }
+            }
+            Request::ReadDraft(read) => Line::Draft((read.group.clone(), read.channel.clone())),
+            Request::MarkRead(mark) => return self.lines_for_mark(mark),
+            Request::MarkAllRead(_) => {
+                let unread = self.lines.keys().filter(|line| matches!(line, Line::Unread(_)));
+                return unread.cloned().chain([Line::AllRead]).collect();
+            }
+            _ => return Vec::new(),
+        }]
+    }
+
+    /// Positions that move forward commute, and an edge may take a second for each: they wait only for a mark as unread.
+    fn lines_for_mark(&self, mark: &MarkRead) -> Vec<Line> {
+        let line = Line::Unread((mark.group.clone(), mark.channel.clone()));
+        if mark.back {
+            let all_read = self.lines.contains_key(&Line::AllRead).then_some(Line::AllRead);
+            return all_read.into_iter().chain([line]).collect();
+        }
+        let goes_back =
+            |op: &OpId| matches!(self.task(*op), Some(Task::Ask(Request::MarkRead(mark))) if mark.back);
+        match self
+            .lines
+            .get(&line)
+            .is_some_and(|queued| queued.iter().any(goes_back))
+        {
+            true => vec![line],
+            false => Vec::new(),
+        }
+    }
+
+    /// A mark as unread has begun the next generation. The calls queued behind it could not know that generation, and the
+    /// cluster would ignore them as stale although they are the later ones.
+    pub(super) fn pass_generation_on(&mut self, op: OpId, answer: &message::ReadUpTo) {
+        let Some(Task::Ask(Request::MarkRead(mark))) = self.task(op) else {
+            return;
+        };
+        let (before, holds) = (mark.read.generation, answer.read);
+        if !mark.back || holds.position != mark.read.position || holds.generation != before.saturating_add(1)
+        {
+            return;
+        }
+        let line = Line::Unread((mark.group.clone(), mark.channel.clone()));
+        for queued in self.lines.get(&line).cloned().unwrap_or_default() {
+            if let Some(Task::Ask(Request::MarkRead(next))) = self.task_mut(queued)
+                && next.read.generation == before
+            {
+                next.read.generation = holds.generation;
+            }
         }
     }
 }

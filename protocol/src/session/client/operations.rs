@@ -63,6 +63,7 @@ enum State {
 #[derive(Debug)]
 struct Operation {
     task: Task,
+    lines: Vec<Line>,
     state: State,
     deadline_ms: u64,
     attempts: u32,
@@ -78,7 +79,7 @@ pub(super) struct Operations {
     last_id: u64,
     all: BTreeMap<OpId, Operation>,
     ready: BTreeSet<OpId>,
-    lines: BTreeMap<Line, VecDeque<OpId>>,
+    pub(super) lines: BTreeMap<Line, VecDeque<OpId>>,
     /// Those that were refused for the moment and are tried again.
     refused: BTreeSet<OpId>,
 }
@@ -90,6 +91,14 @@ impl Operations {
 
     pub(super) fn tasks(&self) -> impl Iterator<Item = &Task> {
         self.all.values().map(|operation| &operation.task)
+    }
+
+    pub(super) fn task(&self, op: OpId) -> Option<&Task> {
+        self.all.get(&op).map(|operation| &operation.task)
+    }
+
+    pub(super) fn task_mut(&mut self, op: OpId) -> Option<&mut Task> {
+        self.all.get_mut(&op).map(|operation| &mut operation.task)
     }
 
     /// Why the oldest command that is tried again was refused last.
@@ -106,14 +115,12 @@ impl Operations {
         }
     }
 
-    /// Whether nothing stands before it in its line.
+    /// Whether nothing stands before it in its lines.
     fn first_in_line(&self, op: OpId) -> bool {
-        match self.all.get(&op).map(|operation| &operation.task) {
-            Some(Task::Subscribe(_) | Task::Unsubscribe) | None => false,
-            Some(task) => task
-                .line()
-                .is_none_or(|line| self.lines.get(&line).and_then(|line| line.front()) == Some(&op)),
-        }
+        let is_first = |line| self.lines.get(line).and_then(VecDeque::front) == Some(&op);
+        self.all.get(&op).is_some_and(|operation| {
+            matches!(operation.task, Task::Ask(_)) && operation.lines.iter().all(is_first)
+        })
     }
 
     fn waiting(&self, op: OpId) -> bool {
@@ -152,14 +159,15 @@ impl Operations {
         let operation = self.all.remove(&op)?;
         self.ready.remove(&op);
         self.refused.remove(&op);
-        if let Some(key) = operation.task.line()
-            && let Some(line) = self.lines.get_mut(&key)
-        {
+        for key in &operation.lines {
+            let Some(line) = self.lines.get_mut(key) else {
+                continue;
+            };
             line.retain(|other| *other != op);
             match line.front().copied() {
                 Some(next) => self.ready_if_first(next),
                 None => {
-                    self.lines.remove(&key);
+                    self.lines.remove(key);
                 }
             }
         }
@@ -222,11 +230,17 @@ impl ClientMachine {
             _ => self.config.request_deadline_ms,
         };
         let deadline_ms = now_ms.saturating_add(patience_ms);
-        if let Some(line) = task.line() {
-            self.operations.lines.entry(line).or_default().push_back(op);
+        let lines = self.operations.lines_for(&task);
+        for line in &lines {
+            self.operations
+                .lines
+                .entry(line.clone())
+                .or_default()
+                .push_back(op);
         }
         let operation = Operation {
             task,
+            lines,
             state: State::Waiting,
             deadline_ms,
             attempts: 0,
@@ -270,7 +284,7 @@ impl ClientMachine {
     /// An answer from the server; one of the wrong kind ends the connection, and the command goes
     /// out again on the next.
     pub(super) fn answer_with(&mut self, op: OpId, answer: Message) {
-        let task = self.operations.all.get(&op).map(|operation| &operation.task);
+        let task = self.operations.task(op);
         let fits = match task {
             Some(Task::Ask(request)) => request.takes(&answer),
             _ => true,
@@ -283,6 +297,9 @@ impl ClientMachine {
             Some(Task::Ask(Request::Leave(leave))) => Some(leave.group.clone()),
             _ => None,
         };
+        if let Message::ReadUpTo(read) = &answer {
+            self.operations.pass_generation_on(op, read);
+        }
         self.answer(op, Ok(answer.into()));
         if let Some(group) = left {
             self.group_left(&group);
@@ -361,7 +378,7 @@ impl ClientMachine {
             let key = key.clone();
             self.answer(op, Err(error));
             self.withdraw(&key, op);
-        } else if operation.state == State::InFlight && operation.task.line().is_some() {
+        } else if operation.state == State::InFlight && !operation.lines.is_empty() {
             operation.state = State::Abandoned;
             let outcome = Err(error);
             self.events.push_back(ClientEvent::Answered { op, outcome });

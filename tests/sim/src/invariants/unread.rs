@@ -2,7 +2,7 @@
 //! nothing of the user's own, nothing that is for others, and nothing that is gone or hidden.
 //!
 //! Lists of all channels say the same. Who wants to read something again later has not read what comes after that place, whatever devices report
-//! that do not know of it yet; here none ever does.
+//! that do not know of it yet; here none ever does, but for calls that the same device makes before its own mark is answered.
 //!
 //! A list that is kept current may be some seconds old: it says what was so up to the last entry that it knows of. In the end it comes to know
 //! everything by itself.
@@ -76,6 +76,15 @@ fn all(run: &Run) -> impl Iterator<Item = UnreadAnswer<'_>> {
         })
 }
 
+/// Whether a read position was queued behind a mark as unread of the same device. It is the later call, and wins.
+fn follows_own_mark(run: &Run, read: &Asked, channel: Channel) -> bool {
+    run.ops.values().any(|mark| {
+        matches!(mark.ask, Ask::MarkUnread { channel: of, .. } if of == channel)
+            && mark.client == read.client
+            && (mark.at_us..=mark.ends_us()).contains(&read.at_us)
+    })
+}
+
 impl UnreadAnswer<'_> {
     fn user(&self) -> User {
         self.asked.client.user()
@@ -117,6 +126,7 @@ impl UnreadAnswer<'_> {
                     }
                     if self.may_have_come(other) {
                         most = most.max(upto);
+                        again.extend(follows_own_mark(run, other, channel).then_some(upto));
                     }
                 }
                 (Ask::Send { channel, .. }, Some(Answer::Acked { seq, .. }))

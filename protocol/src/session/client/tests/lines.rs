@@ -1,7 +1,8 @@
 //! The order in which a client's commands are carried out.
 
 use super::*;
-use crate::message::Fenced;
+use crate::cluster::{KeepChange, ReadUpTo};
+use crate::message::{Fenced, KeepChannel, MarkAllRead, MarkRead, ReadDraft, UNSENT};
 
 fn fenced(request: RequestId) -> Fenced {
     Fenced {
@@ -64,4 +65,134 @@ fn why_a_command_waits_is_known_until_it_is_answered() {
     let refused = error(request, Code::Unavailable);
     feed(&mut machine, 20_003, refused.clone());
     assert_eq!(machine.refusal(), Some(&refused));
+}
+
+fn keep(machine: &mut ClientMachine, name: &str, change: &KeepChange) {
+    let keep = KeepChannel {
+        request: UNSENT,
+        group: group(),
+        channel: channel(name),
+        change: change.clone(),
+    };
+    machine.ask(0, keep).unwrap();
+}
+
+/// The one request that has gone out, which is a `KeepChannel`.
+fn only_keep(machine: &mut ClientMachine) -> KeepChannel {
+    match &sent(machine)[..] {
+        [Message::KeepChannel(keep)] => keep.clone(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_draft_a_pin_and_a_hide_wait_for_the_one_before_across_retries_and_reconnects() {
+    for (first, last) in [
+        (KeepChange::Draft("text".into()), KeepChange::Draft(Bytes::new())),
+        (KeepChange::Pin(true), KeepChange::Pin(false)),
+        (KeepChange::Hide(at(1, 5)), KeepChange::Hide(Position::default())),
+    ] {
+        let mut machine = machine();
+        open(&mut machine, 0);
+        keep(&mut machine, "a", &first);
+        keep(&mut machine, "a", &last);
+        let request = only_keep(&mut machine).request;
+        feed(&mut machine, 1, error(request, Code::Unavailable));
+        machine.handle_timeout(5_000);
+        assert_eq!(only_keep(&mut machine).change, first);
+        machine.handle_disconnected(5_001);
+        open(&mut machine, 5_002);
+        let KeepChannel { request, change, .. } = only_keep(&mut machine);
+        assert_eq!(change, first);
+        feed(&mut machine, 5_003, Done { request });
+        assert_eq!(only_keep(&mut machine).change, last);
+    }
+}
+
+#[test]
+fn a_draft_holds_up_its_own_reads_and_nothing_else() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    keep(&mut machine, "a", &KeepChange::Draft("text".into()));
+    let request = only_keep(&mut machine).request;
+    let read = ReadDraft {
+        request: UNSENT,
+        group: group(),
+        channel: channel("a"),
+    };
+    machine.ask(0, read).unwrap();
+    keep(&mut machine, "b", &KeepChange::Draft("text".into()));
+    keep(&mut machine, "a", &KeepChange::Pin(true));
+    send(&mut machine, 0, "a", 1);
+    assert_eq!(sent(&mut machine).len(), 3);
+    feed(&mut machine, 1, Done { request });
+    assert!(matches!(sent(&mut machine)[..], [Message::ReadDraft(_)]));
+}
+
+fn read(generation: u32, seq: u64) -> ReadUpTo {
+    ReadUpTo {
+        position: at(1, seq),
+        generation,
+    }
+}
+
+fn mark(machine: &mut ClientMachine, read: ReadUpTo, back: bool) {
+    let mark = MarkRead {
+        request: UNSENT,
+        group: group(),
+        channel: channel("a"),
+        read,
+        back,
+    };
+    machine.ask(0, mark).unwrap();
+}
+
+/// Answers the one request that has gone out, a `MarkRead`, and returns its position.
+fn answer_mark(machine: &mut ClientMachine, read: ReadUpTo) -> ReadUpTo {
+    let [Message::MarkRead(mark)] = &sent(machine)[..] else {
+        panic!("one `MarkRead` is due");
+    };
+    let request = mark.request;
+    feed(machine, 1, message::ReadUpTo { request, read });
+    mark.read
+}
+
+#[test]
+fn read_positions_behind_a_mark_as_unread_take_the_generation_that_it_begins() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    mark(&mut machine, read(0, 8), false);
+    mark(&mut machine, read(0, 9), false);
+    assert_eq!(sent(&mut machine).len(), 2, "they commute");
+    mark(&mut machine, read(0, 5), true);
+    mark(&mut machine, read(0, 3), true);
+    mark(&mut machine, read(0, 7), false);
+    assert_eq!(answer_mark(&mut machine, read(1, 5)), read(0, 5));
+    assert_eq!(answer_mark(&mut machine, read(2, 3)), read(1, 3));
+    assert_eq!(answer_mark(&mut machine, read(2, 7)), read(2, 7));
+    // Another device has marked the channel first: both calls are stale.
+    mark(&mut machine, read(2, 1), true);
+    mark(&mut machine, read(2, 9), false);
+    answer_mark(&mut machine, read(3, 4));
+    assert_eq!(answer_mark(&mut machine, read(3, 4)), read(2, 9));
+}
+
+#[test]
+fn marking_everything_as_read_keeps_its_place_among_marks_as_unread() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    mark(&mut machine, read(0, 5), true);
+    let all = MarkAllRead {
+        request: UNSENT,
+        version: "v".into(),
+        news: Vec::new(),
+    };
+    machine.ask(0, all).unwrap();
+    mark(&mut machine, read(0, 3), true);
+    answer_mark(&mut machine, read(1, 5));
+    let [Message::MarkAllRead(MarkAllRead { request, .. })] = sent(&mut machine)[..] else {
+        panic!("one `MarkAllRead` is due");
+    };
+    feed(&mut machine, 2, Done { request });
+    assert_eq!(answer_mark(&mut machine, read(2, 3)), read(1, 3));
 }
