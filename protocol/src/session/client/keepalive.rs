@@ -7,8 +7,9 @@
 //! wake-up that is itself late (a frozen process, a sleeping machine) says nothing about the other side: the
 //! connection is probed again first.
 //!
-//! A ping waits after whatever was written before it, on a slow network after a large message for many seconds. The shell sees
-//! by the bytes of its link that acknowledgements come meanwhile, and says so: then the connection is not silent.
+//! A ping queues behind whatever was written before it, and so does its pong: on a slow network a large frame delays either by many
+//! seconds. The shell sees from the byte counter of its link that packets arrive meanwhile. Then the connection is not silent, and
+//! the wait for a frame is extended, up to `PONG_WAIT_BUSY_MS`.
 
 use std::ops::RangeInclusive;
 
@@ -16,8 +17,11 @@ use super::pace::Pace;
 use super::{ClientMachine, DisconnectReason, HANDSHAKE_TIMEOUT_MS, Phase, Reason};
 use crate::message::{Message, Ping};
 
-/// Milliseconds after a ping without any frame until a connection is dead: Centrifugo's 8 s.
+/// Milliseconds after a ping without any frame or packet until a connection is dead: Centrifugo's 8 s.
 pub const PONG_WAIT_MS: u64 = 8_000;
+
+/// The same while packets arrive and no frame does: the largest frame in each direction at 64 kbit/s.
+pub const PONG_WAIT_BUSY_MS: u64 = 60_000;
 
 /// Milliseconds a request waits in silence, at most, before a ping asks whether anybody is there.
 pub const PROBE_AFTER_MS: u64 = 2_000;
@@ -58,9 +62,21 @@ pub(super) struct KeepAlive {
 
 #[derive(Debug, Clone, Copy)]
 struct Asked {
+    since_ms: u64,
     late_at_ms: u64,
     dead_at_ms: u64,
     late: bool,
+}
+
+impl Asked {
+    /// When the connection turns silent or dead.
+    fn due_ms(&self) -> u64 {
+        match self.late {
+            true => self.dead_at_ms,
+            // After slow transfers the measured pong time may exceed the wait itself.
+            false => self.late_at_ms.min(self.dead_at_ms),
+        }
+    }
 }
 
 impl KeepAlive {
@@ -103,11 +119,12 @@ impl ClientMachine {
     }
 
     /// Something has come over the link since the last ping went out, and maybe no frame. A pong is late only when nothing has
-    /// come for as long again; `PONG_WAIT_MS` without a frame end the connection all the same.
+    /// come for as long again, and `PONG_WAIT_MS` begins anew; `PONG_WAIT_BUSY_MS` without a frame end the connection all the same.
     pub fn link_heard(&mut self, now_ms: u64) {
         let late_at_ms = now_ms + self.pong_late_ms();
         if let Some(asked) = &mut self.keepalive.asked {
             (asked.late, asked.late_at_ms) = (false, late_at_ms);
+            asked.dead_at_ms = (now_ms + PONG_WAIT_MS).min(asked.since_ms + PONG_WAIT_BUSY_MS);
         }
     }
 
@@ -162,10 +179,10 @@ impl ClientMachine {
         }
         let ping = Some((self.keepalive.ping_at_ms, Reason::Ping));
         let probe = self.probe_at_ms().map(|at_ms| (at_ms, Reason::Ping));
-        let silence = self.keepalive.asked.map(|asked| match asked.late {
-            true => (asked.dead_at_ms, Reason::Silence),
-            false => (asked.late_at_ms, Reason::Silence),
-        });
+        let silence = self
+            .keepalive
+            .asked
+            .map(|asked| (asked.due_ms(), Reason::Silence));
         [ping, probe, silence]
             .into_iter()
             .flatten()
@@ -211,6 +228,7 @@ impl ClientMachine {
         let keepalive = &mut self.keepalive;
         keepalive.ping_at_ms = now_ms + keepalive.interval_ms;
         keepalive.asked.get_or_insert(Asked {
+            since_ms: now_ms,
             late_at_ms: now_ms + late_ms,
             dead_at_ms: now_ms + PONG_WAIT_MS,
             late: false,

@@ -518,10 +518,10 @@ fn a_frame_that_is_not_finished_in_time_closes() {
     session.frame_begun(NOW + 1_000);
     // More of the same frame changes nothing.
     session.frame_begun(NOW + 15_000);
-    assert_eq!(session.poll_timeout(), Some((NOW + 21_000, Reason::Frame)));
-    session.handle_timeout(NOW + 20_999);
+    assert_eq!(session.poll_timeout(), Some((NOW + 31_000, Reason::Frame)));
+    session.handle_timeout(NOW + 30_999);
     assert!(!session.is_closed());
-    session.handle_timeout(NOW + 21_000);
+    session.handle_timeout(NOW + 31_000);
     assert_closed(&mut session, Code::Timeout);
 }
 
@@ -529,9 +529,9 @@ fn a_frame_that_is_not_finished_in_time_closes() {
 fn a_frame_that_is_finished_in_time_leaves_no_deadline() {
     let mut session = open();
     session.frame_begun(NOW + 1_000);
-    session.handle_frame(NOW + 20_999, &frame_of(Ping { nonce: 1 }));
+    session.handle_frame(NOW + 30_999, &frame_of(Ping { nonce: 1 }));
     assert!(matches!(session.poll_timeout(), Some((_, Reason::Idle))));
-    session.handle_timeout(NOW + 30_000);
+    session.handle_timeout(NOW + 40_000);
     assert!(!session.is_closed());
 }
 

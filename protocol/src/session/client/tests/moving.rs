@@ -74,11 +74,48 @@ fn an_edge_that_is_heard_below_the_frames_is_not_silent_and_still_has_to_answer(
     assert!(!machine.is_silent());
     machine.handle_timeout(now_ms + late_ms + 400);
     assert!(machine.is_silent(), "nothing more was heard");
-    let dead_ms = now_ms + ping_ms + keepalive::PONG_WAIT_MS;
-    machine.link_heard(dead_ms);
-    machine.handle_timeout(dead_ms);
-    let last = events(&mut machine).pop();
-    assert_eq!(last, Some(ClientEvent::Disconnect(DisconnectReason::Silent)));
+    let dead_ms = now_ms + ping_ms + keepalive::PONG_WAIT_BUSY_MS;
+    assert_eq!(until_dead(&mut machine, u64::MAX), dead_ms);
+}
+
+/// Runs the timers while packets, but no frames, arrive until `busy_until_ms`. Returns when the connection is given up.
+fn until_dead(machine: &mut ClientMachine, busy_until_ms: u64) -> u64 {
+    for _ in 0..1_000 {
+        let (now_ms, _) = machine.poll_timeout().unwrap();
+        if now_ms <= busy_until_ms {
+            machine.link_heard(now_ms);
+        }
+        machine.handle_timeout(now_ms);
+        if events(machine).contains(&ClientEvent::Disconnect(DisconnectReason::Silent)) {
+            return now_ms;
+        }
+    }
+    panic!("the connection is never given up");
+}
+
+#[test]
+fn a_link_that_dies_during_a_long_upload_is_given_up_after_the_usual_wait() {
+    let (mut machine, now_ms) = paced(&[20; 10]);
+    send(&mut machine, now_ms, "a", 1_000);
+    let last_packet_ms = now_ms + 20_000;
+    let dead_ms = until_dead(&mut machine, last_packet_ms);
+    assert_eq!(dead_ms, last_packet_ms + keepalive::PONG_WAIT_MS);
+}
+
+#[test]
+fn slow_pongs_do_not_delay_the_detection_of_a_dead_link() {
+    let (mut machine, mut now_ms) = paced(&[]);
+    for nonce in 1..=20 {
+        machine.handle_moved(now_ms);
+        now_ms += 20_000;
+        feed(&mut machine, now_ms, Pong { nonce, time_ms: 0 });
+    }
+    send(&mut machine, now_ms, "a", 1_000);
+    let waited_ms = until_dead(&mut machine, 0) - now_ms;
+    assert!(
+        waited_ms <= keepalive::PROBE_AFTER_MS + keepalive::PONG_WAIT_MS,
+        "{waited_ms}"
+    );
 }
 
 #[test]
