@@ -1,8 +1,9 @@
 //! Coming back to a channel after an absence, and reading what was left out.
 
-use throng_protocol::ids::{ChannelId, GroupId, Seq};
+use futures_util::future::join;
+use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
 use throng_protocol::limits::PAGE_ENTRIES_MAX;
-use throng_protocol::message::Direction;
+use throng_protocol::message::{Direction, History};
 use throng_protocol::timeline::Timeline;
 
 use crate::client::Client;
@@ -20,6 +21,7 @@ impl Client {
     /// [`Event::Reset`](crate::Event::Reset) says so, and the application loads the newest page: the entries before
     /// `to.seq.next()`.
     ///
+    /// Entries that retention has removed meanwhile leave the timeline.
     /// Messages from before the absence may have changed meanwhile: [`Self::refresh`] brings them up to date.
     pub async fn resume(
         &self,
@@ -39,7 +41,22 @@ impl Client {
     ) -> Result<Subscription, RequestError> {
         let held = timeline.with(|timeline| timeline.last());
         let from = held.map_or(From::Head, From::Position);
-        let subscription = self.begin(group, channel, from, reader).await?;
+        // `Subscribed` does not name the oldest entry. Every page does, also the empty one before the first entry.
+        let oldest = async {
+            held?;
+            let empty = History::at(group.clone(), channel.clone(), Seq(1), Direction::Before, 1);
+            let page = self.ask(empty).await.ok()?;
+            Some(Position {
+                epoch: page.epoch,
+                seq: page.oldest,
+            })
+        };
+        let (subscription, oldest) = join(self.begin(group, channel, from, reader), oldest).await;
+        let subscription = subscription?;
+        if let Some(oldest) = oldest {
+            self.keep_oldest(group, channel, oldest);
+            timeline.with(|timeline| timeline.kept_from(oldest.epoch, oldest.seq));
+        }
         let start = subscription.start();
         if held != Some(start) {
             let after = start.seq.next();

@@ -25,7 +25,7 @@ const TOGETHER_MAX: usize = 300;
 /// asked for.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A channel on a screen: its messages as they are now, on whichever device they were changed. [`Self::show`] has them at any time, and
+/// A channel on a screen: its messages as they are now, on whichever device they were changed or hidden. [`Self::show`] has them at any time, and
 /// [`Self::changed`] waits for the next change. A channel may be on several screens; when the last one is dropped, nothing is received any
 /// more.
 #[derive(Debug)]
@@ -85,7 +85,35 @@ impl Client {
             _task: AbortOnDropHandle::new(task),
         });
         chats.insert(key, Arc::downgrade(&followed));
+        drop(chats);
+        self.follow_removals();
         Ok(Chat::on(followed))
+    }
+
+    /// The chat of a channel, if one is open.
+    pub(crate) fn followed(&self, group: &GroupId, channel: &ChannelId) -> Option<Arc<Followed>> {
+        let chats = self.shared.chats.lock();
+        chats.get(&(group.clone(), channel.clone()))?.upgrade()
+    }
+
+    /// Removes messages from the chat of a channel, if one is open. It is redrawn only if it showed any of them.
+    pub(crate) fn remove_from_chat(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        remove: impl FnOnce(&mut Timeline),
+    ) {
+        let Some(followed) = self.followed(group, channel) else {
+            return;
+        };
+        let mut timeline = followed.screen.timeline.lock();
+        let before = timeline.rows().count();
+        remove(&mut timeline);
+        let has_changed = timeline.rows().count() != before;
+        drop(timeline);
+        if has_changed {
+            followed.screen.redraw();
+        }
     }
 }
 
@@ -158,11 +186,8 @@ impl Chat {
         let screen = &self.followed.screen;
         screen
             .client
-            .hide(&screen.group, &screen.channel, epoch, seqs.clone())
-            .await?;
-        screen.timeline.lock().hide(epoch, &seqs);
-        screen.redraw();
-        Ok(())
+            .hide(&screen.group, &screen.channel, epoch, seqs)
+            .await
     }
 }
 
@@ -183,9 +208,11 @@ async fn open(screen: &Screen) -> Result<Subscription, RequestError> {
             .client
             .resume_held(&screen.group, &screen.channel, &mut held, Reader::Chat);
         let (entries, hidden) = join(resumed, screen.hidden()).await;
-        // A timeline that holds nothing yet knows no log that these places could be of.
+        // Once more: the timeline and the store may have held another epoch when these answers came.
         for (epoch, seqs) in hidden {
-            screen.timeline.lock().hide(epoch, &seqs);
+            screen
+                .client
+                .keep_hidden(&screen.group, &screen.channel, epoch, &seqs);
         }
         match entries {
             Ok(entries) => return Ok(entries),

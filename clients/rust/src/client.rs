@@ -26,7 +26,8 @@ use crate::subscription::{From, Reader, Subscription};
 
 /// An id for a new message or change.
 fn new_id() -> ClientMessageId {
-    ClientMessageId::new(now_ms(), rand::random())
+    // The children of a fork inherit the state of the random generator.
+    ClientMessageId::new(now_ms(), rand::random::<u32>() ^ std::process::id())
 }
 
 /// A message is stored: committed by a quorum and on disk there.
@@ -140,6 +141,8 @@ pub struct Client {
     pub(crate) shared: Arc<Shared>,
     pub(crate) session: Session,
     pub(crate) store: Arc<dyn LocalStore>,
+    /// The SDK's own handle: the application does not wait for its requests, so their failures are no [`Trouble`](crate::Trouble).
+    pub(crate) is_internal: bool,
 }
 
 impl Client {
@@ -594,7 +597,11 @@ impl Client {
     pub async fn ask<A: Ask>(&self, ask: A) -> Result<A::Answer, RequestError> {
         let (reply, answer) = oneshot::channel();
         let asked = Asked::from(ask);
-        answer_of(self.command(Command::Ask { asked, reply }, answer).await?)
+        let command = match self.is_internal {
+            true => Command::Internal { asked, reply },
+            false => Command::Ask { asked, reply },
+        };
+        answer_of(self.command(command, answer).await?)
     }
 
     async fn command<T>(

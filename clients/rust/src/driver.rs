@@ -40,6 +40,7 @@ use crate::config::ClientConfig;
 use crate::error::{CloseReason, ConnectError, RequestError};
 use crate::inbox::Inbox;
 use crate::list_news::{Come, ListNews};
+use crate::removals::Removals;
 use crate::session::{State, Watched};
 use crate::signals::Listeners;
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, Subscription};
@@ -47,8 +48,8 @@ use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, Subscr
 use absence::Absence;
 use edges::Edges;
 use next::{Next, Returns};
+pub(crate) use reports::Noted;
 use reports::Reports;
-pub(crate) use reports::later;
 use sinks::Sink;
 use token::Token;
 
@@ -79,6 +80,11 @@ pub(crate) enum Command {
         reply: Answered<Ack>,
     },
     Ask {
+        asked: Asked,
+        reply: Answered<Answer>,
+    },
+    /// A request of the SDK itself.
+    Internal {
         asked: Asked,
         reply: Answered<Answer>,
     },
@@ -122,11 +128,12 @@ pub(crate) struct Shared {
     pub(crate) restored: Mutex<Vec<PendingSend>>,
     pub(crate) signals: Listeners,
     pub(crate) list_news: ListNews,
+    pub(crate) removals: Removals,
     pub(crate) progress: Arc<Progress>,
     /// The channels that are on screens.
     pub(crate) chats: Mutex<BTreeMap<Key, Weak<Followed>>>,
-    /// Places that the driver has not taken over, by channel; and whether the user has left the channel.
-    pub(crate) read: Mutex<BTreeMap<Key, (ReadUpTo, bool)>>,
+    /// Read positions that the driver has not taken over, by channel.
+    pub(crate) read: Mutex<BTreeMap<Key, Noted>>,
 }
 
 impl Shared {
@@ -171,6 +178,7 @@ enum Reply {
         reply: Answered<Ack>,
     },
     Ask(Answered<Answer>),
+    Internal(Answered<Answer>),
     Subscribe {
         key: Key,
         reader: Reader,
@@ -181,6 +189,13 @@ enum Reply {
         read: ReadUpTo,
     },
     Nobody,
+}
+
+impl Reply {
+    /// Whether the application does not wait for it: its failure is no trouble to show.
+    fn is_background(&self) -> bool {
+        matches!(self, Self::Report { .. } | Self::Internal(_))
+    }
 }
 
 /// Why a connection is left.
@@ -341,6 +356,8 @@ impl Driver {
     }
 
     fn end(&mut self, reason: &CloseReason) {
+        // The close has overtaken these calls. Their messages belong in the store, behind the earlier ones.
+        self.take_commands();
         let now_ms = self.now_ms();
         self.machine
             .abort(now_ms, &MachineError::Closed(reason.to_string()));
@@ -424,8 +441,14 @@ impl Driver {
                 }
                 ClientEvent::Disconnect(reason) => self.disconnect = Some(reason),
                 ClientEvent::Signalled(signal) => self.shared.signals.tell(signal),
-                ClientEvent::ListChanged => self.shared.list_news.note(),
-                ClientEvent::ListNews(news) => self.shared.list_news.hear(Come::News(news)),
+                ClientEvent::ListChanged => {
+                    self.shared.removals.note_changed();
+                    self.shared.list_news.note();
+                }
+                ClientEvent::ListNews(news) => {
+                    self.shared.removals.note_news(&news);
+                    self.shared.list_news.hear(Come::News(news));
+                }
                 ClientEvent::ListRead(read) => self.shared.list_news.hear(Come::Read(read)),
                 ClientEvent::Service {
                     serves,
@@ -437,8 +460,12 @@ impl Driver {
         self.take_reports();
         self.give_up_abandoned();
         self.flush_sinks();
-        // Nobody waits for a report of what was read.
-        let counts = |op| !matches!(self.replies.get(&op), Some(Reply::Report { .. }));
+        self.note_trouble();
+    }
+
+    /// Publishes why the application's requests wait.
+    fn note_trouble(&self) {
+        let counts = |op| !self.replies.get(&op).is_some_and(Reply::is_background);
         let refusal = self
             .machine
             .refusal_of(counts)
@@ -464,6 +491,7 @@ impl Driver {
             is_news
         });
         self.ever_welcomed = true;
+        self.shared.removals.note_changed();
         self.shared.list_news.note();
         self.attempts = 0;
         self.untrusted = 0;

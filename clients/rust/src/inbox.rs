@@ -13,8 +13,8 @@ use tokio::sync::Notify;
 use crate::driver::Command;
 
 /// Calls kept though their callers are gone. A message outlives the future that sent it; but an application that gives up
-/// on a client without a session, again and again, must not fill its memory.
-const LEFT_MAX: usize = 64;
+/// on a client without a session, again and again, must not fill its memory. As many as the default `requests_max`.
+const LEFT_MAX: usize = 1_024;
 
 /// The queue between the handles of a client and its driver.
 #[derive(Debug, Clone, Default)]
@@ -113,7 +113,8 @@ impl Inbox {
         }
     }
 
-    fn take(&self) -> Option<Command> {
+    /// The call that began first, if one waits.
+    pub(crate) fn take(&self) -> Option<Command> {
         let mut calls = self.0.calls.lock();
         let (_, call) = calls.waiting.pop_first()?;
         calls.left -= usize::from(call.left);

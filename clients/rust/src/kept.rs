@@ -1,7 +1,7 @@
 //! What the local store keeps of channels, and reads of it without a network.
 
 use throng_protocol::channel_list::ChannelList;
-use throng_protocol::ids::{ChannelId, Epoch, GroupId, Seq};
+use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq};
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::{Client, Page};
@@ -45,10 +45,54 @@ impl Client {
         }
     }
 
+    /// Takes hidden messages out of the store, and then off the screen.
     pub(crate) fn keep_hidden(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
+        if seqs.is_empty() {
+            return;
+        }
         if self.store.keeps_entries() {
             noted(self.store.save_hidden(group, channel, epoch, seqs));
         }
+        self.remove_from_chat(group, channel, |timeline| {
+            // The first page may still be on its way.
+            if timeline.last().is_none() && timeline.epoch() < epoch {
+                *timeline = Timeline::new(epoch);
+            }
+            timeline.hide(epoch, seqs);
+        });
+    }
+
+    /// Takes the entries before the oldest one that retention has left out of the store, and then off the screen.
+    pub(crate) fn keep_oldest(&self, group: &GroupId, channel: &ChannelId, oldest: Position) {
+        if oldest.seq <= Seq(1) {
+            return;
+        }
+        if self.stored_epoch(group, channel) == Some(oldest.epoch) {
+            let last_removed = Seq(oldest.seq.0 - 1);
+            let page = Page {
+                channel: ChannelNumber(0),
+                epoch: oldest.epoch,
+                prev: last_removed,
+                head: last_removed,
+                entries: Vec::new(),
+                oldest: oldest.seq,
+            };
+            noted(self.store.save_page(group, channel, page));
+        }
+        self.remove_from_chat(group, channel, |timeline| {
+            timeline.kept_from(oldest.epoch, oldest.seq)
+        });
+    }
+
+    /// The epoch of the stored entries of a channel, if there are any.
+    pub(crate) fn stored_epoch(&self, group: &GroupId, channel: &ChannelId) -> Option<Epoch> {
+        if !self.store.keeps_entries() {
+            return None;
+        }
+        let epoch = self.store.epoch(group, channel);
+        epoch
+            .inspect_err(|error| tracing::warn!(%error, "the local store cannot be read"))
+            .ok()?
     }
 
     pub(crate) fn keep_list(&self, list: &ChannelList) {

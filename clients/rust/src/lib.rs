@@ -32,6 +32,7 @@ mod listing;
 mod mentions;
 pub mod reactions;
 mod refresh;
+mod removals;
 mod rights;
 mod session;
 mod signals;

@@ -146,13 +146,18 @@ impl Client {
             watched,
         )?;
         tokio::spawn(driver.run());
-        Ok(Self {
+        let client = Self {
             commands,
             controls,
             shared,
             session,
             store,
-        })
+            is_internal: false,
+        };
+        if client.store.keeps_entries() {
+            client.follow_removals();
+        }
+        Ok(client)
     }
 
     /// Waits until the session is open; an error says why it never will be.

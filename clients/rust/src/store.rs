@@ -99,7 +99,7 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
-    /// Keeps what the user has hidden.
+    /// Records the messages that the user has hidden, and erases their content.
     fn save_hidden(
         &self,
         group: &GroupId,
@@ -121,6 +121,25 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
     ) -> Result<(), StoreError> {
         let _ = (group, channel, timeline, before);
         Ok(())
+    }
+
+    /// The epoch of the stored entries of a channel; `None` if there are none.
+    fn epoch(&self, group: &GroupId, channel: &ChannelId) -> Result<Option<Epoch>, StoreError> {
+        let mut timeline = Timeline::default();
+        self.fill(group, channel, &mut timeline, Seq(0))?;
+        Ok(timeline.last().map(|last| last.epoch))
+    }
+
+    /// Stores an opaque checkpoint, after everything that was saved before: hides and retention up to there have been applied to the
+    /// store. Without one, each start checks all stored channels.
+    fn save_checkpoint(&self, checkpoint: &[u8]) -> Result<(), StoreError> {
+        let _ = checkpoint;
+        Ok(())
+    }
+
+    /// The last checkpoint; empty if there is none.
+    fn load_checkpoint(&self) -> Result<Vec<u8>, StoreError> {
+        Ok(Vec::new())
     }
 
     /// Keeps the list of channels, in place of the one before.

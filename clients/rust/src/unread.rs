@@ -5,8 +5,7 @@ use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::{GroupTotal, MarkRead, ReadTotals, ReadUnread, UNSENT, UnreadChannel};
 
 use crate::client::Client;
-use crate::driver::Command;
-use crate::driver::later;
+use crate::driver::{Command, Noted};
 use crate::error::RequestError;
 
 /// What the user has not read of channels of a group.
@@ -58,21 +57,29 @@ impl Client {
     /// place alone; what it has not answered is told again, also after it was away. `read` has the generation that [`Self::unread`] or the
     /// list has told last. If another device has marked messages as unread since, only what is read after that counts.
     pub fn has_read(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
-        self.note_read(group, channel, read, false);
+        self.note(group, channel, |noted| noted.read(read));
     }
 
     /// The same, told at once: for when the user leaves the channel or hides the window.
     pub fn has_left(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
-        self.note_read(group, channel, read, true);
+        self.note(group, channel, |noted| {
+            noted.read(read);
+            noted.left = true;
+        });
     }
 
-    fn note_read(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo, at_once: bool) {
+    /// [`Self::has_read`] for SDKs in other languages, whose applications pass no generation: that of `read` is only a lower bound.
+    #[doc(hidden)]
+    pub fn has_read_in_any_generation(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
+        self.note(group, channel, |noted| {
+            noted.read(read);
+            noted.any_generation = true;
+        });
+    }
+
+    fn note(&self, group: &GroupId, channel: &ChannelId, call: impl FnOnce(&mut Noted)) {
         let key = (group.clone(), channel.clone());
-        {
-            let mut waiting = self.shared.read.lock();
-            let held = waiting.entry(key).or_insert((read, at_once));
-            *held = (later(held.0, read), held.1 || at_once);
-        }
+        call(self.shared.read.lock().entry(key).or_default());
         // Only wakes the driver: when it is awake already, it looks by itself.
         self.commands.leave(Command::Report);
     }
@@ -97,6 +104,7 @@ impl Client {
         channel: &ChannelId,
         read: ReadUpTo,
     ) -> Result<ReadUpTo, RequestError> {
+        self.note(group, channel, |noted| noted.mark_unread(read.generation));
         self.report(group, channel, read, true).await
     }
 

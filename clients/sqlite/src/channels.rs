@@ -1,5 +1,6 @@
 //! Channels: how far they were read, and their entries.
 
+use bytes::Bytes;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use throng_client::{
     ChannelId, Entry, Epoch, GroupId, Held, Page, Place, Position, Seq, Stale, StoreError, Stretches,
@@ -17,6 +18,9 @@ const PAGE: u32 = 300;
 
 /// Entries of a channel between two looks at how many there are.
 const LOOKED_AT: u64 = 512;
+
+/// The highest seq that SQLite's signed integers hold.
+const LAST: Seq = Seq(i64::MAX.cast_unsigned());
 
 /// A channel's row.
 struct Channel {
@@ -107,6 +111,21 @@ pub fn forget(connection: &Connection, group: &GroupId, channel: &ChannelId) -> 
     Ok(())
 }
 
+/// The epoch of a channel of which entries are stored.
+pub fn epoch(
+    connection: &Connection,
+    group: &GroupId,
+    channel: &ChannelId,
+) -> Result<Option<Epoch>, StoreError> {
+    let Some(found) = find(connection, group, channel)? else {
+        return Ok(None);
+    };
+    let mut any = connection
+        .prepare_cached("SELECT 1 FROM entries WHERE channel = ?1")
+        .map_err(failed)?;
+    Ok(any.exists([found.id]).map_err(failed)?.then_some(found.epoch))
+}
+
 /// Up to where the application has read.
 pub fn positions(connection: &Connection) -> Result<Vec<Place>, StoreError> {
     let sql =
@@ -167,13 +186,71 @@ pub fn write(connection: &Connection, job: &Job) -> Result<(), StoreError> {
                 return Ok(());
             }
             let channel = enter(connection, group, channel, *epoch)?;
-            for seq in seqs {
-                let sql = "INSERT OR IGNORE INTO hidden VALUES (?1, ?2)";
-                run(connection, sql, [channel.id, number(*seq)])?;
-            }
-            Ok(())
+            hide(connection, &channel, seqs)
         }
     }
+}
+
+/// Records hidden messages, and erases them and the changes to them.
+fn hide(connection: &Connection, channel: &Channel, seqs: &[Seq]) -> Result<(), StoreError> {
+    let mut is_new = false;
+    for seq in seqs {
+        let sql = "INSERT OR IGNORE INTO hidden VALUES (?1, ?2)";
+        is_new |= run(connection, sql, [channel.id, number(*seq)])? > 0;
+        // Earlier releases recorded a message as hidden and kept its content.
+        is_new |= erase(connection, channel.id, (*seq, *seq), |_| true)?;
+    }
+    if is_new && let Some(first) = seqs.iter().min() {
+        erase(connection, channel.id, (*first, LAST), |entry| {
+            seqs.contains(&entry.target)
+        })?;
+    }
+    Ok(())
+}
+
+/// Erases the content of some entries of a range, and returns whether any had content. The rows stay, so that no gap appears.
+fn erase(
+    connection: &Connection,
+    channel: i64,
+    (from, to): (Seq, Seq),
+    which: impl Fn(&Entry) -> bool,
+) -> Result<bool, StoreError> {
+    let sql = "SELECT frame FROM entries WHERE channel = ?1 AND seq BETWEEN ?2 AND ?3";
+    let mut range = connection.prepare_cached(sql).map_err(failed)?;
+    let rows = range.query_map([channel, number(from), number(to)], |row| {
+        row.get::<_, Vec<u8>>(0)
+    });
+    let mut erased = Vec::new();
+    for frame in rows.map_err(failed)? {
+        // A damaged entry is never shown, and must not block all later writes.
+        let entry = frames::entry(&frame.map_err(failed)?).ok().filter(&which);
+        erased.extend(entry.and_then(|entry| Some(without_content(&entry)).filter(|blank| *blank != entry)));
+    }
+    for entry in &erased {
+        let sql = "UPDATE entries SET frame = ?3 WHERE channel = ?1 AND seq = ?2";
+        run(
+            connection,
+            sql,
+            params![channel, number(entry.seq), &frames::of_entry(entry)[..]],
+        )?;
+    }
+    Ok(!erased.is_empty())
+}
+
+fn without_content(entry: &Entry) -> Entry {
+    Entry {
+        body: Bytes::new(),
+        expansion: Vec::new(),
+        removed: Vec::new(),
+        keys_elsewhere: false,
+        qualities: None,
+        ..entry.clone()
+    }
+}
+
+/// Whether an entry changes a message that retention has removed. It may repeat the body of that message.
+fn changes_before(entry: &Entry, oldest: Seq) -> bool {
+    entry.target != Seq(0) && entry.target < oldest
 }
 
 fn save_page(
@@ -182,8 +259,12 @@ fn save_page(
     stale: Option<Stale>,
     page: &Page,
 ) -> Result<(), StoreError> {
-    for entry in &page.entries {
-        save_entry(connection, channel.id, entry)?;
+    // A page that was read before a removal may arrive after it.
+    for entry in page.entries.iter().filter(|entry| entry.seq >= channel.oldest) {
+        match changes_before(entry, channel.oldest) || is_hidden(connection, channel.id, entry)? {
+            true => save_entry(connection, channel.id, &without_content(entry))?,
+            false => save_entry(connection, channel.id, entry)?,
+        }
     }
     let held = stale.map(|stale| (stale.from, stale.to));
     let held = held.or_else(|| page.entries.last().map(|last| (page.prev.next(), last.seq)));
@@ -195,7 +276,11 @@ fn save_page(
     }
     if page.oldest > channel.oldest {
         after.forget_before(page.oldest);
-        remove_before(connection, channel.id, page.oldest)?;
+        remove_before(connection, "entries", channel.id, page.oldest)?;
+        remove_before(connection, "hidden", channel.id, page.oldest)?;
+        erase(connection, channel.id, (page.oldest, LAST), |entry| {
+            changes_before(entry, page.oldest)
+        })?;
         let sql = "UPDATE channels SET oldest = ?2 WHERE id = ?1";
         run(connection, sql, [channel.id, number(page.oldest)])?;
     }
@@ -205,7 +290,8 @@ fn save_page(
         && let Some(kept) = kept_from(connection, channel.id)?
     {
         after.forget_before(kept);
-        remove_before(connection, channel.id, kept)?;
+        // The hidden ones stay recorded: the user may scroll back, and then these entries are stored again.
+        remove_before(connection, "entries", channel.id, kept)?;
     }
     save_stretches(connection, channel.id, &before, &after)
 }
@@ -228,12 +314,17 @@ fn kept_from(connection: &Connection, channel: i64) -> Result<Option<Seq>, Store
     found.optional().map_err(failed)
 }
 
-fn remove_before(connection: &Connection, channel: i64, seq: Seq) -> Result<(), StoreError> {
-    for table in ["entries", "hidden"] {
-        let sql = format!("DELETE FROM {table} WHERE channel = ?1 AND seq < ?2");
-        run(connection, &sql, [channel, number(seq)])?;
-    }
-    Ok(())
+fn remove_before(connection: &Connection, table: &str, channel: i64, seq: Seq) -> Result<(), StoreError> {
+    let sql = format!("DELETE FROM {table} WHERE channel = ?1 AND seq < ?2");
+    run(connection, &sql, [channel, number(seq)]).map(drop)
+}
+
+/// Whether an entry is a hidden message, or a change to one.
+fn is_hidden(connection: &Connection, channel: i64, entry: &Entry) -> Result<bool, StoreError> {
+    let sql = "SELECT 1 FROM hidden WHERE channel = ?1 AND seq IN (?2, ?3)";
+    let mut find = connection.prepare_cached(sql).map_err(failed)?;
+    find.exists([channel, number(entry.seq), number(entry.target)])
+        .map_err(failed)
 }
 
 fn stretches(connection: &Connection, channel: i64) -> Result<Stretches, StoreError> {

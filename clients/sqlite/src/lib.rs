@@ -9,8 +9,8 @@
 //! # }
 //! ```
 //!
-//! Messages without an answer are in the file before they are sent. Everything else is written by a thread a moment later, many
-//! changes at once: what a crash takes with it is asked for again.
+//! Messages without an answer are in the file before they are sent, and removals before the screen shows them. Everything else is
+//! written by a thread a moment later, many changes at once: what a crash takes with it is asked for again.
 //!
 //! The crate refuses to know what is shown: a [`Timeline`] makes messages of entries.
 
@@ -84,6 +84,13 @@ impl SqliteStore {
         self.queue
             .with(|connection| channels::forget(connection, group, channel))
     }
+
+    /// Keeps all threads out of SQLite for this store until the guard is dropped, so that a `fork` copies none of its locks while held.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pause(&self) -> impl Sized + '_ {
+        self.queue.connection()
+    }
 }
 
 impl Drop for SqliteStore {
@@ -138,12 +145,17 @@ impl LocalStore for SqliteStore {
     }
 
     fn save_page(&self, group: &GroupId, channel: &ChannelId, page: Page) -> Result<(), StoreError> {
-        self.queue.push(Job::Page {
+        let only_removes = page.entries.is_empty() && page.oldest > Seq(1);
+        let job = Job::Page {
             group: group.clone(),
             channel: channel.clone(),
             stale: None,
             page,
-        });
+        };
+        if only_removes {
+            return self.queue.write_through(job);
+        }
+        self.queue.push(job);
         Ok(())
     }
 
@@ -170,13 +182,12 @@ impl LocalStore for SqliteStore {
         epoch: Epoch,
         seqs: &[Seq],
     ) -> Result<(), StoreError> {
-        self.queue.push(Job::Hidden {
+        self.queue.write_through(Job::Hidden {
             group: group.clone(),
             channel: channel.clone(),
             epoch,
             seqs: seqs.to_vec(),
-        });
-        Ok(())
+        })
     }
 
     fn fill(
@@ -188,6 +199,23 @@ impl LocalStore for SqliteStore {
     ) -> Result<(), StoreError> {
         self.queue
             .with(|connection| channels::fill(connection, group, channel, timeline, before))
+    }
+
+    fn epoch(&self, group: &GroupId, channel: &ChannelId) -> Result<Option<Epoch>, StoreError> {
+        self.queue
+            .with(|connection| channels::epoch(connection, group, channel))
+    }
+
+    fn save_checkpoint(&self, checkpoint: &[u8]) -> Result<(), StoreError> {
+        self.queue
+            .with(|connection| schema::save_about(connection, "checkpoint", checkpoint))
+    }
+
+    fn load_checkpoint(&self) -> Result<Vec<u8>, StoreError> {
+        let found = self
+            .queue
+            .with(|connection| schema::about(connection, "checkpoint"));
+        found.map(Option::unwrap_or_default)
     }
 
     fn save_list(&self, list: &ChannelList) -> Result<(), StoreError> {

@@ -1,9 +1,12 @@
 //! What waits to be written, and the thread that writes it.
+//!
+//! The locks are the standard library's. parking_lot lists waiting threads in a global table, and after a `fork` the entry of the
+//! parent's writer would dangle there.
 
 use std::collections::VecDeque;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
 use rusqlite::{Connection, TransactionBehavior};
 use throng_client::{ChannelId, ChannelList, Epoch, GroupId, Page, Place, Seq, Stale, StoreError};
 
@@ -57,6 +60,8 @@ impl Waiting {
 /// The file, and what waits to be written to it. Whoever has the connection takes from the queue, so that all is written in its order.
 pub struct Queue {
     connection: Mutex<Connection>,
+    /// Held while waiting for the connection, so that the writer cannot take it back ahead of a sender.
+    turnstile: Mutex<()>,
     waiting: Mutex<Waiting>,
     changed: Condvar,
 }
@@ -65,27 +70,41 @@ impl Queue {
     pub fn new(connection: Connection) -> Self {
         Self {
             connection: Mutex::new(connection),
+            turnstile: Mutex::default(),
             waiting: Mutex::default(),
             changed: Condvar::new(),
         }
     }
 
     pub fn push(&self, job: Job) {
-        let mut waiting = self.waiting.lock();
+        let mut waiting = lock(&self.waiting);
         if waiting.jobs.len() < JOBS_MAX {
             waiting.jobs.push_back(job);
             self.changed.notify_one();
         }
     }
 
+    /// Writes a job before returning, after those that wait. If that fails, the thread tries again.
+    pub fn write_through(&self, job: Job) -> Result<(), StoreError> {
+        // Makes room first: a full queue drops jobs.
+        let flushed = self.with(|_| Ok(()));
+        self.push(job);
+        flushed.and_then(|()| self.with(|_| Ok(())))
+    }
+
+    pub fn connection(&self) -> MutexGuard<'_, Connection> {
+        let _turn = lock(&self.turnstile);
+        lock(&self.connection)
+    }
+
     pub fn put_list(&self, list: ChannelList) {
-        self.waiting.lock().list = Some(list);
+        lock(&self.waiting).list = Some(list);
         self.changed.notify_one();
     }
 
     /// What waits is still written; then the thread ends.
     pub fn close(&self) {
-        self.waiting.lock().is_closed = true;
+        lock(&self.waiting).is_closed = true;
         self.changed.notify_one();
     }
 
@@ -94,18 +113,19 @@ impl Queue {
         let mut failed = false;
         loop {
             let is_closed = {
-                let mut waiting = self.waiting.lock();
-                while waiting.is_empty() && !waiting.is_closed {
-                    self.changed.wait(&mut waiting);
-                }
-                let is_open = |waiting: &mut Waiting| !waiting.is_closed;
+                let is_idle = |waiting: &mut Waiting| waiting.is_empty() && !waiting.is_closed;
+                let waiting = self.changed.wait_while(lock(&self.waiting), is_idle);
+                let waiting = waiting.unwrap_or_else(PoisonError::into_inner);
                 let pause = if failed { TRIED_AGAIN } else { GATHER };
-                self.changed.wait_while_for(&mut waiting, is_open, pause);
+                let waited = self
+                    .changed
+                    .wait_timeout_while(waiting, pause, |waiting| !waiting.is_closed);
+                let (waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
                 waiting.is_closed
             };
             let written = loop {
                 // Others have their turn in between.
-                let written = self.write_some(&mut self.connection.lock());
+                let written = self.write_some(&mut self.connection());
                 if !matches!(written, Ok(true)) {
                     break written;
                 }
@@ -123,7 +143,7 @@ impl Queue {
     /// Writes some of what waits; says whether there was anything.
     fn write_some(&self, connection: &mut Connection) -> Result<bool, StoreError> {
         let (jobs, list) = {
-            let mut waiting = self.waiting.lock();
+            let mut waiting = lock(&self.waiting);
             let count = waiting.jobs.len().min(TOGETHER_MAX);
             let jobs: Vec<Job> = waiting.jobs.drain(..count).collect();
             (jobs, waiting.list.take())
@@ -133,7 +153,7 @@ impl Queue {
         }
         let written = write(connection, &jobs, list.as_ref());
         if written.is_err() {
-            let mut waiting = self.waiting.lock();
+            let mut waiting = lock(&self.waiting);
             jobs.into_iter()
                 .rev()
                 .for_each(|job| waiting.jobs.push_front(job));
@@ -144,7 +164,7 @@ impl Queue {
 
     /// Works with the file after everything that waits was written.
     pub fn with<T>(&self, work: impl FnOnce(&Connection) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let mut connection = self.connection.lock();
+        let mut connection = self.connection();
         while self.write_some(&mut connection)? {}
         work(&connection)
     }
@@ -154,8 +174,13 @@ impl Queue {
         &self,
         work: impl FnOnce(&Connection) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        work(&self.connection.lock())
+        work(&self.connection())
     }
+}
+
+/// A panic leaves nothing half done: SQLite rolls its transaction back.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Carries out changes together.

@@ -2,12 +2,12 @@
 //!
 //! | table | a row is |
 //! |---|---|
-//! | `about` | something about the whole file: whose it is, the list of channels |
+//! | `about` | something about the whole file: whose it is, the list of channels, the checkpoint of removals |
 //! | `channels` | a channel: its log's epoch, its oldest entry, and up to where the application has read |
 //! | `sends` | a message without an answer, in the order in which they were given |
 //! | `entries` | an entry of a channel, as it came last |
 //! | `stretches` | entries of a channel that are here without a gap, and up to where the changes to them are |
-//! | `hidden` | an entry that the user has hidden |
+//! | `hidden` | an entry that the user has hidden; its row in `entries` has no content |
 //!
 //! Messages and entries are frames of the client protocol, which every later build reads.
 
@@ -61,6 +61,10 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     connection
         .pragma_update(None, "synchronous", "NORMAL")
         .map_err(at)?;
+    // Hidden and expired messages must not stay in free pages.
+    connection
+        .pragma_update(None, "secure_delete", "ON")
+        .map_err(at)?;
     let begun = connection.transaction_with_behavior(rusqlite::TransactionBehavior::Immediate);
     let begun = begun.map_err(at)?;
     let format: i64 = begun
@@ -99,19 +103,28 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
     Ok(connection)
 }
 
+/// Stores a value about the whole file.
+pub fn save_about(connection: &Connection, name: &str, value: &[u8]) -> Result<(), StoreError> {
+    let saved = connection.execute("INSERT OR REPLACE INTO about VALUES (?1, ?2)", (name, value));
+    saved.map(drop).map_err(failed)
+}
+
+/// Reads such a value.
+pub fn about(connection: &Connection, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
+    let found = connection.query_row("SELECT value FROM about WHERE name = ?1", [name], |row| {
+        row.get(0)
+    });
+    found.optional().map_err(failed)
+}
+
 /// Keeps the list of channels.
 pub fn save_list(connection: &Connection, list: &ChannelList) -> Result<(), StoreError> {
-    let list = postcard::to_allocvec(list).map_err(failed)?;
-    let saved = connection.execute("INSERT OR REPLACE INTO about VALUES ('list', ?1)", [list]);
-    saved.map(drop).map_err(failed)
+    save_about(connection, "list", &postcard::to_allocvec(list).map_err(failed)?)
 }
 
 /// The list that was kept.
 pub fn list(connection: &Connection) -> Result<ChannelList, StoreError> {
-    let found = connection.query_row("SELECT value FROM about WHERE name = 'list'", [], |row| {
-        row.get::<_, Vec<u8>>(0)
-    });
-    let Some(list) = found.optional().map_err(failed)? else {
+    let Some(list) = about(connection, "list")? else {
         return Ok(ChannelList::default());
     };
     // One of another build may have another form: the cluster is asked for all of it then.

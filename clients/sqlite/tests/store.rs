@@ -366,3 +366,57 @@ fn a_file_of_somebody_else_of_a_newer_build_or_of_something_else_is_refused_with
         "{said}"
     );
 }
+
+#[test]
+fn hidden_and_expired_messages_leave_the_file_with_their_edits_and_do_not_come_back() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (path, (group, channel)) = (folder.path().join("ann.db"), place());
+    let entry = |seq, kind, target, body: &'static str| Entry {
+        target: Seq(target),
+        body: body.into(),
+        ..blank(seq, kind)
+    };
+    let entries = vec![
+        entry(1, EntryKind::Message, 0, "secret that expires"),
+        entry(2, EntryKind::Message, 0, "secret to hide"),
+        entry(3, EntryKind::Message, 0, "public"),
+        entry(4, EntryKind::Modify, 1, "secret that expires, edited"),
+        entry(5, EntryKind::Modify, 2, "secret to hide, edited"),
+        Entry {
+            expansion: vec![("key".to_owned(), "secret value".to_owned())],
+            ..entry(6, EntryKind::Expand, 2, "")
+        },
+    ];
+    let whole = page(0, Seq(6), entries);
+    let has = |text: &str| {
+        let file = std::fs::read(&path).expect("the file");
+        file.windows(text.len()).any(|bytes| bytes == text.as_bytes())
+    };
+    open(&path)
+        .save_page(&group, &channel, whole.clone())
+        .expect("kept");
+    assert!(has("secret"));
+
+    let store = open(&path);
+    assert_eq!(store.epoch(&group, &channel), Ok(Some(EPOCH)));
+    store
+        .save_hidden(&group, &channel, EPOCH, &[Seq(2)])
+        .expect("kept");
+    let expired = Page {
+        oldest: Seq(2),
+        ..page(1, Seq(6), Vec::new())
+    };
+    store.save_page(&group, &channel, expired).expect("kept");
+    store.save_checkpoint(b"version").expect("kept");
+    drop(store);
+    assert!(!has("secret") && has("public"));
+
+    // A page that was read before the removals arrives late.
+    open(&path).save_page(&group, &channel, whole).expect("kept");
+    assert!(!has("secret"));
+    let store = open(&path);
+    let timeline = all(&store);
+    let shown: Vec<Seq> = timeline.messages().map(|message| message.seq).collect();
+    assert_eq!((shown, timeline.not_loaded()), (vec![Seq(3)], Vec::new()));
+    assert_eq!(store.load_checkpoint().expect("read"), b"version");
+}

@@ -55,6 +55,15 @@ impl Driver {
         Ok(())
     }
 
+    /// Handles the calls that wait, as far as the machine has room.
+    pub(super) fn take_commands(&mut self) {
+        while self.machine.has_room()
+            && let Some(command) = self.commands.take()
+        {
+            self.handle_command(command);
+        }
+    }
+
     pub(super) fn handle_command(&mut self, command: Command) {
         match command {
             Command::Send {
@@ -64,6 +73,10 @@ impl Driver {
                 reply,
             } => self.handle_send(key, id, draft, reply),
             Command::Ask { asked, reply } => self.handle_ask(asked, reply),
+            Command::Internal { asked, reply } => {
+                let taken = self.machine.ask(self.now_ms(), asked);
+                self.await_answer(taken, Reply::Internal(reply));
+            }
             Command::MuteFor {
                 group,
                 user,
@@ -218,7 +231,7 @@ impl Driver {
         // A caller that is gone does not wait for its answer.
         match reply {
             Reply::Send { reply, .. } => drop(reply.send(Err(error))),
-            Reply::Ask(reply) => drop(reply.send(Err(error))),
+            Reply::Ask(reply) | Reply::Internal(reply) => drop(reply.send(Err(error))),
             Reply::Subscribe { reply, .. } => drop(reply.send(Err(error))),
             Reply::Report { .. } | Reply::Nobody => {}
         }
@@ -235,7 +248,7 @@ impl Driver {
             }
         }
         match &outcome {
-            _ if matches!(reply, Reply::Report { .. }) => {}
+            _ if reply.is_background() => {}
             Err(MachineError::Deadline { last, .. }) => {
                 self.given_up = last.as_ref().map(|last| last.message.clone());
             }
@@ -247,7 +260,7 @@ impl Driver {
             (Reply::Send { id, reply, .. }, Ok(Answer::Sent(ack))) => {
                 let _ = reply.send(Ok(acked(&ack, id)));
             }
-            (Reply::Ask(reply), Ok(answer)) => {
+            (Reply::Ask(reply) | Reply::Internal(reply), Ok(answer)) => {
                 let _ = reply.send(Ok(answer));
             }
             (Reply::Subscribe { key, reader, reply }, Ok(Answer::Subscribed(at))) => {

@@ -94,7 +94,9 @@ impl Driver {
     pub(super) fn handle_service(&mut self, serves: bool, reason: String, edges: Vec<String>) {
         tracing::debug!(serves, %reason, "the edge says whether it serves");
         self.unserved = (!serves).then_some(reason);
-        if !serves {
+        if serves {
+            self.shared.removals.note_changed();
+        } else {
             // Others may have been named: they are asked at once.
             self.edges.name(edges);
             self.next.failed = 0;

@@ -15,14 +15,45 @@ use super::{Driver, Key, Reply};
 
 /// Time between reports of a reader who goes on reading a channel.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// How old a call without a known generation may be and still win over a mark as unread that its answer reveals: the interval, and as
+/// long again for the answer. An older call, as after a time offline, may well have come before the mark.
+const RECENT: Duration = Duration::from_secs(10);
 /// Reports on their way at once: a quarter of the requests that an edge takes, so that messages never wait for them.
 const REPORTS_MAX: usize = 16;
 
 /// Of two places the one that counts: in a later generation, or after the other.
-pub(crate) fn later(one: ReadUpTo, other: ReadUpTo) -> ReadUpTo {
+fn later(one: ReadUpTo, other: ReadUpTo) -> ReadUpTo {
     match (other.generation, other.position) > (one.generation, one.position) {
         true => other,
         false => one,
+    }
+}
+
+/// The calls for one channel since the driver has looked last.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Noted {
+    /// The generation that a mark as unread of this client begins. It came before `read`.
+    marked: Option<u32>,
+    read: Option<ReadUpTo>,
+    /// The user has left the channel.
+    pub(crate) left: bool,
+    /// The caller does not track generations: that of `read` is only a lower bound.
+    pub(crate) any_generation: bool,
+}
+
+impl Noted {
+    /// The user has read up to a position.
+    pub(crate) fn read(&mut self, read: ReadUpTo) {
+        self.read = Some(self.read.map_or(read, |noted| later(noted, read)));
+    }
+
+    /// The user marks messages as unread, which supersedes the positions before.
+    pub(crate) fn mark_unread(&mut self, generation: u32) {
+        let marked = Some(generation.max(self.marked.unwrap_or(0)).saturating_add(1));
+        *self = Self {
+            marked,
+            ..Self::default()
+        };
     }
 }
 
@@ -43,6 +74,8 @@ struct Place {
     holds: ReadUpTo,
     /// The furthest place that was answered, whether it counts or not.
     answered: Position,
+    /// When the last call without a known generation came.
+    called: Option<Instant>,
 }
 
 impl Place {
@@ -60,10 +93,45 @@ impl Place {
         }
     }
 
+    /// The same for a caller that does not track generations. A position that was reported before is reported again: another device may
+    /// have moved it back, and only the answer shows that.
+    fn read_in_any_generation(&mut self, mut read: ReadUpTo) {
+        read.generation = read.generation.max(self.holds.generation);
+        self.waiting = Some(self.waiting.map_or(read, |waiting| later(waiting, read)));
+        self.called = Some(Instant::now());
+    }
+
+    /// This client marks messages as unread. Positions that come after that call belong to the generation that it begins.
+    fn mark_unread(&mut self, generation: u32) {
+        self.holds = ReadUpTo {
+            position: Position::default(),
+            generation: generation.max(self.holds.generation.saturating_add(1)),
+        };
+        (self.waiting, self.called, self.answered) = (None, None, Position::default());
+    }
+
     /// A report is answered, with what holds.
     fn answer(&mut self, read: ReadUpTo, holds: ReadUpTo) {
-        self.holds = later(self.holds, holds);
+        if read.generation < self.holds.generation {
+            // A mark as unread of this client has come since.
+            self.holds = later(self.holds, holds);
+            return;
+        }
+        // The generation may also fall: a channel that is created again begins with 0.
+        if holds != ReadUpTo::default() {
+            self.holds = holds;
+        }
         self.answered = self.answered.max(read.position);
+        if holds.generation > read.generation
+            && self
+                .called
+                .take()
+                .is_some_and(|called| called.elapsed() <= RECENT)
+            && let Some(waiting) = &mut self.waiting
+        {
+            waiting.generation = waiting.generation.max(holds.generation);
+            self.left = true;
+        }
     }
 
     /// When readers may be reported again.
@@ -105,11 +173,21 @@ impl Reports {
     }
 
     /// Takes over what the application has said of a channel.
-    fn take(&mut self, key: Key, read: ReadUpTo, left: bool) {
+    fn take(&mut self, key: Key, noted: Noted) {
         let place = self.places.entry(key.clone()).or_default();
-        place.read(read);
-        place.left |= left;
-        let due = match left {
+        if let Some(generation) = noted.marked {
+            place.mark_unread(generation);
+            if let Some(due) = place.due.take() {
+                self.queue.remove(&(due, key.clone()));
+            }
+        }
+        match noted.read {
+            Some(read) if noted.any_generation => place.read_in_any_generation(read),
+            Some(read) => place.read(read),
+            None => {}
+        }
+        place.left |= noted.left;
+        let due = match noted.left {
             true => Instant::now(),
             false => place.next(),
         };
@@ -167,8 +245,8 @@ impl Driver {
     /// Takes over what the application has reported.
     pub(super) fn take_reports(&mut self) {
         let taken = std::mem::take(&mut *self.shared.read.lock());
-        for (key, (read, left)) in taken {
-            self.reports.take(key, read, left);
+        for (key, noted) in taken {
+            self.reports.take(key, noted);
         }
     }
 
@@ -191,6 +269,8 @@ impl Driver {
 
     /// `false` if the machine has no room.
     fn report(&mut self, key: &Key, read: ReadUpTo) -> bool {
+        // Positions bypass the inbox, and must not overtake a mark as unread that waits there.
+        self.take_commands();
         let mark = MarkRead {
             request: UNSENT,
             group: key.0.clone(),
@@ -241,6 +321,22 @@ mod tests {
         }
     }
 
+    fn noted(read: ReadUpTo, left: bool) -> Noted {
+        Noted {
+            read: Some(read),
+            left,
+            ..Noted::default()
+        }
+    }
+
+    /// Sends the report that is due, answers it, and returns it.
+    fn exchange(reports: &mut Reports, holds: ReadUpTo) -> Option<ReadUpTo> {
+        let (key, read) = reports.next()?;
+        reports.sent(&key, read);
+        reports.answered(&key, read, Some(holds));
+        Some(read)
+    }
+
     fn channel(number: usize) -> Key {
         let name = format!("channel {number}");
         (GroupId::new("group").unwrap(), ChannelId::new(&name).unwrap())
@@ -269,23 +365,54 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_position_that_was_moved_back_is_read_again_by_a_recent_call_without_a_generation() {
+        let mut reports = Reports::default();
+        let call = Noted {
+            any_generation: true,
+            ..noted(read(0, 9), true)
+        };
+        reports.take(channel(1), call);
+        assert_eq!(exchange(&mut reports, read(0, 9)), Some(read(0, 9)));
+        reports.take(channel(1), call);
+        assert_eq!(exchange(&mut reports, read(1, 4)), Some(read(0, 9)));
+        assert_eq!(exchange(&mut reports, read(1, 9)), Some(read(1, 9)));
+        // This call has waited offline, and the mark may be the later one.
+        reports.take(channel(1), call);
+        tokio::time::advance(RECENT * 2).await;
+        assert_eq!(exchange(&mut reports, read(2, 4)), Some(read(1, 9)));
+        assert_eq!(reports.at(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_own_mark_as_unread_supersedes_earlier_positions_and_yields_to_later_ones() {
+        let mut reports = Reports::default();
+        reports.take(channel(1), noted(read(0, 9), true));
+        let mut calls = noted(read(0, 10), true);
+        calls.mark_unread(0);
+        reports.take(channel(1), calls);
+        assert_eq!(reports.at(), None);
+        reports.take(channel(1), noted(read(0, 7), true));
+        assert_eq!(exchange(&mut reports, read(1, 7)), Some(read(1, 7)));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_place_is_told_once_and_at_once_when_the_user_leaves() {
         let mut reports = Reports::default();
-        reports.take(channel(1), read(0, 5), false);
+        reports.take(channel(1), noted(read(0, 5), false));
         assert_eq!(reports.next(), Some((channel(1), read(0, 5))));
         reports.sent(&channel(1), read(0, 5));
         // More is read while it is on its way, and then the channel is left.
-        reports.take(channel(1), read(0, 6), true);
+        reports.take(channel(1), noted(read(0, 6), true));
         assert_eq!((reports.next(), reports.at()), (None, None));
         reports.answered(&channel(1), read(0, 5), Some(read(0, 5)));
         assert_eq!(reports.next(), Some((channel(1), read(0, 6))));
         reports.sent(&channel(1), read(0, 6));
         reports.answered(&channel(1), read(0, 6), Some(read(0, 6)));
         // The same again is no news.
-        reports.take(channel(1), read(0, 6), true);
+        reports.take(channel(1), noted(read(0, 6), true));
         assert_eq!(reports.at(), None);
         // Who goes on reading is reported every five seconds.
-        reports.take(channel(1), read(0, 7), false);
+        reports.take(channel(1), noted(read(0, 7), false));
         assert_eq!(reports.next(), None);
         tokio::time::advance(REPORT_INTERVAL).await;
         assert_eq!(reports.next(), Some((channel(1), read(0, 7))));
@@ -295,7 +422,7 @@ mod tests {
     async fn few_reports_are_on_their_way_at_once_and_none_is_left_at_the_end() {
         let mut reports = Reports::default();
         for number in 0..100 {
-            reports.take(channel(number), read(0, 5), true);
+            reports.take(channel(number), noted(read(0, 5), true));
         }
         let mut sent = Vec::new();
         while let Some((key, read)) = reports.next() {
@@ -306,7 +433,7 @@ mod tests {
         reports.answered(&sent[0], read(0, 5), Some(read(0, 5)));
         assert!(reports.next().is_some());
         // What has moved since its report is told as well.
-        reports.take(sent[1].clone(), read(0, 9), false);
+        reports.take(sent[1].clone(), noted(read(0, 9), false));
         let rest = reports.untold();
         assert_eq!(rest.len(), 100 - REPORTS_MAX + 1);
         assert!(rest.contains(&(sent[1].clone(), read(0, 9))));
