@@ -12,8 +12,10 @@ use throng_client::{
 };
 use throng_client_sqlite::SqliteStore;
 
+use crate::call::Call;
 use crate::entries::Entries;
 use crate::failure::{Failure, NoToken};
+use crate::fork::Process;
 use crate::inside::runtime;
 use crate::requests::{Answer, Request, carry_out};
 use crate::screens::{Channels, Chat};
@@ -123,13 +125,13 @@ impl Client {
             ..defaults
         };
         let store = match (&config.store, &config.user) {
-            (Some(file), Some(user)) => {
+            (Some(file), Some(user)) => Process::current().open_store(Path::new(file), || {
                 let store = SqliteStore::open(Path::new(file), &UserId::new(user)?)?;
-                Arc::new(match config.sends_wait_s {
+                Ok(match config.sends_wait_s {
                     Some(wait_s) => store.let_sends_wait(Duration::from_secs(wait_s.min(SENDS_WAIT_S_MAX))),
                     None => store,
                 })
-            }
+            })?,
             (Some(_), None) => {
                 let detail = "a store needs the name of its user".to_owned();
                 return Err(Failure::Wrong { detail });
@@ -147,6 +149,11 @@ impl Client {
     /// Has something done or read, and waits for the answer. Whoever stops waiting takes nothing back.
     pub async fn request(&self, request: Request) -> Result<Answer, Failure> {
         carry_out(&self.session.client, request).await
+    }
+
+    /// The same in two steps: the request is queued behind all earlier ones when this returns. It does not block.
+    pub fn begin(&self, request: Request) -> Call {
+        Call::begin(Arc::clone(&self.session), request)
     }
 
     /// Begins to receive a channel.
@@ -183,7 +190,10 @@ impl Client {
             position: place.into(),
             generation: listed.unwrap_or_default().generation,
         };
-        self.session.client.has_read(&group, &channel, read);
+        // The list is stale unless the application follows it.
+        self.session
+            .client
+            .has_read_in_any_generation(&group, &channel, read);
         Ok(())
     }
 

@@ -1,18 +1,19 @@
 //! Where sessions run.
 
 use std::future::{Future, pending};
-use std::sync::OnceLock;
 
 use tokio::runtime::{Builder, Handle};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::failure::Failure;
+use crate::fork::Process;
 
 /// One thread for all sessions of a process together: they only pass messages on. Futures that a language waits for are polled on that
 /// language's own threads, which have no clock of tokio.
 pub fn runtime() -> Result<&'static Handle, Failure> {
-    static RUNTIME: OnceLock<Result<Handle, String>> = OnceLock::new();
-    let begun = RUNTIME.get_or_init(|| begin().map_err(|error| error.to_string()));
+    let begun = Process::current()
+        .runtime
+        .get_or_init(|| begin().map_err(|error| error.to_string()));
     begun.as_ref().map_err(|error| Failure::Wrong {
         detail: format!("no thread can be started: {error}"),
     })

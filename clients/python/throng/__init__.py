@@ -8,11 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import os
+import sys
+import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from os import PathLike, fspath
 from types import TracebackType
-from typing import Any, Self, TypeAlias, TypeVar, cast
+from typing import Any, NoReturn, Self, TypeAlias, TypeVar, cast
+from weakref import WeakSet
 
 from . import _native
 
@@ -104,6 +108,50 @@ def _error(failure: Any) -> Error:
     )
 
 
+#: The library's objects that this process has created.
+_objects: WeakSet[Any] = WeakSet()
+
+#: Holds the pause of the library during a fork, for the thread that forks.
+_forking = threading.local()
+
+
+def _owned(native: Any) -> Any:
+    """Registers an object of the library, so that a child process can disown it."""
+    _objects.add(native)
+    return native
+
+
+def _refuse_inherited() -> NoReturn:
+    raise Error("this client belongs to the parent process: create a new Client after the fork")
+
+
+def _before_fork() -> None:
+    _forking.paused = _owned(_calls.pause_for_fork())
+
+
+def _after_fork_in_parent() -> None:
+    _forking.paused.resume()
+
+
+def _after_fork_in_child() -> None:
+    """Disowns the parent's objects: using or freeing one would wait for threads that the child does not have.
+
+    This relies on the internals of the bindings, whose generator is pinned in `pyproject.toml`.
+    """
+    for native in list(_objects):
+        native._handle = None
+        native._uniffi_clone_handle = _refuse_inherited
+    _objects.clear()
+    # Another thread may have held one of these locks.
+    bindings = sys.modules[_native.Client.__module__]
+    for handles in (bindings._UniffiContinuationHandleMap, bindings._UniffiFfiConverterTypeTokens._handle_map):
+        handles._lock = threading.Lock()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent, after_in_child=_after_fork_in_child)
+
+
 class _Tokens(_native.Tokens):
     """Gets tokens on a thread of the library."""
 
@@ -134,7 +182,7 @@ class Entries:
     """
 
     def __init__(self, entries: Any, note_given: Callable[[Place], None]) -> None:
-        self._entries = entries
+        self._entries = _owned(entries)
         self._note_given = note_given
         #: The number of the last event that was handed over.
         self._received = 0
@@ -174,7 +222,7 @@ class Chat:
     """
 
     def __init__(self, chat: Any) -> None:
-        self._chat = chat
+        self._chat = _owned(chat)
 
     def __aiter__(self) -> AsyncIterator[list[Row]]:
         return _Rows(self._chat)
@@ -225,7 +273,7 @@ class Unsent:
     """A message that an earlier run has left without an answer. The client sends it by itself."""
 
     def __init__(self, unsent: Any) -> None:
-        self._unsent = unsent
+        self._unsent = _owned(unsent)
         self.group: str = unsent.group()
         self.channel: str = unsent.channel()
         self.body: bytes = unsent.body()
@@ -279,12 +327,14 @@ class Client:
         if self._client is None:
             tokens = _Tokens(self._token, asyncio.get_running_loop())
             try:
-                self._client = _native.Client.start(self._config, tokens)
+                self._client = _owned(_native.Client.start(self._config, tokens))
             except _native.Failure as failure:
                 raise _error(failure) from None
 
     async def close(self) -> None:
         """Ends the session. The program has done with all entries that it was given."""
+        if self._client not in _objects:
+            return
         try:
             for (group, channel), place in self._given.items():
                 self._client.has_done(group, channel, place)
@@ -294,7 +344,8 @@ class Client:
             await self._disconnect()
 
     async def _disconnect(self) -> None:
-        if self._client is not None:
+        # Otherwise it was never started, or its session is that of the parent process.
+        if self._client in _objects:
             await self._client.disconnect()
 
     async def __aenter__(self) -> Self:
@@ -337,7 +388,8 @@ class Client:
     async def send(self, group: str, channel: str, body: str | bytes, *, id: int | None = None) -> Ack:
         """Sends a message. When this returns, a majority of the cluster's nodes has it on disk.
 
-        Messages of one channel are stored in the order of the calls. The same `id` and body again are stored once.
+        Messages of one channel are stored in the order in which the calls start to run: that of the arguments of
+        `asyncio.gather`, or in which their tasks were created. The same `id` and body again are stored once.
         """
         answer = await self._ask(_calls.Request.SEND(group, channel, _bytes(body), id))
         return cast(Ack, answer.ack)
@@ -397,14 +449,14 @@ class Client:
 
         At first they are as the `store` has them, and then they come anew whenever something has changed.
         """
-        channels = self._started().channels()
+        channels = _owned(self._started().channels())
         while True:
             yield channels.rows()
             await _result(channels.changed())
 
     async def current_channels(self) -> list[Listed]:
         """The same as it is now at the cluster."""
-        channels = self._started().channels()
+        channels = _owned(self._started().channels())
         await _result(channels.refresh())
         return cast("list[Listed]", channels.rows())
 

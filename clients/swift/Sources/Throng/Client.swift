@@ -200,8 +200,10 @@ public final class Client: Sendable {
         await native.disconnect()
     }
 
+    /// Queues the request before the first suspension: the bindings continue on the global executor, in any order.
     private func answer(_ request: Request) async throws -> Answer {
-        try await translated { try await native.request(request: request) }
+        let call = native.begin(request: request)
+        return try await translated { try await call.answer() }
     }
 
     private func stored(_ request: Request) async throws -> Ack {

@@ -92,6 +92,12 @@ async def main():
         async for listed in client.listed():
             if ("general", b"two") in [(of.channel, of.last.body) for of in listed if of.group == "bots"]:
                 break
+        await client.create_channel("bots", "order")
+        texts = [str(number) for number in range(200)]
+        await asyncio.gather(*(client.send("bots", "order", text) for text in texts[:100]))
+        await asyncio.wait([asyncio.create_task(client.send("bots", "order", text)) for text in texts[100:]])
+        page = await client.history("bots", "order", limit=300)
+        assert [entry.body.decode() for entry in page.entries] == texts, page
         await client.background()
         await client.foreground()
         try:
@@ -126,6 +132,75 @@ async def main():
     print("holds")
 
 asyncio.run(asyncio.wait_for(main(), 120))
+"#;
+
+/// A process that uses the SDK and forks, as under `multiprocessing` or gunicorn. An alarm ends a process that hangs.
+const FORK: &str = r#"
+import asyncio, gc, multiprocessing, os, signal, sys
+from throng import Client, Error
+
+edge, ca, token, folder = sys.argv[1:]
+signal.alarm(120)
+
+def client(store):
+    return Client([edge], ca, token, store=os.path.join(folder, store), user="ann")
+
+async def refused(call, text):
+    try:
+        await call
+    except Error as error:
+        assert text in str(error), error
+    else:
+        raise AssertionError(f"no error with {text!r}")
+
+async def begin():
+    await closed.connect()
+    await closed.close()
+    await parent.connect()
+    await parent.create_group("forks")
+    await parent.create_channel("forks", "general")
+    return await parent.subscribe("forks", "general"), parent.chat("forks", "general")
+
+async def work(name):
+    global parent, closed, entries, chat
+    await refused(parent.send("forks", "general", "inherited"), "parent process")
+    await refused(anext(aiter(entries)), "parent process")
+    await refused(anext(aiter(chat)), "parent process")
+    await refused(client("parent.db").connect(), "store of its own")
+    await parent.close()
+    del parent, closed, entries, chat
+    gc.collect()
+    async with client(f"{name}.db") as own:
+        await own.send("forks", "general", name)
+
+def child(name):
+    signal.alarm(60)
+    asyncio.run(work(name))
+
+async def end():
+    await parent.send("forks", "general", "parent")
+    bodies = [(await anext(aiter(entries))).body for _ in range(4)]
+    assert sorted(bodies) == [b"one", b"parent", b"raw", b"two"], bodies
+    await parent.close()
+
+parent, closed = client("parent.db"), client("closed.db")
+entries, chat = asyncio.run(begin())
+workers = [multiprocessing.get_context("fork").Process(target=child, args=(name,)) for name in ("one", "two")]
+for worker in workers:
+    worker.start()
+for worker in workers:
+    worker.join()
+    assert worker.exitcode == 0, worker.exitcode
+# These end with the shutdown of the interpreter, one of them with all that it has inherited.
+for uses_sdk in (True, False):
+    if (pid := os.fork()) == 0:
+        signal.alarm(60)
+        if uses_sdk:
+            child("raw")
+        sys.exit(0)
+    assert os.waitpid(pid, 0)[1] == 0
+asyncio.run(end())
+print("holds")
 "#;
 
 /// Runs a check over files of the package, with what was generated for it beside.
@@ -174,6 +249,7 @@ fn the_program_of_the_page_runs_as_it_stands_and_a_bot_gets_what_it_relies_on() 
     assert!(said.ends_with(" ann hello\n"), "{said}");
     let folder = stage.folder().display().to_string();
     assert_eq!(run(&stage, BOT, &[&token, &folder]), "holds\n");
+    assert_eq!(run(&stage, FORK, &[&token, &folder]), "holds\n");
 }
 
 #[test]

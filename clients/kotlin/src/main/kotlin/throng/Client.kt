@@ -1,5 +1,7 @@
 package throng
 
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
@@ -96,8 +98,8 @@ class Client(
     /**
      * Sends a message. When this returns, a majority of the cluster's nodes has it on disk.
      *
-     * Messages of one channel are stored in the order of the calls. With a [store][Client] a message is sent also if nobody waits any more. The
-     * same [id] and body again are stored once.
+     * Messages of one channel are stored in the order of the calls: the message is queued before this function first suspends. With a
+     * [store][Client] a message is sent also if nobody waits any more. The same [id] and body again are stored once.
      */
     suspend fun send(
         group: String,
@@ -256,7 +258,11 @@ class Client(
             false
         }
 
-    private suspend fun answer(request: Request): Answer = awaited { native.request(request) }
+    /** Queues the request on the caller's thread, before the first suspension: after it, calls run on a pool in any order. */
+    private suspend fun answer(request: Request): Answer {
+        currentCoroutineContext().ensureActive()
+        return native.begin(request).use { call -> awaited { call.answer() } }
+    }
 
     private suspend fun ask(request: Request) {
         answer(request)

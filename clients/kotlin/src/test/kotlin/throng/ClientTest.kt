@@ -1,6 +1,7 @@
 package throng
 
 import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.TimeoutCancellationException
 import kotlinx.coroutines.async
@@ -11,6 +12,7 @@ import kotlinx.coroutines.flow.take
 import kotlinx.coroutines.flow.toList
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeout
 import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.AfterAll
@@ -125,6 +127,26 @@ class ClientTest {
             assertEquals(true, "bots" in cid.groups())
         }
     }
+
+    @Test
+    fun `sends and drafts that are not awaited take effect in call order`() =
+        test {
+            client("hal").use { hal ->
+                hal.createGroup("order")
+                hal.createChannel("order", "general")
+                val texts = List(200) { it.toString() }
+                // One thread at a time, as the main thread of an app.
+                withContext(Dispatchers.Default.limitedParallelism(1)) {
+                    texts.take(100).forEach { launch { hal.send("order", "general", it) } }
+                    texts.take(30).forEach { launch { hal.keepDraft("order", "general", it) } }
+                }
+                coroutineScope {
+                    texts.drop(100).forEach { launch(start = CoroutineStart.UNDISPATCHED) { hal.send("order", "general", it) } }
+                }
+                assertEquals(texts, hal.history("order", "general", limit = 300).entries.map { it.text })
+                assertEquals("29", hal.draft("order", "general"))
+            }
+        }
 
     @Test
     fun `whoever stops collecting misses nothing`() =
