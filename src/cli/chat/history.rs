@@ -145,7 +145,7 @@ impl History {
 }
 
 /// What the user has hidden from one entry on, up to another.
-async fn hidden(
+pub(super) async fn hidden(
     client: &Client,
     group: &GroupId,
     channel: &ChannelId,

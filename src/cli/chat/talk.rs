@@ -193,6 +193,7 @@ impl Talk {
     async fn converse(&mut self, mut input: Input<impl AsyncBufRead + Unpin>) -> Result<(), Failure> {
         let mut heard = self.client.signals();
         let mut has_ended = false;
+        let mut hidden = self.poll_hidden();
         loop {
             self.take_turn();
             // What was typed is carried out, also when nobody can see any more what would be shown.
@@ -223,6 +224,10 @@ impl Talk {
                 Some(read) = self.reads.join_next() => if let Ok(read) = read {
                     self.show_read(read);
                 },
+                (epoch, seqs) = &mut hidden => {
+                    self.hide(epoch, &seqs);
+                    hidden = self.poll_hidden();
+                }
                 Some(signal) = heard.recv() => {
                     let Room { group, channel } = &self.place;
                     if signal.group == *group && signal.channel.as_ref().is_none_or(|of| of == channel) {
@@ -230,6 +235,31 @@ impl Talk {
                     }
                 }
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if has_ended && is_idle && until.is_some() => {}
+            }
+        }
+    }
+
+    /// The next check for messages on the screen that another device has hidden.
+    fn poll_hidden(&self) -> BoxFuture<'static, (Epoch, Vec<Seq>)> {
+        let seq = self
+            .on_screen
+            .first()
+            .copied()
+            .unwrap_or(self.live.position().seq);
+        let from = Position {
+            epoch: self.epoch,
+            seq,
+        };
+        Box::pin(work::poll_hidden(self.client.clone(), self.place.clone(), from))
+    }
+
+    /// A terminal cannot take a line back, but edits of a hidden message and reactions to it are no longer printed.
+    fn hide(&mut self, epoch: Epoch, seqs: &[Seq]) {
+        for seq in seqs {
+            if epoch == self.epoch && self.hidden.insert(*seq) && self.on_screen.contains(seq) {
+                note(format_args!(
+                    "{seq} is hidden from you, and is not shown to you again"
+                ));
             }
         }
     }
@@ -308,10 +338,8 @@ impl Talk {
                 self.awaited = (!is_shown).then(|| (seq, Instant::now() + LAST_DELIVERY));
             }
             Done::Hidden(seq) => {
-                self.hidden.insert(seq);
-                note(format_args!(
-                    "{seq} is hidden from you, and is not shown to you again"
-                ));
+                self.hidden.remove(&seq);
+                self.hide(self.epoch, &[seq]);
             }
             Done::Told(what) => note(what),
             Done::Nothing => {}

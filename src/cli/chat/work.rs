@@ -3,16 +3,19 @@
 use std::time::Duration;
 
 use throng_client::{
-    Anchor, Change, ChannelId, Class, Client, Direction, Draft, Fenced, GroupId, GroupTotal, Mention,
+    Anchor, Change, ChannelId, Class, Client, Direction, Draft, Epoch, Fenced, GroupId, GroupTotal, Mention,
     Position, Quote, ReadUpTo, RequestError, Seq, Signal, UnreadChannel, UserId,
 };
 
 use super::names::piece;
-use super::{Room, listed};
+use super::{Room, history, listed};
 use crate::cli::when;
 
 /// Mentions shown at once.
 const MENTIONS: u32 = 20;
+
+/// Time between two checks for messages that another device has hidden.
+const HIDDEN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What is to be carried out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,8 +153,14 @@ fn fenced(what: String, fenced: &Fenced) -> Done {
 pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read {
     let Position { epoch, seq } = quote.position;
     let channel = quote.channel.unwrap_or(place.channel);
-    let read = client.messages(&place.group, &channel, epoch, vec![seq]).await;
+    let (read, hidden) = tokio::join!(
+        client.messages(&place.group, &channel, epoch, vec![seq]),
+        history::hidden(&client, &place.group, &channel, quote.position, seq.next()),
+    );
     let place = format!("{seq} in {}", piece(channel.as_str()));
+    if hidden.is_ok_and(|hidden| hidden.contains(&seq)) {
+        return Read::Told(vec![format!("{place} is hidden from you")]);
+    }
     match read {
         Ok(mut page) => match page.entries.pop() {
             Some(entry) => Read::Original(place, Box::new(entry)),
@@ -159,6 +168,13 @@ pub(super) async fn original(client: Client, place: Room, quote: Quote) -> Read 
         },
         Err(error) => Read::Told(vec![format!("{place} cannot be read: {}", error.text)]),
     }
+}
+
+/// The messages from a position on that the user has hidden, on any device, after a pause. Empty if the cluster does not answer.
+pub(super) async fn poll_hidden(client: Client, place: Room, from: Position) -> (Epoch, Vec<Seq>) {
+    tokio::time::sleep(HIDDEN_POLL_INTERVAL).await;
+    let hidden = history::hidden(&client, &place.group, &place.channel, from, Seq(u64::MAX)).await;
+    (from.epoch, hidden.unwrap_or_default())
 }
 
 /// What was only read.
