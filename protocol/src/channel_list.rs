@@ -1,15 +1,21 @@
 //! The list of all channels, as a client holds it: built from the first answer, and kept current by what changes afterwards.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::ReadUpTo;
-use crate::ids::{ChannelId, GroupId, Seq, ShardId, UserNumber};
+use crate::ids::{ChannelId, Epoch, GroupId, Seq, ShardId, UserNumber};
 use crate::listing::{ListRow, NewsRow};
 use crate::message::{List, ListNews, ListRead, MarkAllRead, ReadList, UNSENT};
+
+/// Tombstones kept per list. They only have to outlast updates that are in flight: the `ListChanged` that follows corrects any others.
+const TOMBSTONES_MAX: usize = 256;
+
+/// [`Known::counted`] of a row that no `List` has confirmed. A sentinel instead of a field, so that stored lists keep their encoding.
+const UNCONFIRMED: Seq = Seq(u64::MAX);
 
 /// The channels of a user, of all groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,13 +27,34 @@ pub struct ChannelList {
     groups: BTreeMap<GroupId, BTreeMap<ChannelId, Known>>,
     /// Up to where news of message shards were taken in since the last answer.
     news: BTreeMap<ShardId, u64>,
+    #[serde(skip)]
+    removed: Tombstones,
+}
+
+/// The channels that left the list most recently, oldest first. A late `ListNews` must not create their rows again.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Tombstones(VecDeque<(GroupId, ChannelId, Epoch)>);
+
+impl Tombstones {
+    fn add(&mut self, group: &GroupId, channel: &ChannelId, epoch: Epoch) {
+        if self.0.len() == TOMBSTONES_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((group.clone(), channel.clone(), epoch));
+    }
+
+    fn covers(&self, group: &GroupId, news: &NewsRow) -> bool {
+        let mut all = self.0.iter();
+        all.any(|(of, channel, epoch)| of == group && *channel == news.channel && *epoch >= news.epoch)
+    }
 }
 
 /// What is known of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Known {
     row: ListRow,
-    /// The last entry that the cluster has counted for the user: news tell what came after it.
+    /// The last entry that the cluster has counted for the user: news tell what came after it. [`UNCONFIRMED`] if the row is
+    /// known from news alone.
     counted: Seq,
 }
 
@@ -88,23 +115,41 @@ impl ChannelList {
     /// Takes an answer to the last [`Self::question`]; whether to ask again at once.
     pub fn apply(&mut self, list: List) -> bool {
         if list.others {
+            self.remove(|group, _| !list.all.contains(group));
             self.groups.retain(|group, _| list.all.contains(group));
         }
         for told in list.groups {
-            let rows = self.groups.entry(told.group).or_default();
-            if told.whole {
-                rows.clear();
-            }
+            let rows = self.groups.entry(told.group.clone()).or_default();
+            let before = match told.whole {
+                true => std::mem::take(rows),
+                false => BTreeMap::new(),
+            };
             let known = |row: ListRow| {
                 let counted = row.head;
                 (row.channel.clone(), Known { row, counted })
             };
             rows.extend(told.rows.into_iter().map(known));
+            for (channel, known) in before.iter().filter(|(channel, _)| !rows.contains_key(*channel)) {
+                self.removed.add(&told.group, channel, known.row.epoch);
+            }
+        }
+        if !list.more {
+            // The version did not cover these channels, so the answer would name them if the user were still in them.
+            self.remove(|_, known| known.counted == UNCONFIRMED);
         }
         self.version = list.version;
         // It knows more than they did, or is of another cluster.
         self.news.clear();
         list.more
+    }
+
+    /// Replaces the matching rows with tombstones.
+    fn remove(&mut self, matches: impl Fn(&GroupId, &Known) -> bool) {
+        for (group, rows) in &mut self.groups {
+            for (channel, known) in rows.extract_if(.., |_, known| matches(group, known)) {
+                self.removed.add(group, &channel, known.row.epoch);
+            }
+        }
     }
 
     /// Takes in what has come to channels of a group, as the user of this number.
@@ -114,7 +159,7 @@ impl ChannelList {
         };
         let mut taken = Taken::Current;
         for come in &news.rows {
-            taken = taken.max(take(rows, come, user));
+            taken = taken.max(take(rows, &mut self.removed, &news.group, come, user));
         }
         if taken < Taken::Stale {
             let known = self.news.entry(news.shard).or_default();
@@ -171,7 +216,13 @@ impl ChannelList {
 }
 
 /// Takes in what has come to one channel of a group.
-fn take(rows: &mut BTreeMap<ChannelId, Known>, come: &NewsRow, user: UserNumber) -> Taken {
+fn take(
+    rows: &mut BTreeMap<ChannelId, Known>,
+    removed: &mut Tombstones,
+    group: &GroupId,
+    come: &NewsRow,
+    user: UserNumber,
+) -> Taken {
     let held = rows.get(&come.channel).map(|known| known.row.epoch);
     if held.is_some_and(|held| held > come.epoch) {
         // A channel that had the name before.
@@ -179,13 +230,14 @@ fn take(rows: &mut BTreeMap<ChannelId, Known>, come: &NewsRow, user: UserNumber)
     }
     if come.gone {
         rows.remove(&come.channel);
+        removed.add(group, &come.channel, come.epoch);
         return Taken::Current;
     }
     if held == Some(come.epoch) {
         let known = rows.get_mut(&come.channel);
         return known.map_or(Taken::Stale, |known| known.take(come, user));
     }
-    if come.from > Seq(0) {
+    if come.from > Seq(0) || removed.covers(group, come) {
         return Taken::Stale;
     }
     // A new channel, with all that has come to it.
@@ -212,7 +264,7 @@ impl Known {
             read: ReadUpTo::default(),
             last: None,
         };
-        let counted = Seq(0);
+        let counted = UNCONFIRMED;
         Self { row, counted }
     }
 
@@ -235,13 +287,15 @@ impl Known {
             }
             if counts && item.removes > row.read.position.seq && row.unread > 0 {
                 // Whether it counted is certain of what has come since the last count; whom it mentioned, of none.
-                if item.removes <= self.counted || row.mentions > 0 {
+                let was_counted = self.counted != UNCONFIRMED && item.removes <= self.counted;
+                if was_counted || row.mentions > 0 {
                     return Taken::Stale;
                 }
                 row.unread -= 1;
             }
         }
-        if let Some(last) = &come.last {
+        // News that are older than the row would undo a later edit or recall.
+        if let Some(last) = come.last.as_ref().filter(|_| come.head >= self.row.head) {
             let is_new = last.seq > self.row.head;
             if is_new || row.last.as_ref().is_some_and(|held| held.seq == last.seq) {
                 row.hidden &= !is_new;
@@ -263,7 +317,6 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Epoch;
     use crate::listing::LastMessage;
     use crate::message::ListGroup;
 

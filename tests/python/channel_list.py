@@ -2,6 +2,9 @@
 
 import listing
 
+# The latest epoch of each channel that has left the list, by group and name.
+Removed = dict[tuple[str, str], int]
+
 
 def _row(told: dict) -> dict:
     """A row of an answer as it is held."""
@@ -33,7 +36,7 @@ def _take(held: dict, news: dict, user: int) -> tuple[str, dict]:
             if removes <= row["counted"] or row["mentions"]:
                 return "now", held
             row["unread"] -= 1
-    if "last" in news:
+    if "last" in news and news["head"] >= held["head"]:
         is_new = news["last"] > held["head"]
         if is_new or (row["last"] and row["last"]["seq"] == news["last"]):
             row["last"] = {"seq": news["last"], "gone": news["gone"], "body": news.get("body")}
@@ -45,21 +48,46 @@ def _take(held: dict, news: dict, user: int) -> tuple[str, dict]:
     return "soon" if loses else "no", row
 
 
-def _come(rows: dict, news: dict, user: int) -> str:
+def _come(rows: dict, removed: Removed, group: str, news: dict, user: int) -> str:
     """Takes news of one channel in; says when the client asks."""
     held = rows.get(news["channel"])
     if held and held["epoch"] > news["epoch"]:
         return "no"
     if news["channel_gone"]:
         rows.pop(news["channel"], None)
+        _bury(removed, (group, news["channel"]), news["epoch"])
         return "no"
     if not held or held["epoch"] != news["epoch"]:
-        if news["from"]:
+        if news["from"] or removed.get((group, news["channel"]), 0) >= news["epoch"]:
             return "now"
         held = {field: 0 for field in ("head", "unread", "mentions", "read", "generation", "counted")}
         held |= {"epoch": news["epoch"], "oldest": news["oldest"], "hidden": False, "last": None}
+        held["unconfirmed"] = True
     when, rows[news["channel"]] = _take(held, news, user)
     return when
+
+
+def _bury(removed: Removed, place: tuple[str, str], epoch: int) -> None:
+    """Records a tombstone (LI-5.10-M11)."""
+    removed[place] = max(epoch, removed.get(place, 0))
+
+
+def _list(groups: dict, removed: Removed, fields: dict) -> None:
+    """Applies a `List`."""
+    before = list(_all(groups))
+    if fields["others"]:
+        for group in set(groups) - set(fields["all"]):
+            del groups[group]
+    for told in fields["groups"]:
+        rows = listing.unpack(bytes.fromhex(told["rows"]), int(fields["now_s"]))
+        held = {} if told["whole"] else groups.get(told["group"], {})
+        groups[told["group"]] = held | {row["channel"]: _row(row) for row in rows}
+    for (group, channel), row in before:
+        held = groups.get(group, {})
+        if not fields["more"] and held.get(channel, {}).get("unconfirmed"):
+            del held[channel]
+        if channel not in held:
+            _bury(removed, (group, channel), row["epoch"])
 
 
 def _read(row: dict, fields: dict) -> None:
@@ -73,19 +101,20 @@ def _read(row: dict, fields: dict) -> None:
 def check(vector, decode) -> str:
     """Plays a vector; raises where the list shows something else."""
     groups: dict[str, dict] = {}
+    removed: Removed = {}
     for number, step in enumerate(vector["steps"]):
         kind, fields = decode(bytes.fromhex(step["hex"]))
         now_s, ask = int(fields.get("now_s", 0)), "no"
         if kind == "List":
-            for told in fields["groups"]:
-                rows = listing.unpack(bytes.fromhex(told["rows"]), now_s)
-                held = {} if told["whole"] else groups.get(told["group"], {})
-                groups[told["group"]] = held | {row["channel"]: _row(row) for row in rows}
+            _list(groups, removed, fields)
         elif kind == "ListRead":
             _read(groups[fields["group"]][fields["channel"]], fields)
+        elif fields["group"] not in groups:
+            ask = "now"
         else:
+            group = fields["group"]
             for news in listing.unpack_news(bytes.fromhex(fields["rows"]), now_s):
-                when = _come(groups[fields["group"]], news, int(vector["user"]))
+                when = _come(groups[group], removed, group, news, int(vector["user"]))
                 ask = max(ask, when, key=("no", "soon", "now").index)
         known = {"ask": ask, "rows": [_shown(*place, row) for place, row in _all(groups)]}
         assert known == step["known"], f"after step {number}: {known}"

@@ -298,6 +298,85 @@ fn asks() -> Vec<Sample> {
     ]
 }
 
+/// The answer of [`list`], altered.
+fn list_with(alter: impl FnOnce(&mut List)) -> Message {
+    let Message::List(mut told) = list(5, 0) else {
+        unreachable!("it makes a list");
+    };
+    alter(&mut told);
+    told.into()
+}
+
+/// Sequences that must leave no stale row.
+pub fn stale_samples() -> Vec<Sample> {
+    [unconfirmed(), late()].concat()
+}
+
+fn unconfirmed() -> Vec<Sample> {
+    let attic = || news_of("attic", 0, 1, vec![sent(1, 3)], Some(last(1, "new")));
+    let unchanged = |more| list_with(|told| (told.groups, told.more) = (Vec::new(), more));
+    let confirms = list_with(|told| {
+        told.groups[0].whole = false;
+        told.groups[0].rows[0].channel = ChannelId::new("attic").expect("valid");
+    });
+    vec![
+        (
+            "a_row_from_news_alone_goes_with_the_last_part_of_a_list_that_does_not_name_it",
+            vec![list(5, 0), attic(), unchanged(true), unchanged(false), attic()],
+        ),
+        (
+            "a_row_from_news_that_a_list_has_named_stays",
+            vec![list(5, 0), attic(), confirms, unchanged(false)],
+        ),
+        (
+            "a_recall_in_a_channel_known_from_news_alone_needs_no_request",
+            vec![
+                list(5, 0),
+                attic(),
+                news_of("attic", 1, 2, vec![removed(2, 1, 3)], None),
+            ],
+        ),
+    ]
+}
+
+fn late() -> Vec<Sample> {
+    let first = || news(0, 1, vec![sent(1, 3)], Some(last(1, "late")));
+    let left = || list_with(|told| (told.groups, told.others) = (Vec::new(), true));
+    let emptied = || list_with(|told| told.groups[0].rows.clear());
+    let deleted = of_epoch(1, news(0, 0, Vec::new(), None), true);
+    let edited_twice = list_with(|told| {
+        let row = &mut told.groups[0].rows[0];
+        (row.head, row.last) = (Seq(22), Some(last(20, "second edit")));
+    });
+    vec![
+        (
+            "late_news_do_not_bring_back_a_group",
+            vec![
+                list(5, 0),
+                left(),
+                news_of("attic", 0, 0, Vec::new(), None),
+                emptied(),
+                first(),
+            ],
+        ),
+        (
+            "late_news_do_not_bring_back_a_channel_that_a_list_has_removed",
+            vec![list(5, 0), emptied(), first(), list(5, 0)],
+        ),
+        (
+            "late_news_do_not_bring_back_a_deleted_channel",
+            vec![list(5, 0), deleted, first(), of_epoch(2, first(), false)],
+        ),
+        (
+            "late_news_do_not_undo_an_edit",
+            vec![
+                edited_twice,
+                news(20, 21, Vec::new(), Some(last(20, "first edit"))),
+            ],
+        ),
+    ]
+}
+
 /// What a list shows after each frame, and whether the client asks.
 fn replayed(messages: &[Message]) -> Vec<Value> {
     let mut list = ChannelList::default();

@@ -126,6 +126,8 @@ fn files() -> BTreeMap<String, Value> {
     files.insert("originals/quotes.json".to_owned(), quotes);
     let news = lists::samples().iter().map(lists::vector).collect();
     files.insert("lists/news.json".to_owned(), news);
+    let stale = lists::stale_samples().iter().map(lists::vector).collect();
+    files.insert("lists/stale.json".to_owned(), stale);
     files
         .into_iter()
         .map(|(name, vectors)| (name, Value::Array(vectors)))
