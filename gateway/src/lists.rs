@@ -6,11 +6,14 @@ mod watch;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use throng_protocol::cluster::{Gone, GroupNews, Membership, Reply, ShardRequest, Whom, group_mark};
-use throng_protocol::ids::{AppId, SessionId, ShardId, UserNumber};
+use throng_protocol::cluster::{
+    ChannelRead, Gone, GroupNews, Membership, Reply, ShardRequest, UserReads, Whom, group_mark,
+};
+use throng_protocol::ids::{AppId, Seq, SessionId, ShardId, UserNumber};
 use throng_protocol::message::{ListNews, Message};
 use throng_protocol::placement::Plane;
 use tokio::sync::Notify;
@@ -42,6 +45,8 @@ pub(crate) struct Lists {
     groups: Mutex<HashMap<u64, Followers>>,
     turns: Arc<watch::AllTurns>,
     began: Notify,
+    /// Counts the polls of shards that found a change.
+    polls: AtomicU64,
 }
 
 impl Lists {
@@ -51,6 +56,7 @@ impl Lists {
             groups: Mutex::default(),
             turns: Arc::default(),
             began: Notify::new(),
+            polls: AtomicU64::new(0),
         }
     }
 
@@ -59,28 +65,58 @@ impl Lists {
         Arc::new(Watch::new(Arc::clone(&self.turns)))
     }
 
-    /// A session hears of these groups from now on, and of no others: its user is in them.
-    pub fn follow(&self, app: &AppId, groups: &[Membership], session: SessionId, watch: &Arc<Watch>) {
+    /// A counter to read before a user's groups are, for [`Self::follow`].
+    pub fn polls(&self) -> u64 {
+        self.polls.load(Ordering::SeqCst)
+    }
+
+    /// A session hears of these groups from now on, and of no others: its user is in them. `reads` are those of their channels, and `polls`
+    /// is [`Self::polls`] from before the groups were read.
+    pub fn follow(
+        &self,
+        app: &AppId,
+        groups: &[Membership],
+        reads: &UserReads,
+        polls: u64,
+        session: SessionId,
+        watch: &Arc<Watch>,
+    ) {
+        let mut reads = reads.channels.iter();
         let groups: BTreeMap<u64, Follower> = groups
             .iter()
-            .filter_map(|found| Some((group_mark(app, &found.group), follower(found, watch)?)))
+            .filter_map(|found| Some((group_mark(app, &found.group), follower(found, &mut reads, watch)?)))
+            .collect();
+        let versions = groups
+            .iter()
+            .map(|(mark, follower)| (*mark, follower.version))
             .collect();
         let mut all = self.groups.lock();
-        let marks: BTreeSet<u64> = groups.keys().copied().collect();
-        for mark in watch.follow(marks.clone()).difference(&marks) {
-            leave(&mut all, *mark, session);
-        }
+        let left = watch.follow(versions);
+        let (mut has_new, mut has_changed) = (false, !left.is_empty());
+        left.into_iter().for_each(|mark| leave(&mut all, mark, session));
         for (mark, follower) in groups {
-            all.entry(mark).or_default().insert(session, follower);
+            let marks = Arc::clone(&follower.marks);
+            match all.entry(mark).or_default().insert(session, follower) {
+                Some(before) => has_changed |= before.marks != marks,
+                None => has_new = true,
+            }
         }
         drop(all);
+        if has_changed {
+            // The poll that reports the lost group or channel no longer reaches this session, whose client may hold other lists.
+            watch.note();
+        }
+        if has_new && self.polls() != polls {
+            // A channel that was created in between is neither in `groups` nor in any later poll.
+            watch.note_with_crowd();
+        }
         self.began.notify_one();
     }
 
     /// A session is over.
     pub fn leave(&self, session: SessionId, watch: &Watch) {
         let mut all = self.groups.lock();
-        let marks = watch.follow(BTreeSet::new());
+        let marks = watch.follow(BTreeMap::new());
         marks.into_iter().for_each(|mark| leave(&mut all, mark, session));
     }
 
@@ -111,6 +147,9 @@ impl Lists {
             Reply::News { index, groups } => (index, groups),
             other => return unexpected(shard, &other),
         };
+        if groups.as_ref().is_none_or(|groups| !groups.is_empty()) {
+            self.polls.fetch_add(1, Ordering::SeqCst);
+        }
         let Some(mut groups) = groups else {
             self.tell_all();
             return Some((shard, index));
@@ -161,6 +200,11 @@ impl Lists {
     /// Tells the members of a group what has come to it.
     fn tell(&self, shard: ShardId, index: u64, news: GroupNews) {
         let (followers, gone) = self.part(&news);
+        // The rows of new and of deleted channels both begin at 0.
+        if news.all_ask || news.rows.iter().any(|row| row.from == Seq(0)) {
+            let all = followers.iter().chain(&gone);
+            all.for_each(|follower| follower.watch.invalidate(news.mark));
+        }
         // They may be in it again, and have missed something.
         gone.iter().for_each(|follower| follower.watch.note());
         let ask: BTreeSet<u64> = news.ask.into_iter().collect();
@@ -181,7 +225,7 @@ impl Lists {
             } else if news.all_ask {
                 follower.watch.note_with_crowd();
             } else if let Some(frame) = &frame {
-                follower.watch.hear(frame);
+                follower.watch.hear(news.mark, frame);
             }
         }
     }
@@ -213,9 +257,17 @@ impl Lists {
     }
 }
 
-/// A member of a group that hears of it; `None` for who is none any more.
-fn follower(found: &Membership, watch: &Arc<Watch>) -> Option<Follower> {
+/// A member of a group that hears of it; `None` for who is none any more. Consumes one of `reads` for each channel of the group.
+fn follower<'a>(
+    found: &Membership,
+    reads: &mut impl Iterator<Item = &'a ChannelRead>,
+    watch: &Arc<Watch>,
+) -> Option<Follower> {
     let open = found.open.as_ref()?;
+    let places = open.channels.iter().zip(reads);
+    let hiding: Vec<u64> = places
+        .flat_map(|(place, read)| Whom::hiding(place.number, &read.hidden_last))
+        .collect();
     let claims = open.grant.read().ok()?;
     let roles = claims
         .roles
@@ -233,7 +285,7 @@ fn follower(found: &Membership, watch: &Arc<Watch>) -> Option<Follower> {
     ];
     let badges = claims.badges().map(|badge| Whom::Badge(badge).mark());
     let named = own.into_iter().chain(roles).chain(user_groups);
-    let marks = named.chain(badges).chain(private);
+    let marks = named.chain(badges).chain(private).chain(hiding);
     Some(Follower {
         watch: Arc::clone(watch),
         user: claims.number,

@@ -1,11 +1,11 @@
 //! What one session is to hear of the list of its user's channels, and when.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
 use tokio::time::{Duration, Instant, sleep_until};
 
 use crate::limits::{
@@ -18,23 +18,42 @@ pub(crate) struct Watch {
     turns: Arc<AllTurns>,
     state: Mutex<State>,
     changed: Notify,
+    /// Locked while a `List` is being built.
+    listing: AsyncMutex<()>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// Groups of which it hears, by their marks.
-    groups: BTreeSet<u64>,
+    /// The [salts](Watch::salt) of the followed groups, by their marks.
+    groups: BTreeMap<u64, u64>,
     wanted: bool,
     /// When the client is told to ask.
     ask: Option<Instant>,
     /// The same with all others whom a change concerns.
     crowd: Option<Instant>,
     asked: Option<Instant>,
-    /// News that were not told, as frames; and when they are.
-    news: VecDeque<Bytes>,
+    /// Queued frames, each `ListNews` with the mark of its group; and when they are due.
+    news: VecDeque<(Option<u64>, Bytes)>,
     tell: Option<Instant>,
     told: Option<Instant>,
 }
+
+impl State {
+    /// Takes the notification that is due. Queued frames go before `ListChanged`: the `List` that it triggers must have the last word.
+    fn take_due(&mut self, now: Instant) -> Told {
+        let asks = self.ask.into_iter().chain(self.crowd).any(|ask| ask <= now);
+        if asks && self.news.is_empty() {
+            (self.ask, self.crowd, self.asked) = (None, None, Some(now));
+            return Told::Ask;
+        }
+        (self.tell, self.told) = (None, Some(now));
+        let frames = std::mem::take(&mut self.news).into_iter();
+        Told::News(frames.map(|(_, frame)| frame).collect())
+    }
+}
+
+/// Added to a salt to invalidate it: far above any version of a group, so that the result is not the salt of a later session.
+const SALT_STEP: u64 = 1 << 40;
 
 /// What a client is told.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,6 +113,7 @@ impl Watch {
             turns,
             state: Mutex::default(),
             changed: Notify::new(),
+            listing: AsyncMutex::new(()),
         }
     }
 
@@ -105,6 +125,27 @@ impl Watch {
     /// Whether the client hears of changes: once it has asked for that, until its connection ends.
     pub fn is_wanted(&self) -> bool {
         self.state.lock().wanted
+    }
+
+    /// Holds back notifications, and other lists of the session, while a `List` is being built: nothing newer may overtake it.
+    pub async fn hold(&self) -> MutexGuard<'_, ()> {
+        self.listing.lock().await
+    }
+
+    /// The salt for a followed group's hash in list versions.
+    ///
+    /// A channel that is announced by `ListNews` and then disappears leaves the set of channels as it was, so the set alone cannot show that
+    /// the client holds a stale row. The group's version can, but it also changes with every join. The salt is therefore the version at which
+    /// the session began to follow the group, and changes only with [`Self::invalidate`].
+    pub fn salt(&self, mark: u64) -> Option<u64> {
+        self.state.lock().groups.get(&mark).copied()
+    }
+
+    /// Makes the next `List` carry all rows of a group: its channels have changed.
+    pub(super) fn invalidate(&self, mark: u64) {
+        if let Some(salt) = self.state.lock().groups.get_mut(&mark) {
+            *salt = salt.wrapping_add(SALT_STEP);
+        }
     }
 
     /// Something has changed that concerns this user.
@@ -133,17 +174,17 @@ impl Watch {
         let mut state = self.state.lock();
         // What has no room here is told once it is stored.
         if state.wanted && state.news.len() < LIST_NEWS_WAITING_MAX {
-            state.news.push_back(frame.clone());
+            state.news.push_back((None, frame.clone()));
             state.tell = Some(Instant::now());
             drop(state);
             self.changed.notify_one();
         }
     }
 
-    /// Takes news over.
-    pub(super) fn hear(&self, frame: &Bytes) {
+    /// Queues a `ListNews` of the group with this mark.
+    pub(super) fn hear(&self, mark: u64, frame: &Bytes) {
         let mut state = self.state.lock();
-        if !state.wanted {
+        if !state.wanted || !state.groups.contains_key(&mark) {
             return;
         }
         if state.news.len() >= LIST_NEWS_WAITING_MAX {
@@ -152,7 +193,7 @@ impl Watch {
             drop(state);
             return self.note_with_crowd();
         }
-        state.news.push_back(frame.clone());
+        state.news.push_back((Some(mark), frame.clone()));
         if state.tell.is_none() {
             state.tell = Some(self.turns.tell.after(state.told));
             drop(state);
@@ -165,19 +206,14 @@ impl Watch {
         loop {
             let changed = self.changed.notified();
             let due = {
-                let mut state = self.state.lock();
-                let now = Instant::now();
-                if state.ask.into_iter().chain(state.crowd).any(|ask| ask <= now) {
-                    (state.ask, state.crowd, state.asked) = (None, None, Some(now));
-                    return Told::Ask;
-                }
-                if state.tell.is_some_and(|tell| tell <= now) {
-                    (state.tell, state.told) = (None, Some(now));
-                    return Told::News(std::mem::take(&mut state.news));
-                }
+                let state = self.state.lock();
                 state.ask.into_iter().chain(state.crowd).chain(state.tell).min()
             };
             match due {
+                Some(due) if due <= Instant::now() => {
+                    let _no_list = self.hold().await;
+                    return self.state.lock().take_due(Instant::now());
+                }
                 Some(due) => tokio::select! {
                     () = sleep_until(due) => {}
                     () = changed => {}
@@ -187,19 +223,42 @@ impl Watch {
         }
     }
 
-    /// Takes note of the groups of which it hears; returns those from before.
-    pub(super) fn follow(&self, groups: BTreeSet<u64>) -> BTreeSet<u64> {
-        std::mem::replace(&mut self.state.lock().groups, groups)
+    /// Follows exactly these groups, given as marks with their versions. Returns the marks of the groups that it no longer follows, whose
+    /// queued frames are dropped.
+    pub(super) fn follow(&self, mut groups: BTreeMap<u64, u64>) -> Vec<u64> {
+        let mut state = self.state.lock();
+        let mut left = Vec::new();
+        for (mark, salt) in std::mem::take(&mut state.groups) {
+            match groups.get_mut(&mark) {
+                Some(kept) => *kept = salt,
+                None => left.push(mark),
+            }
+        }
+        state
+            .news
+            .retain(|(mark, _)| mark.is_none_or(|mark| groups.contains_key(&mark)));
+        state.groups = groups;
+        left
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
+
+    const TOWN: u64 = 1;
+    const CITY: u64 = 2;
+
+    fn frame(number: u8) -> Bytes {
+        Bytes::from(vec![number])
+    }
 
     fn watch(turns: &Arc<AllTurns>) -> Watch {
         let watch = Watch::new(Arc::clone(turns));
         watch.begin();
+        watch.follow([(TOWN, 5), (CITY, 5)].into());
         watch
     }
 
@@ -252,15 +311,46 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn news_are_told_together_and_who_has_missed_too_many_asks() {
         let watch = watch(&Arc::default());
-        let frame = |number: u8| Bytes::from(vec![number]);
-        watch.hear(&frame(1));
+        watch.hear(TOWN, &frame(1));
         assert_eq!(watch.next().await, Told::News([frame(1)].into()));
-        watch.hear(&frame(2));
-        watch.hear(&frame(3));
+        watch.hear(TOWN, &frame(2));
+        watch.hear(TOWN, &frame(3));
         assert_eq!(watch.next().await, Told::News([frame(2), frame(3)].into()));
         for _ in 0..=LIST_NEWS_WAITING_MAX {
-            watch.hear(&frame(4));
+            watch.hear(TOWN, &frame(4));
         }
         assert_eq!(watch.next().await, Told::Ask);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn queued_news_go_before_list_changed() {
+        let watch = watch(&Arc::default());
+        watch.hear(TOWN, &frame(1));
+        watch.next().await;
+        // These are due in a second, and the request to ask at once.
+        watch.hear(TOWN, &frame(2));
+        watch.note();
+        assert_eq!(watch.next().await, Told::News([frame(2)].into()));
+        assert_eq!(watch.next().await, Told::Ask);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn news_of_a_group_that_was_left_are_dropped() {
+        let watch = watch(&Arc::default());
+        watch.hear(TOWN, &frame(1));
+        watch.hear(CITY, &frame(2));
+        assert_eq!(watch.follow([(CITY, 6)].into()), [TOWN]);
+        watch.hear(TOWN, &frame(3));
+        assert_eq!(watch.next().await, Told::News([frame(2)].into()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn news_do_not_overtake_a_list() {
+        let watch = watch(&Arc::default());
+        let list = watch.hold().await;
+        watch.hear(TOWN, &frame(1));
+        assert_eq!(watch.next().now_or_never(), None);
+        drop(list);
+        assert_eq!(watch.next().now_or_never(), Some(Told::News([frame(1)].into())));
     }
 }

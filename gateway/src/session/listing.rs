@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::{
     ChannelPlace, ChannelRead, ChannelUnread, Counted, KeepChange, ListVersion, Membership, ReadUpTo, Reply,
-    Request, Set, UserReads, UserRequest, group_asks,
+    Request, Set, UserReads, UserRequest, group_asks, group_mark,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, Position, Seq, ShardId};
@@ -34,36 +34,45 @@ carry_out! {
 impl Requests {
     pub(super) async fn read_list(&self, read: ReadList) -> Result<Answer, Refused> {
         let by = Deadline::start();
+        let watch = &self.member.watch;
+        if read.live {
+            // Before anything is read: what changes meanwhile is told.
+            watch.begin();
+        }
+        let is_live = watch.is_wanted();
+        let _held = match is_live {
+            true => Some(watch.hold().await),
+            false => None,
+        };
         loop {
-            match self.list(&read, by).await {
+            match self.list(&read, is_live, by).await {
                 Ok(list) => return Ok(Message::from(list).into()),
                 Err(refused) => self.after(refused, by).await?,
             }
         }
     }
 
-    async fn list(&self, read: &ReadList, by: Deadline) -> Result<List, Refused> {
+    async fn list(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<List, Refused> {
         // Of a version that is none the client gets everything, as of one from elsewhere.
         let decoded = ListVersion::decode(&read.version);
         let is_foreign = decoded.is_none() && !read.version.is_empty();
         let known = decoded.unwrap_or_default();
-        let member = &self.member;
-        if read.live {
-            // Before anything is read: what changes meanwhile is told.
-            member.watch.begin();
-        }
+        let (member, lists) = (&self.member, &self.shared.lists);
+        let polls = lists.polls();
         let groups = self.all_memberships(by).await?;
-        if member.watch.is_wanted() {
+        let reads = self.reads(&groups, by).await?;
+        if is_live {
             // Before the shards count: they refuse whoever has left a group by then, and tell afterwards who leaves.
-            let lists = &self.shared.lists;
-            lists.follow(&member.who.app, &groups, member.seat.session, &member.watch);
+            let (app, session) = (&member.who.app, member.seat.session);
+            lists.follow(app, &groups, &reads, polls, session, &member.watch);
         }
+        let salts = self.salts(&groups, &reads);
         let same: BTreeSet<&GroupId> = groups
             .iter()
-            .filter(|found| known.set(found) == Set::Same)
-            .map(|found| &found.group)
+            .zip(&salts)
+            .filter(|(found, salt)| known.salted_set(found, *salt) == Set::Same)
+            .map(|(found, _)| &found.group)
             .collect();
-        let reads = self.reads(&groups, by).await?;
         // One that had come further than the shard is of another cluster.
         let knows = |read: &ChannelRead| read.changed <= known.session && known.session <= reads.index;
         let known_of = |found: &Membership, place: &ChannelPlace, read: &ChannelRead| {
@@ -89,9 +98,9 @@ impl Requests {
             shards: counts.shards.clone(),
             groups: BTreeMap::new(),
         };
-        for found in &groups {
+        for (found, salt) in groups.iter().zip(&salts) {
             let is_told = !left.contains(&found.group) && is_whole(found, &counts);
-            version.note(&found.group, is_told.then_some(found));
+            version.note_salted(&found.group, is_told.then_some(found), salt);
         }
         if !groups.iter().all(|found| is_whole(found, &counts)) {
             // The log of a new channel is about to be there.
@@ -106,6 +115,25 @@ impl Requests {
             groups: told,
             more: !left.is_empty(),
         })
+    }
+
+    /// For each group, the state besides its channels on which the client's rows depend. When it changes, the group is sent whole.
+    fn salts(&self, groups: &[Membership], reads: &UserReads) -> Vec<[u64; 2]> {
+        // A `MarkAllRead` that is older on one shard and newer on another moves read positions without flagging their channels as changed.
+        // The indexes only grow, so their sum changes with each of them.
+        let all_read = reads
+            .all
+            .iter()
+            .fold(0_u64, |sum, (_, index)| sum.wrapping_add(*index));
+        let salt = |found: &Membership| {
+            let followed = self
+                .member
+                .watch
+                .salt(group_mark(&self.member.who.app, &found.group));
+            let version = || Some(found.open.as_ref()?.grant.read().ok()?.version);
+            [followed.or_else(version).unwrap_or(0), all_read]
+        };
+        groups.iter().map(salt).collect()
     }
 
     /// All groups of the user with their channels, as many as a list has.

@@ -76,8 +76,13 @@ impl ListVersion {
 
     /// Whether a group has the channels for its user that it had. One in which the user has become a member anew has others.
     pub fn set(&self, membership: &Membership) -> Set {
+        self.salted_set(membership, &[])
+    }
+
+    /// Like [`Self::set`], but the group also counts as changed unless it was noted with the same `salt`.
+    pub fn salted_set(&self, membership: &Membership, salt: &[u64]) -> Set {
         match self.groups.get(&hash_of_name(&membership.group)) {
-            Some(known) if *known != 0 && *known == hash_of_set(membership) => Set::Same,
+            Some(known) if *known != 0 && *known == hash_of_set(membership, salt) => Set::Same,
             _ => Set::Other,
         }
     }
@@ -90,7 +95,12 @@ impl ListVersion {
 
     /// Takes note of a group that the client has been told whole, or `None` that it is to be told again.
     pub fn note(&mut self, group: &GroupId, told: Option<&Membership>) {
-        let set = told.map_or(0, hash_of_set);
+        self.note_salted(group, told, &[]);
+    }
+
+    /// Like [`Self::note`], with a `salt` for state that invalidates the client's rows without changing the set of channels.
+    pub fn note_salted(&mut self, group: &GroupId, told: Option<&Membership>, salt: &[u64]) {
+        let set = told.map_or(0, |membership| hash_of_set(membership, salt));
         // Two groups of one hash are told whole each time.
         let known = self.groups.entry(hash_of_name(group));
         known.and_modify(|known| *known = 0).or_insert(set);
@@ -117,8 +127,9 @@ fn hash_of_name(group: &GroupId) -> u32 {
 }
 
 /// Never 0.
-fn hash_of_set(membership: &Membership) -> u32 {
+fn hash_of_set(membership: &Membership, salt: &[u64]) -> u32 {
     let mut hash = Sha256::new();
+    salt.iter().for_each(|part| hash.update(part.to_be_bytes()));
     hash.update(membership.since_ms.to_be_bytes());
     for place in membership.open.iter().flat_map(|open| &open.channels) {
         hash.update(place.number.0.to_be_bytes());

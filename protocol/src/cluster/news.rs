@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{Badge, ChannelNumber, GroupId, UserNumber};
+use crate::ids::{Badge, ChannelNumber, GroupId, Seq, UserNumber};
 use crate::listing::NewsRow;
 
 /// The news of one group.
@@ -56,6 +56,15 @@ impl Whom<'_> {
     /// A user group, as messages mention it.
     pub fn user_group(user_group: &str) -> String {
         format!("\u{2}{user_group}")
+    }
+
+    /// The marks of users who have hidden these messages of a channel, one for each message.
+    pub fn hiding(channel: ChannelNumber, messages: &[Seq]) -> Vec<u64> {
+        if messages.is_empty() {
+            return Vec::new();
+        }
+        let base = Self::Channel(channel).mark();
+        messages.iter().map(|seq| base.wrapping_add(seq.0)).collect()
     }
 
     /// A short mark, the same on every node. Who has the mark of somebody else asks once too often, and nothing else.
