@@ -1,6 +1,6 @@
 //! Certificates and keys from PEM files, and the rustls configurations made from them.
 //!
-//! TLS 1.3 with ring only, the provider passed explicitly; no early data anywhere. Every error
+//! TLS 1.3 (except in `https_client_config`) with ring only, the provider passed explicitly; no early data anywhere. Every error
 //! names the file and what to do about it.
 
 #[cfg(feature = "server")]
@@ -131,6 +131,36 @@ pub(crate) fn tcp_client_config(roots: RootCertStore, alpn: &[&[u8]]) -> Result<
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
+    Ok(config)
+}
+
+/// The trust roots of an HTTPS client.
+#[cfg(feature = "server")]
+#[derive(Debug, Clone, Copy)]
+pub enum Roots<'a> {
+    /// No certificate is trusted: for a client that uses plain HTTP.
+    Empty,
+    /// The CA certificates of a PEM file.
+    File(&'a Path),
+    /// The CA certificates of the system.
+    System,
+}
+
+/// A `rustls::ClientConfig` for third-party HTTPS services, type-erased as reqwest takes it. It allows TLS 1.2 too, if rustls is built
+/// with it, because such services may lack TLS 1.3.
+#[cfg(feature = "server")]
+pub fn https_client_config(roots: Roots<'_>) -> Result<impl std::any::Any + use<>, TlsError> {
+    let roots = match roots {
+        Roots::Empty => RootCertStore::empty(),
+        Roots::File(path) => load_roots(path)?,
+        Roots::System => roots_of_this_machine()?,
+    };
+    let mut config = ClientConfig::builder_with_provider(keyless())
+        .with_safe_default_protocol_versions()
+        .map_err(config_error)?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(config)
 }
 
