@@ -12,6 +12,8 @@ mod export;
 mod failure;
 mod health;
 mod host_port;
+mod http_client;
+mod json;
 mod log;
 mod manual;
 mod nodes;

@@ -64,11 +64,13 @@ impl fmt::Display for Copied {
 /// Makes the copy.
 pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     let file = ClusterFile::read(&args.cluster)?;
-    let admin = Admin::connect(&file).await?;
     let place = args.folder.to_str().filter(|place| place.starts_with(s3::SCHEME));
-    let copied = match place {
+    // Missing credentials and bad settings are reported before any connection is made.
+    let object = place.map(Object::at).transpose()?;
+    let admin = Admin::connect(&file).await?;
+    let copied = match place.zip(object) {
         None => copy(&admin, NodeId(args.node), &args.folder).await?,
-        Some(place) => copy_away(&admin, NodeId(args.node), place).await?,
+        Some((place, object)) => copy_away(&admin, NodeId(args.node), place, &object).await?,
     };
     match args.json {
         true => tell::say(serde_json::to_string(&copied).unwrap_or_default()),
@@ -78,8 +80,7 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
 }
 
 /// Copies a node's store into an S3-compatible store. The copy is looked at here before it goes.
-async fn copy_away(admin: &Admin, node: NodeId, place: &str) -> Result<Copied, Failure> {
-    let object = Object::at(place)?;
+async fn copy_away(admin: &Admin, node: NodeId, place: &str, object: &Object) -> Result<Copied, Failure> {
     if object.exists().await? {
         return Err(Failure::usage(
             "there is an object of this name",
@@ -95,7 +96,7 @@ async fn copy_away(admin: &Admin, node: NodeId, place: &str) -> Result<Copied, F
         () = signals.next() => Err(Failure::new("the copy was interrupted", place, "give the command again")),
     };
     if copied.is_err() {
-        upload.give_up().await;
+        upload.abort().await;
     }
     Ok(Copied {
         folder: place.into(),

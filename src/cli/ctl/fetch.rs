@@ -24,7 +24,15 @@ pub async fn run(args: FetchArgs) -> Result<Exit, Failure> {
     let failed = |error: std::io::Error| Failure::io("writing the copy", folder, &error);
     let mut written = begin(folder)?;
     let bytes = object.read(|data| written.write(data).map_err(failed)).await?;
-    written.finish().map_err(failed)?;
+    written.finish().map_err(|error| match error.kind() {
+        std::io::ErrorKind::InvalidData => Failure::new(
+            "the downloaded object is not a usable backup",
+            &args.place,
+            "run the command again; if it fails the same way, use another backup",
+        )
+        .because(error.to_string()),
+        _ => failed(error),
+    })?;
     let holds = look_at(folder).await?;
     tell::say(format!(
         "the copy is in {} ({} MB), and whole\n  {}",

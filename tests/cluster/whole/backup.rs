@@ -92,18 +92,7 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     let cluster = path("data");
     make_hall(&cluster);
     post(&cluster, "before");
-    let run = |secret: &str, args: &[&str]| {
-        let mut command = Command::new(throng().path());
-        command
-            .env("AWS_ACCESS_KEY_ID", s3::KEY_ID)
-            .env("AWS_SECRET_ACCESS_KEY", secret);
-        command
-            .env("AWS_ENDPOINT_URL", &store)
-            .env("TMPDIR", folder.path());
-        let output = command.args(args).output().expect("it runs");
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8(text).expect("text"))
-    };
+    let run = |secret: &str, args: &[&str]| run_with_store(&store, folder.path(), secret, args);
     let place = "s3://copies/town/monday";
     let backup = ["ctl", "backup", "--cluster", &cluster, "core-1", place];
     let (code, told) = run("a guess", &backup);
@@ -136,6 +125,63 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     std::fs::write(&object, bytes).expect("written");
     let (code, told) = run(s3::SECRET, &["ctl", "fetch", place, &path("damaged")]);
     assert!(code == Some(3) && told.contains("damaged"), "{told}");
+}
+
+#[test]
+fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let (methods, seen) = std::sync::mpsc::channel();
+    let bucket = folder.path().join("s3");
+    // The store ignores the checksum, and reports the MD5 of other bytes.
+    let store = runtime.block_on(s3::serve_with(&bucket, "copies", move |request| {
+        methods.send(request.method().to_string()).expect("recorded");
+        let etag = ("etag", "\"0123456789abcdef0123456789abcdef\"");
+        match request.method().as_str() {
+            "PUT" => s3::Action::ServeThenRespond(s3::response(200, &[etag], "")),
+            _ => s3::Action::Serve,
+        }
+    }));
+    let store = format!("http://{}", store.expect("a store"));
+    let data = folder.path().join("data");
+    let _system = up(&data, 1);
+    let cluster = data.display().to_string();
+    let backup = [
+        "ctl",
+        "backup",
+        "--cluster",
+        &cluster,
+        "core-1",
+        "s3://copies/monday",
+    ];
+
+    let (code, output) = run_with_store(&store, folder.path(), "", &backup);
+    assert!(code == Some(2) && output.contains("there is no key"), "{output}");
+    assert_eq!(seen.try_iter().count(), 0);
+
+    let (code, output) = run_with_store(&store, folder.path(), s3::SECRET, &backup);
+    assert!(
+        code == Some(3) && output.contains("a part arrived damaged"),
+        "{output}"
+    );
+    assert_eq!(seen.try_iter().last().as_deref(), Some("DELETE"));
+    assert!(!bucket.join("copies/monday").exists());
+    let left = std::fs::read_dir(&bucket).expect("a folder").flatten();
+    assert_eq!(left.count(), 1, "only the bucket is left, and no part");
+}
+
+/// The exit code and output of a command. It inherits no proxy, endpoint or credentials.
+fn run_with_store(endpoint: &str, temporary: &Path, secret: &str, args: &[&str]) -> (Option<i32>, String) {
+    let mut command = Command::new(throng().path());
+    command
+        .env_clear()
+        .env("AWS_ACCESS_KEY_ID", s3::KEY_ID)
+        .env("AWS_SECRET_ACCESS_KEY", secret)
+        .env("AWS_ENDPOINT_URL", endpoint)
+        .env("TMPDIR", temporary);
+    let output = command.args(args).output().expect("it runs");
+    let text = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8(text).expect("text"))
 }
 
 fn verified(folder: &Path) -> Output {

@@ -30,7 +30,8 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rusqlite", &["throng-client-sqlite"]),
     ("uniffi", &["throng-ffi", "throng-bindgen"]),
     ("foyer", &["throng-gateway"]),
-    ("rusty-s3", &["throng"]),
+    ("object_store", &["throng"]),
+    ("reqwest", &["throng"]),
     ("mimalloc", &["throng", "throng-bench"]),
 ];
 
