@@ -280,10 +280,10 @@ fn who_comes_while_others_write_sees_everything_once(town: Town<'_>) {
 }
 
 /// What a chat says, as it says it.
-struct Heard(Receiver<String>);
+pub struct Heard(Receiver<String>);
 
 impl Heard {
-    fn of(output: impl std::io::Read + Send + 'static) -> Self {
+    pub fn of(output: impl std::io::Read + Send + 'static) -> Self {
         let (sender, lines) = channel();
         std::thread::spawn(move || {
             let lines = BufReader::new(output).lines().map_while(Result::ok);
@@ -293,7 +293,7 @@ impl Heard {
     }
 
     /// Waits for a line that has a text in it.
-    fn wait_for(&self, part: &str) -> String {
+    pub fn wait_for(&self, part: &str) -> String {
         self.until(part).pop().unwrap_or_default()
     }
 

@@ -10,7 +10,7 @@ use crate::offline::App;
 use crate::{START, up};
 
 /// Waits until the screen shows what is expected.
-async fn until(chat: &Chat, expected: &[&str]) {
+pub async fn until(chat: &Chat, expected: &[&str]) {
     let shown = || {
         chat.show(|timeline| {
             let text = |row: Row<'_>| match row {
