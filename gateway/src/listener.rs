@@ -4,13 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use throng_transport::server::Handshake;
-use throng_transport::web_socket::WebSocketHandshake;
+use throng_transport::web_socket::{Screened, WebSocketHandshake, WebSocketUpgrade};
 use throng_transport::{HandshakeError, Link, ServerEndpoint, WebSocketPort};
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
 use crate::limits::ACCEPT_PAUSE;
+use crate::observe;
 use crate::session;
 use crate::shared::Shared;
 use crate::workers::Worker;
@@ -52,14 +53,15 @@ async fn begin(
 ) {
     let link = match link {
         Ok(link) => link,
-        Err(error) => {
-            shared.metrics.handshakes_failed.inc();
-            tracing::debug!(%from, %error, "a handshake has failed");
-            return;
-        }
+        Err(error) => return count_failure(&shared, from, &error),
     };
     let _open = Open::new(&shared, &worker);
     session::run(Arc::clone(&shared), Arc::clone(&worker), link).await;
+}
+
+fn count_failure(shared: &Shared, from: SocketAddr, error: &HandshakeError) {
+    shared.metrics.handshakes_failed.inc();
+    tracing::debug!(%from, %error, "a handshake has failed");
 }
 
 /// Takes clients in that come by WebSocket, for ever.
@@ -71,7 +73,8 @@ pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
     loop {
         match listener.accept().await {
             Ok(handshake) => {
-                place.clients.spawn(serve_web_socket(place.clone(), handshake));
+                // Not among `clients` yet: a health check must not delay a drain.
+                tokio::spawn(screen(place.clone(), handshake));
             }
             Err(error) => {
                 // As when the process has too many files open: others close theirs.
@@ -82,13 +85,24 @@ pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
     }
 }
 
-async fn serve_web_socket(place: Place, handshake: WebSocketHandshake) {
-    let from = handshake.remote_address();
-    let Some(admitted) = place.endpoint.admit(from) else {
-        return;
-    };
+/// Answers a health check, or starts the task of a client.
+async fn screen(place: Place, handshake: WebSocketHandshake) {
     let within = *place.handshake_timeout.borrow();
-    let link = timeout(within, handshake.finish(place.endpoint.origins(), admitted)).await;
+    let is_ready = || observe::missing(&place.shared).is_none();
+    match handshake.screen(&place.endpoint, within, is_ready).await {
+        Screened::Upgrade(upgrade) => {
+            place
+                .clients
+                .spawn(serve_web_socket(place.clone(), upgrade, within));
+        }
+        Screened::Failed { from, error } => count_failure(&place.shared, from, &error),
+        Screened::Closed => {}
+    }
+}
+
+async fn serve_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Duration) {
+    let from = upgrade.remote_address();
+    let link = timeout(within, upgrade.finish(place.endpoint.origins())).await;
     let link = link.unwrap_or(Err(HandshakeError::Timeout(within)));
     begin(place.shared, place.worker, from, link).await;
 }

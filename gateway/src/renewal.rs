@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use throng_protocol::cluster::PeerId;
 use throng_transport::tcp::TcpTls;
+use throng_transport::web_socket::IpNetwork;
 use throng_transport::{CertificatesInUse, ClusterTls, ServerTls};
 
 use crate::config::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, GatewayLimits, check_cores};
@@ -61,6 +62,13 @@ impl Gateway {
             cluster.renew(&tls);
         }
         Ok(is_new)
+    }
+
+    /// Accepts the PROXY protocol on the WebSocket port from these load balancers, and from no others. An edge starts with none.
+    pub fn trust_proxies(&self, networks: Vec<IpNetwork>) {
+        if let Some(port) = &self.web_socket {
+            port.trust_proxies(networks);
+        }
     }
 
     /// Goes by other settings from now on, which are those that can change while the edge runs: how many clients it takes

@@ -131,8 +131,12 @@ impl Admission {
         }
     }
 
-    /// Decides by the bounds of the whole server alone, about who has come by a proxy on this machine: all of them have its address.
-    pub fn decide_by_proxy(&self, full: bool) -> Decision {
+    /// Decides about a TCP connection. Only the bounds of the whole server apply to a loopback address, which all clients of a
+    /// local proxy share.
+    pub fn decide_tcp(&self, address: IpAddr, full: bool) -> Decision {
+        if !address.to_canonical().is_loopback() {
+            return self.decide(address, true, full);
+        }
         match self.room(&self.limits(), full) {
             Some(_) => Decision::Begin(self.begin(None)),
             None => Decision::Refuse,

@@ -30,6 +30,7 @@ use crate::settings::{INCOMING_BUFFER, INCOMING_BUFFER_TOTAL, Limits, server_tra
 use crate::socket::{self, BindError, ResetSecret};
 use crate::tls::{self, Identity, TlsError};
 use crate::tls_session::ServerCrypto;
+use crate::web_socket::Budget;
 use crate::web_transport;
 use crate::worker::{HandedCounts, Seat, WorkerCarrier};
 
@@ -142,6 +143,8 @@ struct Gate {
     origins: Origins,
     /// Links over TCP, which count with those of the port.
     by_tcp: Arc<AtomicUsize>,
+    /// TCP connections that have not sent their request yet.
+    tcp_budget: Budget,
 }
 
 impl Gate {
@@ -153,6 +156,7 @@ impl Gate {
             retries: RetryKey::random(),
             origins: Origins::default(),
             by_tcp: Arc::default(),
+            tcp_budget: Budget::new(limits),
         })
     }
 }
@@ -324,8 +328,12 @@ impl ServerEndpoint {
         &self.gate.origins
     }
 
+    pub(crate) fn tcp_budget(&self) -> &Budget {
+        &self.gate.tcp_budget
+    }
+
     /// Whether nobody may connect now.
-    fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         let gate = &self.gate;
         let open = self.carrier.open_links() + gate.by_tcp.load(Ordering::Relaxed);
         gate.refusing.load(Ordering::Relaxed)
@@ -337,11 +345,7 @@ impl ServerEndpoint {
     /// dropped.
     pub fn admit(&self, from: SocketAddr) -> Option<Admitted> {
         let (gate, full) = (&self.gate, self.is_full());
-        let decision = match from.ip().is_loopback() {
-            true => gate.admission.decide_by_proxy(full),
-            false => gate.admission.decide(from.ip(), true, full),
-        };
-        match decision {
+        match gate.admission.decide_tcp(from.ip(), full) {
             Decision::Begin(open) => Some(Admitted {
                 _open: open,
                 by_tcp: Arc::clone(&gate.by_tcp),
@@ -354,6 +358,7 @@ impl ServerEndpoint {
     /// the bound that the port began with.
     pub fn set_limits(&self, limits: Limits) {
         self.gate.admission.set_limits(limits);
+        self.gate.tcp_budget.set_limits(limits);
     }
 
     /// Uses another certificate for new connections. Those that are open go on, and tickets of the old certificate are good
@@ -381,7 +386,7 @@ impl ServerEndpoint {
 
     /// What became of the port's first packets.
     pub fn handshakes(&self) -> HandshakeCounts {
-        self.gate.admission.counts()
+        self.gate.tcp_budget.add_to(self.gate.admission.counts())
     }
 
     /// Datagrams at the port that came to another worker than their client's.

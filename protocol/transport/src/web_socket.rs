@@ -2,10 +2,17 @@
 //!
 //! What QUIC has in streams goes one after the other here, so the order is decided before: what catches up waits until nothing else does. On
 //! the loopback interface there is no TLS: browsers trust it, and whoever ends TLS before the edge comes from there.
+//!
+//! Behind a TCP load balancer the port accepts the PROXY protocol and answers health checks: see [`WebSocketHandshake::screen`].
 
+mod budget;
 mod frames;
+mod ip_network;
 mod link;
+mod proxy_header;
 mod queue;
+mod request;
+mod screening;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -18,7 +25,11 @@ use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, 
 use tokio_tungstenite::tungstenite::http::{HeaderValue, StatusCode};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
+pub(crate) use self::budget::Budget;
+pub use self::ip_network::{InvalidIpNetwork, IpNetwork};
 use self::link::WebSocketLink;
+use self::screening::Balancers;
+pub use self::screening::{Screened, WebSocketUpgrade};
 use crate::link::Link;
 use crate::origins::Origins;
 use crate::server::{Admitted, HandshakeError};
@@ -39,6 +50,7 @@ const BUFFER_BYTES: usize = 8 * 1_024;
 pub struct WebSocketPort {
     listener: TcpListener,
     tls: Option<TcpRenewal>,
+    balancers: Arc<Balancers>,
 }
 
 impl WebSocketPort {
@@ -51,6 +63,7 @@ impl WebSocketPort {
         Ok(Self {
             listener: bound.map_err(|source| BindError::new(addr, source))?,
             tls: (!addr.ip().is_loopback()).then(|| TcpRenewal::new(tls)),
+            balancers: Arc::default(),
         })
     }
 
@@ -66,11 +79,17 @@ impl WebSocketPort {
         }
     }
 
+    /// Accepts PROXY headers from these networks from now on, and from no others.
+    pub fn trust_proxies(&self, networks: Vec<IpNetwork>) {
+        self.balancers.set(networks);
+    }
+
     /// Takes clients in the tokio runtime that this is called in. Several may do that at once.
     pub fn listen(&self) -> io::Result<WebSocketListener> {
         Ok(WebSocketListener {
             listener: tokio::net::TcpListener::from_std(self.listener.try_clone()?)?,
             tls: self.tls.clone(),
+            balancers: Arc::clone(&self.balancers),
         })
     }
 }
@@ -80,6 +99,7 @@ impl WebSocketPort {
 pub struct WebSocketListener {
     listener: tokio::net::TcpListener,
     tls: Option<TcpRenewal>,
+    balancers: Arc<Balancers>,
 }
 
 impl WebSocketListener {
@@ -87,7 +107,12 @@ impl WebSocketListener {
     pub async fn accept(&self) -> io::Result<WebSocketHandshake> {
         let (stream, from) = self.listener.accept().await?;
         let tls = self.tls.as_ref().map(TcpRenewal::now);
-        Ok(WebSocketHandshake { stream, from, tls })
+        Ok(WebSocketHandshake {
+            stream,
+            from,
+            tls,
+            balancers: Arc::clone(&self.balancers),
+        })
     }
 }
 
@@ -97,6 +122,7 @@ pub struct WebSocketHandshake {
     stream: TcpStream,
     from: SocketAddr,
     tls: Option<TcpTls>,
+    balancers: Arc<Balancers>,
 }
 
 /// What frames are written to and read from.
@@ -105,12 +131,13 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug> Stream for T {}
 
 impl WebSocketHandshake {
-    /// Where the client is.
+    /// The address of the TCP peer, which may be a load balancer.
     pub fn remote_address(&self) -> SocketAddr {
         self.from
     }
 
     /// Waits for the end of the handshake. A page that may not connect is told so when the connection is closed.
+    /// For direct clients only: [`Self::screen`] also handles PROXY headers and health checks.
     pub async fn finish(
         self,
         origins: &Origins,
@@ -122,27 +149,38 @@ impl WebSocketHandshake {
             Some(tls) => Box::new(tls.accept(self.stream).await.map_err(|error| http(&error))?),
             None => Box::new(self.stream),
         };
-        let mut origin = None;
-        #[expect(clippy::result_large_err, reason = "the type is that of the library")]
-        let look = |request: &Request, response: Response| {
-            let headers = request.headers();
-            origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
-            agree(headers.get("sec-websocket-protocol"), response)
-        };
-        let config = WebSocketConfig::default()
-            .read_buffer_size(BUFFER_BYTES)
-            .write_buffer_size(BUFFER_BYTES)
-            .max_message_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX))
-            .max_frame_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX));
-        let socket = accept_hdr_async_with_config(stream, look, Some(config)).await;
-        let link = WebSocketLink::new(socket.map_err(|error| http(&error))?, self.from, admitted.link());
-        if origins.allow(origin.as_deref()) {
-            return Ok(Arc::new(link));
-        }
-        let text = Origins::refusal(origin.as_deref());
-        link.close(u32::from(Code::Forbidden.number()), &text);
-        Err(HandshakeError::Origin(text))
+        upgrade(stream, self.from, origins, admitted).await
     }
+}
+
+/// Reads the upgrade request from the stream and answers it.
+async fn upgrade(
+    stream: Box<dyn Stream>,
+    from: SocketAddr,
+    origins: &Origins,
+    admitted: Admitted,
+) -> Result<Arc<dyn Link>, HandshakeError> {
+    let http = |error: &dyn ToString| HandshakeError::Http(error.to_string());
+    let mut origin = None;
+    #[expect(clippy::result_large_err, reason = "the type is that of the library")]
+    let look = |request: &Request, response: Response| {
+        let headers = request.headers();
+        origin = headers.get("origin").map(|origin| origin.as_bytes().to_vec());
+        agree(headers.get("sec-websocket-protocol"), response)
+    };
+    let config = WebSocketConfig::default()
+        .read_buffer_size(BUFFER_BYTES)
+        .write_buffer_size(BUFFER_BYTES)
+        .max_message_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX))
+        .max_frame_size(Some(HEADER_BYTES_MAX + FRAME_BYTES_MAX));
+    let socket = accept_hdr_async_with_config(stream, look, Some(config)).await;
+    let link = WebSocketLink::new(socket.map_err(|error| http(&error))?, from, admitted.link());
+    if origins.allow(origin.as_deref()) {
+        return Ok(Arc::new(link));
+    }
+    let text = Origins::refusal(origin.as_deref());
+    link.close(u32::from(Code::Forbidden.number()), &text);
+    Err(HandshakeError::Origin(text))
 }
 
 /// Agrees on the protocol, or says which one is spoken here.

@@ -4,6 +4,8 @@
 
 #[path = "it/amplification.rs"]
 mod amplification;
+#[path = "it/balancer.rs"]
+mod balancer;
 #[path = "it/browsers.rs"]
 mod browsers;
 #[path = "it/cluster.rs"]
