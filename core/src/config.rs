@@ -202,10 +202,17 @@ impl Timings {
             election_min_ms,
             election_max_ms,
         } = self;
-        if heartbeat_ms == 0 || election_min_ms <= heartbeat_ms || election_max_ms <= election_min_ms {
-            return Err(
-                "timings must ascend: 0 < heartbeat_ms < election_min_ms < election_max_ms".to_owned(),
-            );
+        for (key, value, below) in [
+            ("heartbeat_ms", heartbeat_ms, 0),
+            ("election_min_ms", election_min_ms, heartbeat_ms),
+            ("election_max_ms", election_max_ms, election_min_ms),
+        ] {
+            if value <= below {
+                return Err(format!(
+                    "timings.{key} is {value}, but timings must ascend: 0 < heartbeat_ms ({heartbeat_ms}) < election_min_ms \
+                     ({election_min_ms}) < election_max_ms ({election_max_ms})"
+                ));
+            }
         }
         if election_max_ms > TIMING_MS_MAX {
             return Err(format!(
@@ -266,19 +273,24 @@ impl CoreConfig {
         ClusterMap::initial(nodes, (management, message, session), replicas)
     }
 
-    /// What cannot work, before anything is opened.
+    /// Validates the settings before anything is opened. An error about one setting begins with its key.
     pub fn check(&self) -> Result<(), String> {
         self.group_limits
             .check()
-            .map_err(|error| format!("group_limits: {error}"))?;
+            .map_err(|error| format!("group_limits.{error}"))?;
         let InitialShards {
             management,
             message,
             session,
             replicas,
         } = self.shards;
-        if management == 0 || message == 0 || replicas == 0 {
-            return Err("shards.management, shards.message and shards.replicas are 1 or more".to_owned());
+        let zero = [
+            ("management", management == 0),
+            ("message", message == 0),
+            ("replicas", replicas == 0),
+        ];
+        if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
+            return Err(format!("shards.{key} must be 1 or more"));
         }
         for (plane, count) in [
             ("management", management),
@@ -306,10 +318,11 @@ impl CoreConfig {
             snapshot_every,
             ..
         } = self.storage;
-        if !(STORE_MIB_MIN..=usize::MAX / MIB).contains(&mib_max) || snapshot_every == 0 {
-            return Err(format!(
-                "storage.mib_max is {STORE_MIB_MIN} or more, and storage.snapshot_every 1 or more"
-            ));
+        if !(STORE_MIB_MIN..=usize::MAX / MIB).contains(&mib_max) {
+            return Err(format!("storage.mib_max must be {STORE_MIB_MIN} or more"));
+        }
+        if snapshot_every == 0 {
+            return Err("storage.snapshot_every must be 1 or more".to_owned());
         }
         self.timings.check()?;
         ids.push(self.id);

@@ -102,7 +102,7 @@ impl KeptPages {
             );
         }
         match self.folder.is_some() && self.disk_bytes < PAGE_DISK_BYTES_MIN {
-            true => Err(format!("pages.disk_bytes is {PAGE_DISK_BYTES_MIN} or more")),
+            true => Err(format!("pages.disk_bytes must be {PAGE_DISK_BYTES_MIN} or more")),
             false => Ok(()),
         }
     }
@@ -210,23 +210,24 @@ impl Default for HandshakeLimits {
 
 impl HandshakeLimits {
     fn check(&self) -> Result<(), String> {
-        let counts = [self.open_max, self.network_open_max];
-        let rates = [self.network_per_second, self.network_burst];
-        if counts.contains(&0) || rates.contains(&0) || self.timeout_ms == 0 {
-            return Err(
-                "limits.handshakes: open_max, timeout_ms, network_open_max, network_per_second and \
-                 network_burst are 1 or more"
-                    .to_owned(),
-            );
+        let zero = [
+            ("open_max", self.open_max == 0),
+            ("timeout_ms", self.timeout_ms == 0),
+            ("network_open_max", self.network_open_max == 0),
+            ("network_per_second", self.network_per_second == 0),
+            ("network_burst", self.network_burst == 0),
+        ];
+        match zero.into_iter().find(|(_, is_zero)| *is_zero) {
+            Some((key, _)) => Err(format!("limits.handshakes.{key} must be 1 or more")),
+            None => Ok(()),
         }
-        Ok(())
     }
 }
 
 impl GatewayLimits {
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.connections_max == 0 {
-            return Err("limits.connections_max is 1 or more".to_owned());
+            return Err("limits.connections_max must be 1 or more".to_owned());
         }
         self.handshakes.check()
     }
@@ -278,14 +279,16 @@ impl GatewayConfig {
         self.workers.unwrap_or_else(processors).clamp(1, WORKERS_MAX)
     }
 
-    /// What cannot work, before anything is opened.
+    /// Validates the settings before anything is opened. An error about one setting begins with its key.
     pub fn check(&self) -> Result<(), String> {
         check_cores(&self.cores)?;
         if self
             .workers
             .is_some_and(|workers| !(1..=WORKERS_MAX).contains(&workers))
         {
-            return Err(format!("workers is between 1 and {WORKERS_MAX} on this system"));
+            return Err(format!(
+                "workers must be between 1 and {WORKERS_MAX} on this system"
+            ));
         }
         self.pages.check()?;
         self.limits.check()

@@ -88,8 +88,9 @@ impl Admin {
     /// Prepares access to the cluster of a file; connects when asked something.
     pub async fn connect(file: &ClusterFile) -> Result<Self, Failure> {
         let files = tls::admin_files(&file.tls);
-        let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &file.cluster)
-            .map_err(|error| tls::failure(&error))?;
+        let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &file.cluster).map_err(|error| {
+            tls::failure(&error).because("the directory is set by `tls` in cluster.json, or by --tls")
+        })?;
         let endpoint = ClusterEndpoint::outgoing(&tls).map_err(|error| {
             Failure::new(error.to_string(), "this machine", "free a UDP port and try again")
         })?;

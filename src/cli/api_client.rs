@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 use throng_transport::tcp::{TcpLink, TcpTrust};
 use tokio::time::timeout;
 
-use super::cluster_file::ClusterFile;
+use super::cluster_file::{CA_CERT_SOURCE, ClusterFile};
 use super::failure::Failure;
 use super::host_port::HostPort;
 use super::waiting;
@@ -47,6 +47,10 @@ pub async fn ask_once(
     let Some(key) = &file.api_key else {
         return Err(nowhere("a key"));
     };
+    if key.chars().any(char::is_control) {
+        let what = "the key has a control character, such as a line break";
+        return Err(Failure::usage(what, "`api_key` in cluster.json", "correct it"));
+    }
     let (addr, link) = connect(file).await?;
     let mut request = Request::builder();
     if let Some(key) = idempotency_key {
@@ -80,15 +84,19 @@ pub async fn ask_once(
 }
 
 async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {
-    let trust =
-        TcpTrust::ca_file(&file.ca_cert).map_err(|error| Failure::certificate(&file.ca_cert, error))?;
+    let trust = TcpTrust::ca_file(&file.ca_cert)
+        .map_err(|error| Failure::certificate(&file.ca_cert, error).because(CA_CERT_SOURCE))?;
     let nodes = file.nodes.iter().filter_map(|node| node.server_api.as_ref());
     let mut failed = nowhere("an address");
     for url in file.server_api.iter().chain(nodes) {
         let addr: HostPort = match url.trim_start_matches("https://").parse() {
             Ok(addr) => addr,
             Err(error) => {
-                return Err(Failure::new(error.to_string(), url, "mend cluster.json"));
+                return Err(Failure::usage(
+                    error.to_string(),
+                    "`server_api` in cluster.json",
+                    "correct it",
+                ));
             }
         };
         match timeout(CONNECT_PATIENCE, trust.connect_to_host(addr.as_str())).await {

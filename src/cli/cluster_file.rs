@@ -6,13 +6,18 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use throng_protocol::ids::AppId;
+use throng_transport::cluster::check_cluster_name;
 
 use super::failure::Failure;
 use super::host_port::HostPort;
-use super::text;
+use super::{json, text};
 
 /// The name of the file in DIR.
 pub const NAME: &str = "cluster.json";
+
+/// The reason in a failure to load the CA.
+pub const CA_CERT_SOURCE: &str = "the path is set by `ca_cert` in cluster.json";
 
 /// The file. The fields and their names are stable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,13 +84,20 @@ impl ClusterFile {
             return Err(Failure::no_cluster(dir));
         }
         let text = text::read("reading", &path)?;
-        serde_json::from_str(&text).map_err(|error| {
+        let file: Self = json::parse(text.as_bytes()).map_err(|error| {
             Failure::new(
                 format!("the file is not a cluster file: {error}"),
                 path.display().to_string(),
                 "stop `throng up` and start it again on this folder; it writes the file anew",
             )
-        })
+        })?;
+        let invalid = |field: &str, why: String| {
+            let what = format!("the value of `{field}` is invalid: {why}");
+            Failure::usage(what, path.display().to_string(), "correct it")
+        };
+        check_cluster_name(&file.cluster).map_err(|why| invalid("cluster", why))?;
+        AppId::new(&file.app_id).map_err(|why| invalid("app_id", why.to_string()))?;
+        Ok(file)
     }
 
     /// Replaces the file as one step, readable by this user alone.
@@ -205,6 +217,28 @@ mod tests {
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(sample().cores().map(|(id, _)| id).collect::<Vec<_>>(), [2]);
+    }
+
+    #[test]
+    fn a_wrong_value_is_reported_with_its_field() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let refusal = |pointer: &str, value: serde_json::Value| {
+            let mut file = serde_json::to_value(sample()).expect("JSON");
+            *file.pointer_mut(pointer).expect("a field") = value;
+            fs::write(dir.path().join(NAME), file.to_string()).expect("written");
+            ClusterFile::read(dir.path()).expect_err(pointer).what
+        };
+        let sample = serde_json::to_value(sample()).expect("JSON");
+        for (object, path) in [("", ""), ("/nodes/0", "nodes[0].")] {
+            let fields = sample.pointer(object).and_then(serde_json::Value::as_object);
+            for field in fields.expect("an object").keys() {
+                let what = refusal(&format!("{object}/{field}"), 0.5.into());
+                assert!(what.contains(&format!("`{path}{field}`")), "{what}");
+            }
+        }
+        assert!(refusal("/cluster", "Office".into()).contains("`cluster`"));
+        assert!(refusal("/app_id", "".into()).contains("`app_id`"));
+        assert!(refusal("/nodes/0/addr", "host".into()).contains("`nodes[0].addr`"));
     }
 
     #[test]

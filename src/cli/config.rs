@@ -14,5 +14,8 @@ mod variables;
 pub use differences::{Difference, differences};
 pub use example::{CORE_EXAMPLE, GATEWAY_EXAMPLE};
 pub use file::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, ShardCounts, StorageSettings, TlsFiles};
+pub use mistake::Sources;
+#[cfg(test)]
+pub use overlay::uncommented;
 pub use overlay::{Overlay, load};
 pub use variables::{for_nodes, is_for_nodes, without_effect};

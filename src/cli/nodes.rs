@@ -6,8 +6,10 @@ mod ports;
 pub mod recover;
 mod reload;
 mod repair;
+mod validate;
 
 use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -27,7 +29,8 @@ pub use self::ports::{server_api_in_use, server_api_unusable};
 pub use self::recover::RecoverArgs;
 use self::reload::{RunningCore, RunningEdge};
 use super::config::{
-    CORE_EXAMPLE, CoreFile, EdgeEntry, GATEWAY_EXAMPLE, GatewayFile, NodeEntry, Overlay, load, without_effect,
+    CORE_EXAMPLE, CoreFile, EdgeEntry, GATEWAY_EXAMPLE, GatewayFile, NodeEntry, Overlay, Sources, load,
+    without_effect,
 };
 use super::failure::{Exit, Failure};
 use super::server_api;
@@ -48,6 +51,9 @@ const PREDECESSOR: Duration = Duration::from_secs(5);
 /// Between two attempts to take over.
 const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
 
+/// Stands in for an address that has not been resolved yet.
+const UNRESOLVED: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0));
+
 /// The arguments of both.
 #[derive(Debug, Clone, clap::Args)]
 pub struct NodeArgs {
@@ -66,7 +72,7 @@ pub struct NodeArgs {
 }
 
 impl NodeArgs {
-    fn load<T: DeserializeOwned>(&self, prefix: &str, example: &str) -> Result<T, Failure> {
+    fn load<T: DeserializeOwned>(&self, prefix: &str, example: &str) -> Result<(T, Sources), Failure> {
         let names = std::env::vars_os().map(|(name, _)| name);
         for advice in without_effect(prefix, example, names) {
             tracing::warn!("{advice}");
@@ -80,11 +86,15 @@ impl NodeArgs {
     }
 
     fn core_file(&self) -> Result<CoreFile, Failure> {
-        self.load("THRONG_CORE", CORE_EXAMPLE)
+        let (file, sources) = self.load("THRONG_CORE", CORE_EXAMPLE)?;
+        validate::core(&file, &sources)?;
+        Ok(file)
     }
 
     fn gateway_file(&self) -> Result<GatewayFile, Failure> {
-        self.load("THRONG_GATEWAY", GATEWAY_EXAMPLE)
+        let (file, sources) = self.load("THRONG_GATEWAY", GATEWAY_EXAMPLE)?;
+        validate::gateway(&file, &sources)?;
+        Ok(file)
     }
 
     fn take_over(&self) -> Duration {
@@ -105,30 +115,33 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
     let file = args.core_file()?;
     let ports = Ports::of_core(own(&file)?).await?;
-    distinct(&file.nodes)?;
     ports.check()?;
+    let naming_path = |failure| validate::naming_path(failure, &file.tls, Some(file.folder()));
     // Before anything is made for it, certificates too. `up` owns its folder, and says itself whose it is.
     if !args.supervised {
-        Owner::of(&file).check(&file.folder())?;
+        Owner::of(&file).check(&file.folder()).map_err(naming_path)?;
     }
     recover::refuse_half(&file.folder())?;
-    let config = core_config(&file, &ports)?;
+    let config = core_config(&file, &ports).map_err(naming_path)?;
     let until = Instant::now() + args.take_over();
     // Before its ports are open, as this may take long.
     let known = tokio::select! {
-        known = repair::prepare(&file, &ports, until) => known?,
+        known = repair::prepare(&file, &ports, until) => known.map_err(naming_path)?,
         () = signals.next() => return Ok(Exit::Holds),
     };
     // Before the node: one that cannot have its port takes no part in the cluster.
     let port = match ports.server_api {
-        Some(addr) => Some(server_api::listen(&file.tls, addr, args.take_over()).await?),
+        Some(addr) => Some(
+            server_api::listen(&file.tls, addr, args.take_over())
+                .await
+                .map_err(naming_path)?,
+        ),
         None => None,
     };
-    let node = start_core(&args, &config, &ports).await?;
+    let node = start_core(&args, &config, &ports).await.map_err(naming_path)?;
     claim(&file, &config.data).await?;
     let running = RunningCore {
         args: &args,
-        ports: &ports,
         node: &node,
         began: &file,
         now: file.clone(),
@@ -196,9 +209,9 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
     let file = args.gateway_file()?;
     let ports = Ports::of_edge(own_edge(&file)?).await?;
-    distinct(&file.nodes)?;
     ports.check()?;
-    let mut config = gateway_config(&file, &ports)?;
+    let naming_path = |failure| validate::naming_path(failure, &file.tls, None);
+    let mut config = gateway_config(&file, &ports).map_err(naming_path)?;
     if args.supervised && config.workers.is_none() {
         // It shares the machine with the other nodes of `up`, which has set its share of threads.
         config.workers = super::threads()?.map(|threads| threads.min(WORKERS_MAX));
@@ -213,9 +226,10 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
             Err(GatewayError::AddressInUse { .. }) if Instant::now() < until => {
                 tokio::time::sleep(TAKE_OVER_PAUSE).await;
             }
-            Err(error) => return Err(gateway_failure(&error, &ports)),
+            Err(error) => return Err(naming_path(gateway_failure(&error, &ports))),
         }
     };
+    gateway.trust_proxies(validate::balancers(&file));
     let running = RunningEdge {
         args: &args,
         edge: &gateway,
@@ -311,28 +325,32 @@ fn nodes<'a>(entries: impl Iterator<Item = &'a NodeEntry>) -> Vec<PeerConfig> {
 fn core_config(file: &CoreFile, ports: &Ports) -> Result<CoreConfig, Failure> {
     let me = own(file)?;
     let files = tls::node(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster)?;
-    let files = throng_core::TlsFiles {
-        ca: files.ca,
-        cert: files.cert,
-        key: files.key,
-    };
-    Ok(core_config_with(file, me, ports, files))
+    Ok(CoreConfig {
+        listen: ports.listen,
+        observe: ports.observe,
+        tls: throng_core::TlsFiles {
+            ca: files.ca,
+            cert: files.cert,
+            key: files.key,
+        },
+        ..core_settings(file, me)
+    })
 }
 
-fn core_config_with(
-    file: &CoreFile,
-    me: &NodeEntry,
-    ports: &Ports,
-    files: throng_core::TlsFiles,
-) -> CoreConfig {
+/// The settings that need no IO: without resolved addresses and certificates.
+fn core_settings(file: &CoreFile, me: &NodeEntry) -> CoreConfig {
     CoreConfig {
         id: NodeId(file.id),
         cluster: file.cluster.clone(),
-        listen: ports.listen,
+        listen: UNRESOLVED,
         advertise: me.advertised(),
         data: file.folder(),
-        observe: ports.observe,
-        tls: files,
+        observe: None,
+        tls: throng_core::TlsFiles {
+            ca: PathBuf::new(),
+            cert: PathBuf::new(),
+            key: PathBuf::new(),
+        },
         peers: nodes(file.nodes.iter().filter(|node| node.id != file.id)),
         shards: InitialShards {
             management: file.shards.management,
@@ -383,27 +401,46 @@ fn gateway_config(file: &GatewayFile, ports: &Ports) -> Result<GatewayConfig, Fa
     let files = tls::node(&file.tls, PeerId::Edge(EdgeId(file.id)), &file.cluster)?;
     let (cert, key) = tls::public(&file.tls)?;
     Ok(GatewayConfig {
-        id: EdgeId(file.id),
-        name: None,
-        region: me.region.clone(),
-        cluster: file.cluster.clone(),
         listen: ports.listen,
-        advertise: me.address().map(ToString::to_string),
         observe: ports.observe,
-        cores: cores(file),
+        web_socket: ports.web_socket,
         tls: ClientTlsFiles { cert, key },
         cluster_tls: ClusterTlsFiles {
             ca: files.ca,
             cert: files.cert,
             key: files.key,
         },
+        ..gateway_settings(file, me)
+    })
+}
+
+/// The settings that need no IO: without resolved addresses and certificates.
+fn gateway_settings(file: &GatewayFile, me: &EdgeEntry) -> GatewayConfig {
+    GatewayConfig {
+        id: EdgeId(file.id),
+        name: None,
+        region: me.region.clone(),
+        cluster: file.cluster.clone(),
+        listen: UNRESOLVED,
+        advertise: me.address().map(ToString::to_string),
+        observe: None,
+        cores: cores(file),
+        tls: ClientTlsFiles {
+            cert: PathBuf::new(),
+            key: PathBuf::new(),
+        },
+        cluster_tls: ClusterTlsFiles {
+            ca: PathBuf::new(),
+            cert: PathBuf::new(),
+            key: PathBuf::new(),
+        },
         edges: other_edges(file, file.id),
         workers: file.workers,
-        web_socket: ports.web_socket,
+        web_socket: None,
         web_origins: file.web_origins.clone(),
         pages: file.pages.of_edge(file.id),
         limits: limits(file),
-    })
+    }
 }
 
 /// The core nodes as an edge looks for them.

@@ -9,7 +9,7 @@ use throng_client::{
     State, StaticToken, TokenError, TokenSource, Trust, UserId, token_fn,
 };
 
-use super::cluster_file::ClusterFile;
+use super::cluster_file::{CA_CERT_SOURCE, ClusterFile};
 use super::failure::Failure;
 use super::{token, when};
 
@@ -37,7 +37,8 @@ pub struct Sdk {
 impl Sdk {
     /// For the cluster of a file; requests are retried for `patience`.
     pub fn new(file: &ClusterFile, patience: Duration) -> Result<Self, Failure> {
-        let trust = Trust::ca_file(&file.ca_cert).map_err(|error| super::tls::failure(&error))?;
+        let trust = Trust::ca_file(&file.ca_cert)
+            .map_err(|error| super::tls::failure(&error).because(CA_CERT_SOURCE))?;
         let endpoint = || {
             let made = ClientEndpoint::with_keep_alive(&trust, KEEP_ALIVE);
             made.map(Arc::new).map_err(|error| {

@@ -471,6 +471,7 @@ fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
             connections_max: throng_gateway::CONNECTIONS_MAX,
             workers: None,
             web_origins: layout.page.as_ref().map(page::origins).unwrap_or_default(),
+            proxy_protocol_from: Vec::new(),
             handshakes: Default::default(),
             pages: Default::default(),
             edges: edges.clone(),

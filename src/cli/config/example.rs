@@ -146,6 +146,10 @@ connections_max = 100000
 # Web pages that may connect, by the origin that browsers name: scheme, host and port. "*" stands for all.
 web_origins = []
 
+# TCP load balancers in front of `web_socket`, as IP addresses or CIDR networks. Only they may send a PROXY protocol
+# header (version 1 or 2), whose client address is then used for limits and logs.
+# proxy_protocol_from = ["10.0.0.7", "10.0.1.0/24"]
+
 [tls]
 # A development CA on this machine: made if absent, certificates are issued from it for 14 days
 # and renewed before they end. For anything but development name files instead: they win over it.
@@ -205,7 +209,7 @@ disk_bytes = 1073741824
 # that drains names the others to its clients. One that listens at all addresses needs `advertise` for that.
 # `region` is a name of yours for where an edge stands. At `web_socket` (TCP) an edge takes web pages and apps
 # whose network lets no UDP through: with the certificate that clients see, and without TLS on a loopback
-# address, where a proxy of yours may end it.
+# address, where a proxy of yours may end it. An HTTP GET there is a health check.
 [[edges]]
 id = 1
 listen = "127.0.0.1:7443"

@@ -85,6 +85,9 @@ pub struct GatewayFile {
     /// Origins of web pages that may connect.
     #[serde(default)]
     pub web_origins: Vec<String>,
+    /// Addresses and CIDR networks of the load balancers whose PROXY headers are trusted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proxy_protocol_from: Vec<String>,
     /// What the edge takes of handshakes.
     #[serde(default)]
     pub handshakes: HandshakeLimits,

@@ -1,43 +1,118 @@
-//! What is wrong with a configuration file, and in which of its lines: one line, also in a log.
+//! Configuration errors with their source: a line of the file, an environment variable or a flag.
 
+use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::ops::Range;
+
+use toml_edit::{Item, TableLike, TomlError, Value};
 
 use crate::cli::failure::Failure;
 
-/// A file as somebody wrote it, under its name.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Written<'a> {
-    pub(super) name: &'a str,
-    pub(super) text: &'a str,
+const NEXT: &str = "correct it; `throng config` prints an example";
+
+/// The source of each value of a configuration, by its full path, such as `nodes[1].addr`.
+#[derive(Debug, Clone)]
+pub struct Sources {
+    file: String,
+    places: BTreeMap<String, String>,
 }
 
-impl Written<'_> {
-    /// Refuses it for what a parser says of `read`: this text, or the same with flags and environment in it.
-    pub(super) fn refused(self, message: &str, at: Option<Range<usize>>, read: &str) -> Failure {
-        let message = message.lines().collect::<Vec<_>>().join(", ");
-        // What is missing in the whole has no place: it is said to be at the beginning.
-        let begin = at.map_or(0, |at| at.start);
-        let (what, place) = match line_at(read, begin).filter(|_| begin > 0) {
-            Some((before, line)) => (format!("{message}: `{}`", line.trim()), self.place(before, line)),
-            None => (message, self.name.to_owned()),
-        };
-        Failure::usage(what, place, "correct it; `throng config` prints an example")
-    }
-
-    /// Where a line stands in the file that stands elsewhere in what was read, after this text.
-    fn place(self, before: &str, line: &str) -> String {
-        let earlier = before.lines().filter(|other| *other == line).count();
-        let mut same = self.text.lines().enumerate().filter(|(_, other)| *other == line);
-        match same.nth(earlier) {
-            Some((place, _)) => format!("{}, line {}", self.name, place + 1),
-            None => self.name.to_owned(),
+impl Sources {
+    pub(super) fn of_file(file: &str, text: &str, root: &dyn TableLike) -> Self {
+        let mut spans = Vec::new();
+        table_spans("", root, &mut spans);
+        let place = |(path, span): Span| Some((path, format!("{file}, line {}", line_of(text, span?.start))));
+        Self {
+            file: file.to_owned(),
+            places: spans.into_iter().filter_map(place).collect(),
         }
     }
+
+    /// Records that a variable or a flag has replaced the value of a key.
+    pub(super) fn overridden(&mut self, key: &str, source: &str) {
+        let elements = format!("{key}[");
+        self.places.retain(|path, _| !path.starts_with(&elements));
+        self.places.insert(key.to_owned(), source.to_owned());
+    }
+
+    /// The source of a value, or that of the nearest table or list around it.
+    pub fn place(&self, mut path: &str) -> String {
+        loop {
+            if let Some(place) = self.places.get(path) {
+                return place.clone();
+            }
+            match path.rsplit_once(['.', '[']) {
+                Some((parent, _)) => path = parent,
+                None => return self.file.clone(),
+            }
+        }
+    }
+
+    /// Refuses the value at a path.
+    pub fn invalid(&self, path: &str, why: impl Display) -> Failure {
+        self.refuse(path, &format!("the value of `{path}` is invalid: {why}"))
+    }
+
+    /// Refuses the value at a path with a message that names the key already.
+    pub fn refuse(&self, path: &str, message: &str) -> Failure {
+        Failure::usage(one_line(message), self.place(path), NEXT)
+    }
 }
 
-/// The line around a place, and all text before it.
-fn line_at(text: &str, at: usize) -> Option<(&str, &str)> {
-    let begin = text.get(..at)?.rfind('\n').map_or(0, |end| end + 1);
-    let (before, rest) = text.split_at(begin);
-    Some((before, rest.lines().next()?))
+/// Refuses a file that is not TOML, and quotes the line.
+pub(super) fn syntax_error(file: &str, text: &str, error: &TomlError) -> Failure {
+    let message = one_line(error.message());
+    let number = error.span().map(|span| line_of(text, span.start));
+    match number.and_then(|number| Some((number, text.lines().nth(number - 1)?))) {
+        Some((number, line)) => Failure::usage(
+            format!("{message}: `{}`", line.trim()),
+            format!("{file}, line {number}"),
+            NEXT,
+        ),
+        None => Failure::usage(message, file, NEXT),
+    }
+}
+
+pub(super) fn line_of(text: &str, at: usize) -> usize {
+    text.get(..at)
+        .map_or(1, |before| before.matches('\n').count() + 1)
+}
+
+/// Errors also go to the log, one line each.
+fn one_line(message: &str) -> String {
+    message.lines().collect::<Vec<_>>().join(", ")
+}
+
+type Span = (String, Option<Range<usize>>);
+
+fn table_spans(prefix: &str, table: &dyn TableLike, spans: &mut Vec<Span>) {
+    for (key, item) in table.iter() {
+        let path = format!("{prefix}{key}");
+        match item {
+            Item::Value(value) => value_spans(&path, value, spans),
+            Item::Table(table) => table_spans(&format!("{path}."), table, spans),
+            Item::ArrayOfTables(tables) => {
+                for (index, table) in tables.iter().enumerate() {
+                    spans.push((format!("{path}[{index}]"), table.span()));
+                    table_spans(&format!("{path}[{index}]."), table, spans);
+                }
+            }
+            Item::None => {}
+        }
+        spans.push((path, item.span()));
+    }
+}
+
+fn value_spans(path: &str, value: &Value, spans: &mut Vec<Span>) {
+    match value {
+        Value::InlineTable(table) => table_spans(&format!("{path}."), table, spans),
+        Value::Array(values) => {
+            for (index, value) in values.iter().enumerate() {
+                let path = format!("{path}[{index}]");
+                value_spans(&path, value, spans);
+                spans.push((path, value.span()));
+            }
+        }
+        _ => {}
+    }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use toml_edit::{Document, DocumentMut, Item, Value};
 
-use super::mistake::Written;
+use super::mistake::{Sources, line_of, syntax_error};
 use super::variables::name_of;
 use crate::cli::failure::Failure;
 use crate::cli::text;
@@ -68,8 +68,12 @@ impl Overlay {
     }
 }
 
-/// Reads a configuration file of the keys in `example`, with `overlay` on top.
-pub fn load<T: DeserializeOwned>(path: &Path, example: &str, overlay: &Overlay) -> Result<T, Failure> {
+/// Reads a configuration file of the keys in `example`, with `overlay` on top. The sources locate values that are refused later.
+pub fn load<T: DeserializeOwned>(
+    path: &Path,
+    example: &str,
+    overlay: &Overlay,
+) -> Result<(T, Sources), Failure> {
     let text = text::read("reading the configuration", path)?;
     parse(&text, &path.display().to_string(), example, overlay)
 }
@@ -79,10 +83,8 @@ fn parse<T: DeserializeOwned>(
     name: &str,
     example: &str,
     overlay: &Overlay,
-) -> Result<T, Failure> {
-    let written = Written { name, text };
-    let document =
-        Document::parse(text).map_err(|error| written.refused(error.message(), error.span(), text))?;
+) -> Result<(T, Sources), Failure> {
+    let document = Document::parse(text).map_err(|error| syntax_error(name, text, &error))?;
     let known = known_keys(example);
     if let Some((key, at)) = unknown_key(document.as_table(), &known) {
         return Err(unknown(
@@ -94,6 +96,7 @@ fn parse<T: DeserializeOwned>(
     if let Some((key, at)) = empty_text(document.as_table()) {
         return Err(empty(&key, format!("{name}, line {}", line_of(text, at))));
     }
+    let mut sources = Sources::of_file(name, text, document.as_table());
     let mut document: DocumentMut = document.into_mut();
     let kinds = scalar_keys(example);
     for (key, (value, source)) in &overlay.values {
@@ -104,10 +107,17 @@ fn parse<T: DeserializeOwned>(
             });
         };
         set(&mut document, key, typed(kind, value, key, source)?);
+        sources.overridden(key, source);
     }
     let read = document.to_string();
-    toml::from_str(&read)
-        .map_err(|error: toml::de::Error| written.refused(error.message(), error.span(), &read))
+    let parser = toml::Deserializer::parse(&read).map_err(|error| sources.refuse("", error.message()))?;
+    let file = serde_path_to_error::deserialize(parser).map_err(|error| {
+        match error.path().to_string().as_str() {
+            "." => sources.refuse("", error.inner().message()),
+            path => sources.invalid(path, error.inner().message()),
+        }
+    })?;
+    Ok((file, sources))
 }
 
 fn unknown(key: &str, place: String, known: &[String]) -> Failure {
@@ -141,13 +151,8 @@ fn in_the_file_alone(key: &str, source: &str) -> Failure {
     )
 }
 
-fn line_of(text: &str, at: usize) -> usize {
-    text.get(..at)
-        .map_or(1, |before| before.matches('\n').count() + 1)
-}
-
 /// The example with every commented-out setting on.
-fn uncommented(example: &str) -> String {
+pub fn uncommented(example: &str) -> String {
     let is_setting = |rest: &str| {
         rest.split_once(" = ")
             .is_some_and(|(key, _)| key.chars().all(|c| c.is_ascii_lowercase() || c == '_'))
@@ -292,7 +297,7 @@ mod tests {
     use crate::cli::config::{CORE_EXAMPLE, CoreFile, GATEWAY_EXAMPLE, GatewayFile};
 
     fn core(text: &str, overlay: &Overlay) -> Result<CoreFile, Failure> {
-        parse(text, "core.toml", CORE_EXAMPLE, overlay)
+        parse(text, "core.toml", CORE_EXAMPLE, overlay).map(|(file, _)| file)
     }
 
     #[test]
@@ -300,9 +305,9 @@ mod tests {
         assert!(core(CORE_EXAMPLE, &Overlay::default()).is_ok());
         assert!(core(&uncommented(CORE_EXAMPLE), &Overlay::default()).is_ok());
         for text in [GATEWAY_EXAMPLE.to_owned(), uncommented(GATEWAY_EXAMPLE)] {
-            let file: Result<GatewayFile, _> =
+            let file: Result<(GatewayFile, _), _> =
                 parse(&text, "gateway.toml", GATEWAY_EXAMPLE, &Overlay::default());
-            assert_eq!(file.map(|file| file.edges.len()), Ok(2));
+            assert_eq!(file.map(|(file, _)| file.edges.len()), Ok(2));
         }
     }
 
@@ -345,7 +350,10 @@ mod tests {
         let line = CORE_EXAMPLE.lines().position(|line| line == address);
         let place = format!("core.toml, line {}", line.expect("there") + 1);
         let (what, at) = refused(&CORE_EXAMPLE.replace(address, "addr = \"127.0.0.1\""));
-        assert!(what.starts_with("`127.0.0.1` is no address"), "{what}");
+        assert!(
+            what.contains("`nodes[2].addr` is invalid: `127.0.0.1` is no address"),
+            "{what}"
+        );
         assert_eq!(at, place);
         assert_eq!(refused(&CORE_EXAMPLE.replace(address, "addr = \"127")).1, place);
         let half = &CORE_EXAMPLE[..CORE_EXAMPLE.find("[[nodes]]").expect("there")];
@@ -463,6 +471,6 @@ mod tests {
             .replace("snapshot_every = 20000\nlog_keep = 2000\n", "")
             .replace("check = true\n", "");
         let what = refused("storage.log_keep", "5", &no_table);
-        assert!(what.contains("storage = 5"), "{what}");
+        assert!(what.contains("the value of `storage` is invalid"), "{what}");
     }
 }

@@ -154,6 +154,8 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
     for argument in &args.observes {
         observe(argument, &mut nodes)?;
     }
+    throng_transport::cluster::check_cluster_name(&args.name)
+        .map_err(|why| Failure::usage(why, "--name", "give the `cluster` of the nodes' configuration"))?;
     let secret: [u8; 32] = rand::random();
     Ok(ClusterFile {
         edges: args.edges.iter().map(ToString::to_string).collect(),

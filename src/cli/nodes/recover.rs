@@ -11,7 +11,7 @@ use throng_protocol::placement::NodeInfo;
 
 use super::data_folder::{self, Owner};
 use super::others::{Found, Others};
-use super::{NodeArgs, Ports, core_failure, distinct, own};
+use super::{NodeArgs, Ports, core_failure, own};
 use crate::cli::config::CoreFile;
 use crate::cli::ctl::{Counts, whole_store};
 use crate::cli::failure::{Exit, Failure};
@@ -57,7 +57,6 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     let file = args.node.core_file()?;
     let me = own(&file)?.clone();
     let ports = Ports::of_core(&me).await?;
-    distinct(&file.nodes)?;
     let data = file.folder();
     if !args.dry_run {
         refuse_foreign(&data)?;

@@ -13,7 +13,7 @@ use throng_client::{ChannelId, UserId};
 use throng_protocol::limits::BODY_BYTES_MAX;
 
 use crate::cli::failure::Failure;
-use crate::cli::text;
+use crate::cli::{json, text};
 
 /// Where the fields of a trace are described.
 const DESCRIPTION: &str = "docs/replay.md says what a trace has";
@@ -154,8 +154,7 @@ impl Line {
                 format!("a message is one JSON object in one line, with n, ch, u and len; {DESCRIPTION}"),
             )
         };
-        let line: Self = serde_json::from_str(text).map_err(|error| {
-            let why = error.to_string();
+        let line: Self = json::parse(text.as_bytes()).map_err(|why| {
             // Its line is always the first, since it is given one.
             broken(why.split(" at line ").next().unwrap_or(&why))
         })?;
@@ -265,6 +264,11 @@ mod tests {
         let after = |line: &str| read(format!("{TWO}\n{line}\n"), None).expect_err("refused");
         for (line, why) in [
             ("{}", "missing field `n`"),
+            (r#"{"n":"2","ch":"a","u":"x","len":1}"#, "`n`: invalid type"),
+            (r#"{"n":2,"ch":"","u":"x","len":1}"#, "`ch`: "),
+            (r#"{"n":2,"ch":"a","u":7,"len":1}"#, "`u`: invalid type"),
+            (r#"{"n":2,"ch":"a","u":"x","len":1.0}"#, "`len`: invalid type"),
+            (r#"{"n":2,"ch":"a","u":"x","len":1,"q":-1}"#, "`q`: invalid value"),
             ("[1]", "line that is no message"),
             (r#"{"n":2,"ch":"a","u":"x","len":131073}"#, "`len` is 131073"),
             (r#"{"n":2,"ch":"a","u":"","len":1}"#, "`u` names no user"),

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ports;
 use crate::cli::cluster_file::write_private;
 use crate::cli::failure::Failure;
+use crate::cli::json;
 use crate::cli::own_folder;
 use crate::cli::server_api::{self, KEY_OF_UP};
 
@@ -213,7 +214,7 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
     struct Format {
         format: u32,
     }
-    let broken = |error: serde_json::Error| {
+    let broken = |error: String| {
         let next = "restore the file from a backup, or start anew with --fresh";
         Failure::new(
             format!("the layout cannot be read: {error}"),
@@ -222,11 +223,11 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
         )
     };
     // The format first: a later one may have any other shape.
-    let found: Format = serde_json::from_str(&text).map_err(broken)?;
+    let found: Format = json::parse(text.as_bytes()).map_err(broken)?;
     if found.format > FORMAT {
         return Err(Failure::newer_format(dir, found.format, FORMAT));
     }
-    serde_json::from_str(&text).map(Some).map_err(broken)
+    json::parse(text.as_bytes()).map(Some).map_err(broken)
 }
 
 /// An existing DIR: core nodes stay as they are, edges may be added.

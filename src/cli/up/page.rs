@@ -208,12 +208,15 @@ impl Site {
         let is_direct = path == "/direct";
         let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
         let wish = body
-            .ok()
-            .and_then(|body| serde_json::from_slice::<Wish>(&body.to_bytes()).ok());
+            .map_err(|error| error.to_string())
+            .and_then(|body| crate::cli::json::parse::<Wish>(&body.to_bytes()));
         match wish {
-            Some(wish) if is_direct => self.direct(&wish).await,
-            Some(wish) => self.token(&wish.user),
-            None => refused(StatusCode::BAD_REQUEST, r#"say who asks, as {"user": "ann"}"#),
+            Ok(wish) if is_direct => self.direct(&wish).await,
+            Ok(wish) => self.token(&wish.user),
+            Err(why) => refused(
+                StatusCode::BAD_REQUEST,
+                format!(r#"{why}; send {{"user": "ann"}}"#),
+            ),
         }
     }
 

@@ -29,6 +29,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "what a client does as hours pass, and does not do, is what is tested; the clock is paused",
     ),
     (
+        "tests/cluster/whole/balancer.rs",
+        "polls a health check before a deadline, as a load balancer does",
+    ),
+    (
         "tests/cluster/whole/phone.rs",
         "that a client in the background sends nothing is no event",
     ),

@@ -1,7 +1,5 @@
 //! A core node that takes settings and certificates while it runs.
 
-use std::path::PathBuf;
-
 use throng_core::{CoreNode, PeerConfig, TlsFiles};
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::NodeId;
@@ -10,10 +8,8 @@ use throng_transport::tcp::{TcpRenewal, TcpTls};
 
 use super::{Running, Which, aside, line, tell_refused, tell_renewed, tell_settings};
 use crate::cli::config::{self, CoreFile, Difference};
-use crate::cli::failure::Failure;
 use crate::cli::nodes::data_folder::Owner;
-use crate::cli::nodes::ports::Ports;
-use crate::cli::nodes::{NodeArgs, core_config_with, distinct, nodes, own};
+use crate::cli::nodes::{NodeArgs, nodes};
 use crate::cli::server_api::CERTIFICATE;
 use crate::cli::tls;
 
@@ -21,7 +17,6 @@ use crate::cli::tls;
 #[derive(Debug)]
 pub struct RunningCore<'a> {
     pub args: &'a NodeArgs,
-    pub ports: &'a Ports,
     pub node: &'a CoreNode,
     pub began: &'a CoreFile,
     pub now: CoreFile,
@@ -31,7 +26,7 @@ pub struct RunningCore<'a> {
 
 impl Running for RunningCore<'_> {
     async fn reconfigure(&mut self) {
-        let file = match self.read() {
+        let file = match self.args.core_file() {
             Ok(file) => file,
             Err(failure) => return tell_refused(&line(&failure)),
         };
@@ -75,12 +70,6 @@ impl Running for RunningCore<'_> {
 }
 
 impl RunningCore<'_> {
-    fn read(&self) -> Result<CoreFile, Failure> {
-        let file = self.args.core_file()?;
-        startable(&file, self.ports)?;
-        Ok(file)
-    }
-
     async fn renew_cluster(&self) -> Result<bool, String> {
         // Who the node is stays as it began, and where its data is: its certificate and its folder say so.
         let file = CoreFile {
@@ -119,20 +108,6 @@ impl RunningCore<'_> {
     }
 }
 
-/// Refuses settings with which the node would not start again, those too that it does not take while it runs.
-fn startable(file: &CoreFile, ports: &Ports) -> Result<(), Failure> {
-    let me = own(file)?;
-    distinct(&file.nodes)?;
-    // Certificates are looked at when they are renewed.
-    let files = TlsFiles {
-        ca: PathBuf::new(),
-        cert: PathBuf::new(),
-        key: PathBuf::new(),
-    };
-    let checked = core_config_with(file, me, ports, files).check();
-    checked.map_err(|why| Failure::usage(why, "the configuration", "correct it"))
-}
-
 /// Where the core nodes are by a new configuration. This one listens where it began, whatever its entry says now.
 fn places(began: &CoreFile, new: &CoreFile) -> Vec<PeerConfig> {
     let began = began.nodes.iter().find(|node| node.id == began.id);
@@ -160,16 +135,6 @@ fn takes(own: u64, setting: &Difference) -> bool {
 mod tests {
     use super::*;
     use crate::cli::config::CORE_EXAMPLE;
-
-    #[tokio::test]
-    async fn settings_with_which_the_node_would_not_start_again_are_refused() {
-        let mut file: CoreFile = toml::from_str(CORE_EXAMPLE).expect("valid");
-        let ports = Ports::of_core(own(&file).expect("there")).await.expect("no name");
-        assert_eq!(startable(&file, &ports), Ok(()));
-        file.timings.heartbeat_ms = 900;
-        let refused = startable(&file, &ports).expect_err("refused");
-        assert!(refused.what.contains("timings must ascend"), "{refused}");
-    }
 
     #[test]
     fn a_node_is_where_it_listens_until_it_starts_again_and_others_are_where_they_are_said_to_be() {

@@ -7,8 +7,7 @@ use throng_transport::CertificatesInUse;
 
 use super::{Running, Which, aside, line, tell_refused, tell_renewed, tell_settings};
 use crate::cli::config::{Difference, GatewayFile, TlsFiles};
-use crate::cli::failure::Failure;
-use crate::cli::nodes::{NodeArgs, cores, distinct, limits, other_edges, own_edge, unnamed};
+use crate::cli::nodes::{NodeArgs, cores, limits, other_edges, unnamed, validate};
 use crate::cli::tls;
 
 /// An edge, with the configuration that it began with and the one that it goes by.
@@ -22,7 +21,7 @@ pub struct RunningEdge<'a> {
 
 impl Running for RunningEdge<'_> {
     async fn reconfigure(&mut self) {
-        let file = match self.read() {
+        let file = match self.args.gateway_file() {
             Ok(file) => file,
             Err(failure) => return tell_refused(&line(&failure)),
         };
@@ -35,6 +34,7 @@ impl Running for RunningEdge<'_> {
         if let Err(error) = taken {
             return tell_refused(&error.to_string());
         }
+        self.edge.trust_proxies(validate::balancers(&file));
         tell_settings(self.began, &self.now, &file, |setting| {
             takes(self.began.id, setting)
         });
@@ -63,13 +63,6 @@ impl Running for RunningEdge<'_> {
 }
 
 impl RunningEdge<'_> {
-    fn read(&self) -> Result<GatewayFile, Failure> {
-        let file = self.args.gateway_file()?;
-        own_edge(&file)?;
-        distinct(&file.nodes)?;
-        Ok(file)
-    }
-
     async fn renew_public(&self) -> Result<bool, String> {
         let tls = self.now.tls.clone();
         let (cert, key) = aside(move || tls::public(&tls)).await?;
@@ -95,7 +88,7 @@ fn takes(own: u64, setting: &Difference) -> bool {
         "edges.listen" | "edges.advertise" | "edges.observe" | "edges.region" | "edges.web_socket" => {
             setting.id != Some(own)
         }
-        "connections_max" | "edges" | "web_origins" => true,
+        "connections_max" | "edges" | "proxy_protocol_from" | "web_origins" => true,
         key => key == "nodes" || key.starts_with("nodes.") || key.starts_with("handshakes."),
     }
 }

@@ -1,0 +1,308 @@
+//! Validation of a parsed configuration, before anything is created or opened. Every error names the key and its source.
+
+use std::path::{Path, PathBuf};
+
+use throng_transport::cluster::check_cluster_name;
+use throng_transport::web_socket::IpNetwork;
+
+use super::{core_settings, distinct, gateway_settings, own, own_edge};
+use crate::cli::config::{CoreFile, GatewayFile, Sources, TlsFiles};
+use crate::cli::failure::Failure;
+
+/// Validates the configuration of a core node.
+pub fn core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
+    check_cluster_name(&file.cluster).map_err(|why| sources.invalid("cluster", why))?;
+    let me = own(file)?;
+    distinct(&file.nodes)?;
+    let checked = core_settings(file, me).check();
+    checked.map_err(|why| match first_word(&why) {
+        key if key.contains('.') => sources.refuse(key, &why),
+        // All other errors are about the ids of nodes.
+        _ => {
+            let largest = (0..file.nodes.len()).max_by_key(|index| file.nodes[*index].id);
+            sources.invalid(&format!("nodes[{}].id", largest.unwrap_or(0)), why)
+        }
+    })
+}
+
+/// Validates the configuration of an edge.
+pub fn gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
+    check_cluster_name(&file.cluster).map_err(|why| sources.invalid("cluster", why))?;
+    let me = own_edge(file)?;
+    distinct(&file.nodes)?;
+    if file.nodes.is_empty() {
+        return Err(sources.invalid("nodes", "an edge needs at least one core node"));
+    }
+    for (index, text) in file.proxy_protocol_from.iter().enumerate() {
+        let path = format!("proxy_protocol_from[{index}]");
+        text.parse::<IpNetwork>()
+            .map_err(|why| sources.invalid(&path, why))?;
+    }
+    for (index, origin) in file.web_origins.iter().enumerate() {
+        let has_no_path = origin
+            .split_once("://")
+            .is_some_and(|(_, host)| !host.contains('/'));
+        // Only a warning: earlier releases start with such a list.
+        if !has_no_path && !["*", "null"].contains(&origin.as_str()) {
+            let path = format!("web_origins[{index}]");
+            tracing::warn!(
+                "`{path}` ({}) matches no page: write scheme, host and port without a path, as in https://chat.example",
+                sources.place(&path)
+            );
+        }
+    }
+    gateway_settings(file, me).check().map_err(|why| {
+        // The file has the keys of `limits` at its top level.
+        let why = why.strip_prefix("limits.").unwrap_or(&why);
+        sources.refuse(first_word(why), why)
+    })
+}
+
+/// The load balancers of a validated configuration.
+pub fn balancers(file: &GatewayFile) -> Vec<IpNetwork> {
+    let listed = file.proxy_protocol_from.iter();
+    listed.filter_map(|text| text.parse().ok()).collect()
+}
+
+/// Adds the keys to a failure that is about a configured file or directory.
+pub fn naming_path(failure: Failure, tls: &TlsFiles, data: Option<PathBuf>) -> Failure {
+    let paths = [
+        ("tls.ca", &tls.ca),
+        ("tls.cert", &tls.cert),
+        ("tls.key", &tls.key),
+        ("tls.client_cert", &tls.client_cert),
+        ("tls.client_key", &tls.client_key),
+        ("tls.development_ca", &tls.development_ca),
+        ("data", &data),
+    ];
+    let is_cause = |path: &PathBuf| Path::new(&failure.place).starts_with(path);
+    let causes = paths
+        .iter()
+        .filter(|(_, path)| path.as_ref().is_some_and(is_cause));
+    let keys: Vec<String> = causes.map(|(key, _)| format!("`{key}`")).collect();
+    match keys.is_empty() || failure.why.is_some() {
+        true => failure,
+        false => failure.because(format!("the path is set by {}", keys.join(", "))),
+    }
+}
+
+/// The libraries begin an error about one setting with its key.
+fn first_word(message: &str) -> &str {
+    message.split(' ').next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::cli::config::{CORE_EXAMPLE, GATEWAY_EXAMPLE, Overlay, load, uncommented};
+    use crate::cli::failure::Exit;
+
+    /// TOML values of every type, in and out of range. No setting accepts the first one.
+    const VALUES: [&str; 14] = [
+        "0.5",
+        "true",
+        "-1",
+        "0",
+        "101",
+        "9223372036854775807",
+        "2026-01-01",
+        "\"\"",
+        "\"Office\"",
+        "\"not a name\"",
+        "[]",
+        "[0.5]",
+        "[\"nowhere\"]",
+        "{ other = 1 }",
+    ];
+
+    fn validate(example: &str, saved: &[u8], overlay: &Overlay) -> Result<(), Failure> {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("node.toml");
+        fs::write(&path, saved).expect("written");
+        match example == CORE_EXAMPLE {
+            true => load(&path, example, overlay).and_then(|(file, sources)| core(&file, &sources)),
+            false => load(&path, example, overlay).and_then(|(file, sources)| gateway(&file, &sources)),
+        }
+    }
+
+    /// Only Linux allows several workers.
+    fn with_all_settings(example: &str) -> String {
+        uncommented(example).replace("workers = 4", "workers = 1")
+    }
+
+    /// Each setting's line index, table and key.
+    fn settings(text: &str) -> Vec<(usize, &str, &str)> {
+        let (mut table, mut found) = ("", Vec::new());
+        for (index, line) in text
+            .lines()
+            .enumerate()
+            .filter(|(_, line)| !line.starts_with('#'))
+        {
+            match line.split_once(" = ") {
+                Some((key, _)) => found.push((index, table, key)),
+                None if line.starts_with('[') => table = line.trim_matches(['[', ']']),
+                None => {}
+            }
+        }
+        found
+    }
+
+    /// Whether an error may be about another setting, which depends on this one.
+    fn has_dependents(table: &str, key: &str) -> bool {
+        table == "timings" || ["id", "region", "memory_bytes"].contains(&key)
+    }
+
+    #[test]
+    fn every_wrong_value_in_a_file_is_reported_with_its_key_and_its_line() {
+        for example in [CORE_EXAMPLE, GATEWAY_EXAMPLE] {
+            let text = with_all_settings(example);
+            assert_eq!(validate(example, text.as_bytes(), &Overlay::default()), Ok(()));
+            for (index, table, key) in settings(&text) {
+                for value in VALUES {
+                    let (mut lines, setting) = (text.lines().collect::<Vec<_>>(), format!("{key} = {value}"));
+                    lines[index] = &setting;
+                    let saved = lines.join("\n");
+                    let Err(failure) = validate(example, saved.as_bytes(), &Overlay::default()) else {
+                        assert_ne!(value, VALUES[0], "{table}.{key}");
+                        continue;
+                    };
+                    let is_named = failure.what.contains(table) && failure.what.contains(key);
+                    let is_located = failure.place.ends_with(&format!("node.toml, line {}", index + 1));
+                    let is_excused = value != VALUES[0] && has_dependents(table, key);
+                    assert!((is_named && is_located) || is_excused, "{setting}: {failure}");
+                    assert_eq!(failure.exit, Exit::Usage, "{setting}: {failure}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_wrong_value_in_a_variable_is_reported_with_its_key_and_the_variable() {
+        for example in [CORE_EXAMPLE, GATEWAY_EXAMPLE] {
+            let text = with_all_settings(example);
+            for (_, table, key) in settings(&text) {
+                let path = format!("{table}.{key}");
+                let path = path.trim_start_matches('.');
+                let name = format!("THRONG_{}", path.replace('.', "_").to_uppercase());
+                for value in VALUES {
+                    let variable = [(name.as_str().into(), value.trim_matches('"').into())];
+                    let overlay = Overlay::environment("THRONG", example, variable.into_iter());
+                    if let Err(failure) = validate(example, text.as_bytes(), &overlay.expect("UTF-8")) {
+                        let is_named = failure.what.contains(path) && failure.place.ends_with(&name);
+                        assert!(
+                            is_named || has_dependents(table, key),
+                            "{name}={value}: {failure}"
+                        );
+                        assert_eq!(failure.exit, Exit::Usage, "{name}={value}: {failure}");
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn values_that_parse_and_cannot_work_are_refused() {
+        for (example, key, value, message) in [
+            (
+                CORE_EXAMPLE,
+                "cluster",
+                "Office",
+                "the value of `cluster` is invalid",
+            ),
+            (
+                CORE_EXAMPLE,
+                "shards.replicas",
+                "0",
+                "shards.replicas must be 1 or more",
+            ),
+            (
+                CORE_EXAMPLE,
+                "group_limits.targets",
+                "301",
+                "group_limits.targets is 301",
+            ),
+            (
+                CORE_EXAMPLE,
+                "timings.election_max_ms",
+                "400",
+                "timings.election_max_ms is 400",
+            ),
+            (
+                CORE_EXAMPLE,
+                "leaders.prefer",
+                "[9]",
+                "leaders.prefer names core node 9",
+            ),
+            (
+                GATEWAY_EXAMPLE,
+                "cluster",
+                "a.b",
+                "the value of `cluster` is invalid",
+            ),
+            (GATEWAY_EXAMPLE, "workers", "0", "workers must be"),
+            (
+                GATEWAY_EXAMPLE,
+                "handshakes.timeout_ms",
+                "0",
+                "handshakes.timeout_ms must be",
+            ),
+            (
+                GATEWAY_EXAMPLE,
+                "proxy_protocol_from",
+                r#"["::1", "lb"]"#,
+                "the value of `proxy_protocol_from[1]`",
+            ),
+        ] {
+            let mut overlay = Overlay::default();
+            overlay.flag(key, value);
+            let failure = validate(example, example.as_bytes(), &overlay).expect_err(key);
+            assert!(failure.what.starts_with(message), "{failure}");
+            assert_eq!(failure.place, format!("--set {key}"));
+        }
+        let large_id = CORE_EXAMPLE.replace("id = 2", "id = 281474976710656");
+        let failure =
+            validate(CORE_EXAMPLE, large_id.as_bytes(), &Overlay::default()).expect_err("too large");
+        assert!(failure.what.contains("`nodes[1].id`"), "{failure}");
+    }
+
+    #[test]
+    fn a_file_from_a_windows_editor_works_and_its_errors_have_the_same_line() {
+        let encodings: [fn(&str) -> Vec<u8>; 3] = [
+            |text| text.as_bytes().to_vec(),
+            |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        ];
+        let line = CORE_EXAMPLE
+            .lines()
+            .position(|line| line == "message = 3")
+            .expect("there")
+            + 1;
+        let text = format!("\u{feff}{}", CORE_EXAMPLE.replace('\n', "\r\n"));
+        for encode in encodings {
+            assert_eq!(
+                validate(CORE_EXAMPLE, &encode(&text), &Overlay::default()),
+                Ok(())
+            );
+            let wrong = encode(&text.replace("message = 3", "message = 0"));
+            let failure = validate(CORE_EXAMPLE, &wrong, &Overlay::default()).expect_err("refused");
+            assert!(failure.place.ends_with(&format!("line {line}")), "{failure}");
+        }
+    }
+
+    #[test]
+    fn a_failure_about_a_configured_path_names_its_key() {
+        let tls = TlsFiles {
+            cert: Some("/etc/node.pem".into()),
+            ..TlsFiles::default()
+        };
+        let why = |place| naming_path(Failure::new("failed", place, ""), &tls, Some("/data".into())).why;
+        assert_eq!(
+            why("/etc/node.pem").as_deref(),
+            Some("the path is set by `tls.cert`")
+        );
+        assert_eq!(why("/data/store").as_deref(), Some("the path is set by `data`"));
+        assert_eq!(why("/database"), None);
+    }
+}
