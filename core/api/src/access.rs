@@ -3,7 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{AccessAnswer, AccessChange, AccessList, AccessQuestion, MEMBERS_PAGE_MAX};
+use throng_protocol::cluster::{
+    AccessAnswer, AccessChange, AccessList, AccessQuestion, BADGES_MAX, MEMBERS_PAGE_MAX,
+};
 use throng_protocol::ids::{ChannelId, GroupId, RoleId, UserGroupId, UserId, UserNumber};
 use utoipa::ToSchema;
 
@@ -12,6 +14,7 @@ use crate::answers::Fenced;
 use crate::caller::Caller;
 use crate::deciding::{Deciding, ask, change_by, numbered, page, unlike};
 use crate::error::{ApiError, ErrorBody};
+use crate::fields;
 use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 use crate::people::known_number;
@@ -104,13 +107,16 @@ pub async fn put_access(
     Parameters(deciding): Parameters<Deciding>,
     Input(new): Input<NewAccess>,
 ) -> Result<Json<Fenced>, ApiError> {
+    let listed = new.roles.len() + new.user_groups.len();
+    let invalid = fields::if_over(&["roles", "user_groups"], listed, BADGES_MAX);
     let wanted = AccessChange::SetList {
         channel,
         private: new.private,
         roles: new.roles,
         user_groups: new.user_groups,
     };
-    change_by(&api, caller, group, &deciding, wanted).await
+    let done = change_by(&api, caller, group, &deciding, wanted).await;
+    done.map_err(|error| error.in_fields(invalid))
 }
 
 /// List the members on the access list of a channel

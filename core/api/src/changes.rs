@@ -14,6 +14,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::caller::Caller;
 use crate::content::{body, client_message_id};
 use crate::error::{ApiError, ErrorBody};
+use crate::fields;
 use crate::found::{self, found, written};
 use crate::input::{Input, Names, Parameters, Spoken, named, pairs};
 use crate::people::by as right;
@@ -145,6 +146,7 @@ pub async fn modify_message(
     headers: HeaderMap,
     Input(new): Input<NewBody>,
 ) -> Result<Json<Changed>, ApiError> {
+    let body_field = fields::of_body(new.text.as_deref());
     let body = body(new.text, new.body)?;
     let mentions = match new.mentions {
         Some(mentions) => Some(mentions.resolved(&api, &caller.app, &target.0).await?),
@@ -157,7 +159,9 @@ pub async fn modify_message(
         said: Change::Modify { body, mentions },
         found: found.unwrap_or_default(),
     };
-    self::change(&api, caller, target, &headers, new.by, change).await
+    let invalid = fields::of_change(&change.said, body_field);
+    let changed = self::change(&api, caller, target, &headers, new.by, change).await;
+    changed.map_err(|error| error.in_fields(invalid))
 }
 
 /// Take a message back
@@ -255,7 +259,9 @@ pub async fn expand_message(
         set: new.set.into_iter().collect(),
         remove: new.remove,
     };
-    change(&api, caller, target, &headers, new.by, expand.into()).await
+    let invalid = fields::of_change(&expand, &[]);
+    let changed = change(&api, caller, target, &headers, new.by, expand.into()).await;
+    changed.map_err(|error| error.in_fields(invalid))
 }
 
 /// Read the expansion of a message
@@ -280,7 +286,7 @@ pub async fn read_expansion(
     Names((group, channel, message)): Names<Target>,
     Parameters(behind): Parameters<Behind>,
 ) -> Result<Json<Expansion>, ApiError> {
-    let target = position(&message)?;
+    let target = position("message", &message)?;
     let info = found(&api, caller.app, group, channel).await?;
     let request = ChannelRequest::Expansion {
         target,
@@ -312,7 +318,7 @@ async fn change(
     by: Option<UserId>,
     change: KeptChange,
 ) -> Result<Json<Changed>, ApiError> {
-    let target = position(&message)?;
+    let target = position("message", &message)?;
     change
         .said
         .check()
@@ -349,8 +355,8 @@ async fn change(
     }
 }
 
-/// The position that a place names.
-pub fn position(place: &str) -> Result<Position, ApiError> {
+/// Parses the place in a field or a path parameter.
+pub fn position(field: &str, place: &str) -> Result<Position, ApiError> {
     let parts = place.split_once('-');
     let position = parts.and_then(|(epoch, seq)| {
         Some(Position {
@@ -360,7 +366,9 @@ pub fn position(place: &str) -> Result<Position, ApiError> {
     });
     // One text for one place.
     let position = position.filter(|at: &Position| self::place(at.epoch, at.seq) == place);
-    position.ok_or_else(|| ApiError::invalid("a message's place is its epoch and its seq, as in 1-42"))
+    position.ok_or_else(|| {
+        ApiError::invalid("a message's place is its epoch and its seq, as in 1-42").in_fields(&[field])
+    })
 }
 
 /// The place of a message, by which this API names it.
@@ -374,7 +382,7 @@ mod tests {
 
     #[test]
     fn a_place_names_the_position_it_was_made_from_and_nothing_else_does() {
-        let at = position(&place(Epoch(3), Seq(42))).unwrap();
+        let at = position("message", &place(Epoch(3), Seq(42))).unwrap();
         assert_eq!((at.epoch, at.seq), (Epoch(3), Seq(42)));
         for wrong in [
             "",
@@ -388,7 +396,7 @@ mod tests {
             "+1-2",
             "1-02",
         ] {
-            assert!(position(wrong).is_err(), "{wrong}");
+            assert!(position("message", wrong).is_err(), "{wrong}");
         }
     }
 }

@@ -103,7 +103,7 @@ pub async fn numbered(
 ) -> Result<Vec<(UserId, UserNumber)>, ApiError> {
     if users.len() > MEMBERS_PAGE_MAX as usize {
         let text = format!("{} users, {MEMBERS_PAGE_MAX} are allowed at once", users.len());
-        return Err(ApiError::invalid(text));
+        return Err(ApiError::invalid(text).in_fields(&["users"]));
     }
     let numbered = users.into_iter().map(|user| async move {
         let number = known_number(api, app, group, &user).await?;

@@ -58,6 +58,14 @@ impl ApiError {
         Self::new(Code::InvalidField, text)
     }
 
+    /// Prefixes a validation error with the fields that caused it. Other errors, and an empty list, change nothing.
+    pub fn in_fields(mut self, fields: &[&str]) -> Self {
+        if !fields.is_empty() && matches!(self.code, Code::InvalidField | Code::MessageTooLarge) {
+            self.text = format!("`{}`: {}", fields.join("`, `"), self.text);
+        }
+        self
+    }
+
     /// The request has no key, or one that is not the app's.
     pub fn unauthorized(text: impl Into<String>) -> Self {
         Self::new(Code::TokenInvalid, text)

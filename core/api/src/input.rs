@@ -70,7 +70,17 @@ fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
             _ => "the body is not an object of JSON, which begins with `{`",
         }));
     }
-    serde_json::from_str(text).map_err(|error| ApiError::invalid(format!("the body: {error}")))
+    let invalid = |why: &dyn fmt::Display| ApiError::invalid(format!("the body: {why}"));
+    let mut parser = serde_json::Deserializer::from_str(text);
+    let object = serde_path_to_error::deserialize(&mut parser).map_err(|error| {
+        match error.path().to_string().as_str() {
+            // The top level, or a syntax error in one of its keys.
+            "." | "?" => invalid(error.inner()),
+            path => invalid(&format_args!("`{path}`: {}", error.inner())),
+        }
+    })?;
+    parser.end().map_err(|error| invalid(&error))?;
+    Ok(object)
 }
 
 /// The same of a request in which nothing need be said: no body, or `null`, is an empty one.

@@ -21,6 +21,7 @@ mod channels;
 mod content;
 mod deciding;
 mod error;
+mod fields;
 mod found;
 mod groups;
 mod input;

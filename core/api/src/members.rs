@@ -123,7 +123,7 @@ pub async fn add_members(
             "{} users, {MEMBERS_PAGE_MAX} are allowed at once",
             new.users.len()
         );
-        return Err(ApiError::invalid(text));
+        return Err(ApiError::invalid(text).in_fields(&["users"]));
     }
     let (api, app) = (&api, &caller.app);
     // First: users are not made known for a group that does not exist.
@@ -277,7 +277,7 @@ pub async fn mute_member(
 ) -> Result<Json<Fenced>, ApiError> {
     if !(1..=MUTE_SECONDS_MAX).contains(&mute.seconds) {
         let text = format!("a mute is for 1 to {MUTE_SECONDS_MAX} seconds; DELETE ends it");
-        return Err(ApiError::invalid(text));
+        return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let until_ms = now_ms() + mute.seconds * 1_000;
     muted(&api, caller, group, user, until_ms).await

@@ -21,6 +21,7 @@ use crate::caller::Caller;
 use crate::changes;
 use crate::content::{body, client_message_id};
 use crate::error::{ApiError, ErrorBody};
+use crate::fields;
 use crate::found::{self, found, written};
 use crate::input::{Input, Names, Parameters, limit, named, pairs};
 use crate::people::by;
@@ -206,7 +207,9 @@ pub async fn send_message(
     Input(new): Input<NewMessage>,
 ) -> Result<Json<Sent>, ApiError> {
     let client_message_id = client_message_id(&headers)?;
-    let body = body(new.text, new.body)?;
+    let body_field = fields::of_body(new.text.as_deref());
+    let (body, expansion) = (body(new.text, new.body)?, expansion(new.expansion));
+    let invalid = fields::of_message(&body, body_field, &expansion);
     let qualities = new
         .qualities
         .resolved(&api, &caller.app, &group, new.sender.as_ref())
@@ -229,7 +232,7 @@ pub async fn send_message(
         first_attempt_ms: now_ms(),
         body,
         qualities,
-        expansion: expansion(new.expansion),
+        expansion,
     })
     .to(info.shard);
     let stored = found::ask(&api, &info, request)
@@ -238,7 +241,7 @@ pub async fn send_message(
             Code::TargetUnknown if unquotable => {
                 ApiError::new(Code::ChannelUnknown, "there is no channel of the quoted message")
             }
-            _ => error,
+            _ => error.in_fields(invalid),
         });
     match stored? {
         Reply::Appended {
@@ -329,7 +332,7 @@ pub async fn get_message(
     caller: Caller,
     Names((group, channel, message)): Names<(GroupId, ChannelId, String)>,
 ) -> Result<Json<Message>, ApiError> {
-    let place = changes::position(&message)?;
+    let place = changes::position("message", &message)?;
     let info = found(&api, caller.app, group, channel).await?;
     let request = ChannelRequest::Messages {
         epoch: place.epoch,

@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 use crate::answers::extent;
 use crate::changes;
 use crate::error::ApiError;
+use crate::fields;
 use crate::found::found;
 use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
@@ -62,7 +63,7 @@ pub struct MessageQualities {
     mentions: Mentioned,
     /// It does not count as unread.
     uncounted: bool,
-    /// Who alone may read it, beside its sender, at most 300; empty for everybody.
+    /// Who alone may read it, beside its sender, at most 300 members. An empty list, like none, means everybody who may read the channel.
     #[schema(value_type = Vec<String>)]
     targets: Vec<UserId>,
     /// Whether it is refused before others when its channel has too much to do.
@@ -116,7 +117,7 @@ impl MessageQualities {
         let quote = match self.quote {
             None => None,
             Some(Quoted { channel, place }) => {
-                let position = changes::position(&place)?;
+                let position = changes::position("qualities.quote.place", &place)?;
                 let found = match &channel {
                     None => None,
                     // If there is none, the message may be stored already, which its shard alone knows.
@@ -144,7 +145,8 @@ impl MessageQualities {
             ..Qualities::default()
         };
         let checked = said.check();
-        checked.map_err(|error| ApiError::invalid(error.to_string()))?;
+        checked
+            .map_err(|error| ApiError::invalid(error.to_string()).in_fields(fields::of_qualities(&error)))?;
         let mut qualities = KeptQualities {
             quoted,
             ..said.into()

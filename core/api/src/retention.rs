@@ -12,6 +12,7 @@ use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::deciding::Deciding;
 use crate::error::{ApiError, ErrorBody};
+use crate::fields;
 use crate::input::{Input, Names, Parameters};
 
 /// How long a channel keeps its entries, which are its messages and the changes to them. All bounds hold at once.
@@ -77,11 +78,13 @@ pub async fn set_retention(
     Input(kept): Input<Kept>,
 ) -> Result<Json<Fenced>, ApiError> {
     let by = deciding.number(&api, &caller.app, &group).await?;
+    let invalid = fields::of_retention(&kept.into());
     let request = FenceRequest::SetRetention {
         channel,
         retention: kept.into(),
         by,
     }
     .of(&caller.app, &group);
-    Ok(Json(fenced(&api, request).await?))
+    let done = fenced(&api, request).await;
+    done.map(Json).map_err(|error| error.in_fields(invalid))
 }

@@ -3,13 +3,16 @@
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{EVERYONE, FenceRequest, GroupRequest, Permissions, Reply, RoleInfo};
+use throng_protocol::cluster::{
+    EVERYONE, FenceRequest, GroupRequest, MEMBER_ROLES_MAX, Permissions, Reply, RoleInfo,
+};
 use throng_protocol::ids::{GroupId, RoleId, UserId};
 use utoipa::ToSchema;
 
 use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
+use crate::fields;
 use crate::input::{Input, Names, Parameters};
 use crate::paging::NamesAfter;
 use crate::people::known_number;
@@ -72,7 +75,7 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
         let Some((_, one)) = known else {
             let all: Vec<&str> = Permissions::NAMES.iter().map(|(name, _)| *name).collect();
             let text = format!("{name:?} is no permission; there are {}", all.join(", "));
-            return Err(ApiError::invalid(text));
+            return Err(ApiError::invalid(text).in_fields(&["permissions"]));
         };
         permissions = permissions.with(*one);
     }
@@ -191,13 +194,15 @@ pub async fn assign_roles(
     Input(new): Input<MemberRoles>,
 ) -> Result<Json<Fenced>, ApiError> {
     let number = known_number(&api, &caller.app, &group, &user).await?;
+    let invalid = fields::if_over(&["roles"], new.roles.len(), MEMBER_ROLES_MAX);
     let request = FenceRequest::AssignRoles {
         user,
         number,
         roles: new.roles,
     }
     .of(&caller.app, &group);
-    Ok(Json(fenced(&api, request).await?))
+    let done = fenced(&api, request).await;
+    done.map(Json).map_err(|error| error.in_fields(invalid))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use utoipa::ToSchema;
 use crate::caller::Caller;
 use crate::content::body;
 use crate::error::{ApiError, ErrorBody};
+use crate::fields;
 use crate::found::{self, written};
 use crate::input::{Input, Names, named};
 use crate::people::{by, number_or_nobody};
@@ -31,7 +32,7 @@ pub struct NewSignal {
     #[schema(value_type = Option<String>, example = "hall")]
     channel: Option<ChannelId>,
     /// Whom it is for, at most 300 members: with `channel`, those of its subscribers; without it, wherever they are
-    /// online.
+    /// online. `null`, like no `users`, means everybody; an empty list is refused.
     #[schema(value_type = Option<Vec<String>>)]
     users: Option<Vec<UserId>>,
     /// What it is, for applications; at most 64 bytes.
@@ -78,6 +79,7 @@ pub async fn send_signal(
     Names(group): Names<GroupId>,
     Input(new): Input<NewSignal>,
 ) -> Result<Json<Passed>, ApiError> {
+    let body_field = fields::of_body(new.text.as_deref());
     let body = match (new.text, new.body) {
         (None, None) => bytes::Bytes::new(),
         (text, given) => body(text, given)?,
@@ -90,14 +92,18 @@ pub async fn send_signal(
     };
     let users = match new.users {
         // Nobody named is not everybody.
-        Some(users) if users.is_empty() => return Err(ApiError::invalid("`users` names nobody")),
+        Some(users) if users.is_empty() => {
+            return Err(ApiError::invalid(
+                "`users` names nobody; leave it out to signal everybody",
+            ));
+        }
         users => users.unwrap_or_default(),
     };
     // Judged before anybody is looked up.
     content.users.resize(users.len(), Default::default());
-    content
-        .check()
-        .map_err(|(code, text)| ApiError::new(code, text))?;
+    content.check().map_err(|(code, text)| {
+        ApiError::new(code, text).in_fields(fields::of_invalid_signal(&content, body_field))
+    })?;
     let (app, sender) = (&caller.app, new.sender.as_ref());
     let (places, by) = match new.channel {
         // Only members are told which channels there are.

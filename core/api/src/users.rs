@@ -55,7 +55,7 @@ pub async fn make_token(
     let seconds = new.seconds.unwrap_or(TOKEN_SECONDS);
     if !(1..=TOKEN_SECONDS_MAX).contains(&seconds) {
         let text = format!("a token is good for 1 to {TOKEN_SECONDS_MAX} seconds, not for {seconds}");
-        return Err(ApiError::invalid(text));
+        return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let app = caller.app;
     let keys = match api

@@ -941,6 +941,39 @@ async fn a_deleted_channel_leaves_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn empty_targets_and_null_users_mean_everybody() {
+    use throng_protocol::cluster::{Request, ShardRequest};
+    let world = World::start().await;
+    world.town().await;
+    let message = json!({"text": "hello", "qualities": {"targets": []}});
+    assert_eq!(world.post("hall", message, "1").await.0, StatusCode::OK);
+    let stored = "/v1/groups/town/channels/hall/messages/1-1";
+    let stored = world.done("GET", stored, Value::Null).await;
+    assert_eq!(stored["qualities"], Value::Null, "an ordinary message");
+
+    // The number of recipients in each signal that a shard gets; 0 is everybody.
+    let recipients = async |signal: Value| {
+        world.done("POST", "/v1/groups/town/signals", signal).await;
+        let signals = world
+            .cluster
+            .asked()
+            .into_iter()
+            .filter_map(|request| match request {
+                Request::Shard {
+                    request: ShardRequest::Signal(signal),
+                    ..
+                } => Some(signal.content.users.len()),
+                _ => None,
+            });
+        signals.collect::<Vec<usize>>()
+    };
+    assert_eq!(recipients(json!({"users": null})).await, [0, 0]);
+    assert_eq!(recipients(json!({"users": null, "channel": "hall"})).await, [0]);
+    assert!(!recipients(json!({"users": ["stranger"]})).await.contains(&0));
+    world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_app_and_members_signal_and_who_is_muted_does_not() {
     let world = World::start().await;
     world.town().await;

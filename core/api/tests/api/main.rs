@@ -8,3 +8,4 @@ mod http;
 mod paging;
 mod private;
 mod support;
+mod wrong_values;

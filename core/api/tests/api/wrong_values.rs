@@ -1,0 +1,200 @@
+//! Every field and parameter of every route, with wrong types and wrong values: a refusal names the field.
+
+use axum::http::StatusCode;
+use serde_json::{Map, Value, json};
+
+use crate::document::{Operation, document, operations};
+use crate::support::World;
+
+/// A town with one of everything that paths refer to.
+async fn furnished() -> World {
+    let world = World::start().await;
+    world.town().await;
+    world.send("ann", "hello", "first").await;
+    let role = json!({"permissions": []});
+    world.done("PUT", "/v1/groups/town/roles/mod", role).await;
+    world
+        .done("PUT", "/v1/groups/town/user-groups/staff", Value::Null)
+        .await;
+    world
+}
+
+/// The operation's path with existing names, and with `value` for the parameter `wrong`.
+fn path(operation: &Operation, wrong: &str, value: &str) -> String {
+    let segment = |segment| match segment {
+        name if name == format!("{{{wrong}}}") => value,
+        "{group}" => "town",
+        "{channel}" => "hall",
+        "{user}" => "bob",
+        "{role}" => "mod",
+        "{user_group}" => "staff",
+        "{message}" => "1-1",
+        other => other,
+    };
+    let path = operation
+        .path
+        .split('/')
+        .map(segment)
+        .collect::<Vec<&str>>()
+        .join("/");
+    assert!(!path.contains('{'), "{path}");
+    path
+}
+
+/// The smallest body that the operation accepts.
+fn valid_body(operation: &Operation) -> Value {
+    match operation.id() {
+        "put_group" => json!({"creator": "ann"}),
+        "send_message" | "modify_message" => json!({"text": "hello"}),
+        "expand_message" => json!({"set": {"key": "value"}}),
+        "add_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
+        "mute_member" => json!({"seconds": 1}),
+        "put_role" => json!({"permissions": []}),
+        "assign_roles" => json!({"roles": []}),
+        "put_access" => json!({"private": false}),
+        "set_policy" => json!({"join": "open"}),
+        _ if operation.says["requestBody"].is_null() => Value::Null,
+        _ => json!({}),
+    }
+}
+
+/// The paths of all fields of a schema, nested ones included.
+fn fields(document: &Value, schema: &Value) -> Vec<Vec<String>> {
+    if let Some(reference) = schema["$ref"].as_str() {
+        return fields(document, document.pointer(&reference[1..]).unwrap());
+    }
+    let alternatives = schema["oneOf"].as_array().into_iter().flatten();
+    let mut found: Vec<_> = alternatives.flat_map(|one| fields(document, one)).collect();
+    for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
+        let nested = [Vec::new()].into_iter().chain(fields(document, inner));
+        found.extend(nested.map(|rest| [vec![name.clone()], rest].concat()));
+    }
+    found
+}
+
+/// Values of every type, in and out of range. No field accepts a fraction.
+fn values() -> Vec<Value> {
+    let names = |count: usize| (0..count).map(|number| format!("n{number}"));
+    let pairs: Map<String, Value> = names(400).map(|key| (key, json!("v"))).collect();
+    let few = json!([
+        0.5,
+        2_592_000_000.0,
+        null,
+        true,
+        -1,
+        0,
+        1,
+        u32::MAX,
+        u64::MAX,
+        "",
+        "?",
+        "0-0",
+        "a\u{7}",
+        [],
+        [1],
+        [""],
+        ["?"]
+    ]);
+    let mut values = few.as_array().unwrap().clone();
+    values.extend([
+        json!("x".repeat(100)),
+        json!("x".repeat(200_000)),
+        json!(names(600).collect::<Vec<_>>()),
+        json!({"": ""}),
+        json!({"key": 1}),
+        json!({"key": "x".repeat(5_000)}),
+        Value::Object(pairs),
+    ]);
+    values
+}
+
+/// The text of a refusal that blames the input.
+fn complaint((status, answer): &(StatusCode, Value)) -> Option<&str> {
+    assert!(!status.is_server_error(), "{answer}");
+    let blames_input = [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE].contains(status);
+    blames_input.then(|| answer["error"]["text"].as_str().unwrap())
+}
+
+#[tokio::test]
+async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
+    let world = furnished().await;
+    let document = document(&world).await;
+    let (mut unnamed, mut swept) = (Vec::new(), 0);
+    let mut operations = operations(&document);
+    // These make the message, the sender or the limits useless for the other operations.
+    operations
+        .sort_by_key(|operation| ["recall_message", "mute_member", "set_limits"].contains(&operation.id()));
+    for operation in operations {
+        let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
+        for field in fields(&document, schema) {
+            swept += 1;
+            for value in values() {
+                let mut body = valid_body(&operation);
+                if field == ["body"] {
+                    body.as_object_mut().unwrap().remove("text");
+                }
+                if field.len() > 2 && field[1] == "quote" {
+                    body["qualities"] = json!({"quote": {"place": "1-1"}});
+                }
+                *field.iter().fold(&mut body, |body, name| &mut body[name]) = value.clone();
+                let answer = world
+                    .ask(&operation.method, &path(&operation, "", ""), body)
+                    .await;
+                // A list that is too long together with its siblings is reported by their parent.
+                let is_in_mentions =
+                    value.is_array() && field.iter().rev().nth(1).is_some_and(|name| name == "mentions");
+                let name = field[..field.len() - usize::from(is_in_mentions)].join(".");
+                let is_named = |text: &str| text.contains(&format!("`{name}")) || text.starts_with(&name);
+                if !complaint(&answer).map_or(!value.is_f64(), is_named) {
+                    let (id, value, answer) = (operation.id(), value.to_string(), answer.1.to_string());
+                    unnamed.push(format!("{id}: {name} = {value:.40}: {answer:.200}"));
+                }
+            }
+        }
+    }
+    assert!(unnamed.is_empty(), "{}", unnamed.join("\n"));
+    assert!(swept > 50, "{swept}");
+}
+
+#[tokio::test]
+async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
+    let world = furnished().await;
+    let (mut unnamed, mut refused) = (Vec::new(), 0);
+    let long = "x".repeat(100);
+    for operation in operations(&document(&world).await) {
+        for parameter in operation.says["parameters"].as_array().into_iter().flatten() {
+            let name = parameter["name"].as_str().unwrap();
+            let mut values = vec!["%07", &long];
+            // This cluster's level is too low for these routes, which would wait if a value were valid.
+            if !["list_memberships", "count_unread"].contains(&operation.id()) {
+                values.extend(["", "-1", "0", "0.5", "4000000000", "%FF"]);
+            }
+            for value in values {
+                let target = match parameter["in"].as_str().unwrap() {
+                    "query" => format!("{}?{name}={value}", path(&operation, "", "")),
+                    "path" if !value.is_empty() => path(&operation, name, value),
+                    _ => continue,
+                };
+                let answer = world
+                    .ask(&operation.method, &target, valid_body(&operation))
+                    .await;
+                let Some(text) = complaint(&answer) else { continue };
+                refused += 1;
+                if !text.contains(&format!("`{name}`")) && !text.contains(&format!(" {name}: ")) {
+                    unnamed.push(format!("{} {target:.90}: {text}", operation.method));
+                }
+            }
+        }
+    }
+    assert!(unnamed.is_empty(), "{}", unnamed.join("\n"));
+    assert!(refused > 300, "{refused}");
+}
+
+#[tokio::test]
+async fn an_element_of_a_list_is_reported_with_its_index() {
+    let world = furnished().await;
+    let message = json!({"text": "hello", "qualities": {"mentions": {"users": ["ann", 7]}}});
+    let answer = world.post("hall", message, "second").await;
+    let text = complaint(&answer).unwrap();
+    assert!(text.contains("`qualities.mentions.users[1]`"), "{text}");
+}
