@@ -77,7 +77,7 @@ Homepage: https://github.com/throng-chat/throng
 Section: net
 Priority: optional
 Installed-Size: $(du --summarize --block-size 1024 "$root" | cut -f 1)
-Depends: libc6 (>= $libc), libgcc-s1
+Depends: libc6 (>= $libc), libgcc-s1, ca-certificates
 Description: group chat without a member limit
  Core nodes store messages, edges deliver them to clients by QUIC,
  WebTransport and WebSocket.

@@ -38,6 +38,8 @@ fn installed(folder: &Path) -> PathBuf {
         .lines()
         .find(|line| line.ends_with(".deb"))
         .expect("a package");
+    let depends = run(Command::new("dpkg-deb").args(["--field", package, "Depends"]));
+    assert!(depends.contains("ca-certificates"), "{depends}");
     let root = folder.join("root");
     run(Command::new("dpkg-deb").arg("--extract").arg(package).arg(&root));
     root
@@ -122,6 +124,17 @@ fn an_ordinary_user_chats_with_what_the_package_holds() {
         .current_dir(&home));
     let one = stored.lines().count() == 1 && stored.contains("\"sender\":\"ann\"");
     assert!(one, "{stored}");
+}
+
+#[test]
+fn the_core_unit_lets_the_writer_thread_raise_its_priority() {
+    let unit = include_str!("../../../deploy/systemd/throng-core@.service");
+    let writer = include_str!("../../../raft-store/src/writer/thread.rs");
+    let limit = unit.lines().find_map(|line| line.strip_prefix("LimitNICE="));
+    let wanted = format!("const WRITER_NICE: i32 = {};", limit.expect("a limit"));
+    assert!(writer.contains(&wanted), "the unit and the writer differ");
+    // The usual hardening, `~@resources`, would forbid setpriority.
+    assert!(!unit.lines().any(|line| line.starts_with("SystemCallFilter=")));
 }
 
 #[test]

@@ -130,6 +130,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/install.md",
+        "docker build",
+        "nowhere: it needs a container engine; tests/cluster/whole/package.rs runs the script of its first stage",
+    ),
+    (
+        "docs/install.md",
         "systemctl enable",
         "nowhere: it changes the machine; tests/cluster/whole/package.rs looks at the units",
     ),
