@@ -8,6 +8,9 @@ const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
 
 #[test]
 fn every_system_delivers_everything_and_its_cost_is_told() {
+    if !throng_tools::on_linux("CPU affinity and /proc") {
+        return;
+    }
     // `cargo test --workspace` builds it beside this program; `cargo test -p throng-bench` does not.
     if !Path::new(BENCH).with_file_name("throng").is_file() {
         throng_tools::left_out("there is no throng beside throng-bench; `cargo build -p throng` makes it");

@@ -8,6 +8,9 @@ use throng_cluster::regions::{self, Phase};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_far_region_that_was_cut_off_for_a_moment_is_served_as_before() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let orders = regions::Orders {
         binary: Binary::new(env!("CARGO_BIN_EXE_throng")),

@@ -38,6 +38,9 @@ fn chat_at(clock: &Clock, ahead_s: i64, cluster: &Path, lines: &str) -> Output {
 
 #[test]
 fn messages_are_taken_and_retries_known_whatever_the_clock_was_when_the_system_started() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let clock = Clock::build(dir.path()).expect("a clock");
     let data = dir.path().join("data");

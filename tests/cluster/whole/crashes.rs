@@ -8,6 +8,9 @@ use crate::throng;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_round_of_every_fault_loses_nothing_and_leaves_equal_logs() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let orders = crash::Orders {
         binary: throng(),
@@ -22,6 +25,9 @@ async fn a_round_of_every_fault_loses_nothing_and_leaves_equal_logs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leaders_killed_under_load_lose_and_double_nothing() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let orders = leader_kill::Orders {
         binary: throng(),
@@ -40,6 +46,9 @@ async fn leaders_killed_under_load_lose_and_double_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_order_explains_every_answer_while_leaders_are_killed() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let orders = linearizable::Orders {
         binary: throng(),

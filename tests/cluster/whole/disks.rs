@@ -103,6 +103,9 @@ fn three_disks(dir: &Path) -> Vec<Disk> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_acked_while_two_of_three_disks_do_not_sync() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let disks = three_disks(dir.path());
     let nodes = Nodes::start(&throng(), dir.path(), 1, &disks).expect("the nodes serve");
@@ -139,6 +142,9 @@ async fn nothing_is_acked_while_two_of_three_disks_do_not_sync() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_disk_is_full_says_so_and_the_others_go_on() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let dir = tempfile::tempdir().expect("a folder");
     let disks = three_disks(dir.path());
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &disks).expect("the nodes serve");

@@ -119,6 +119,9 @@ const SESSION_SHARDS: [u32; 2] = [201, 202];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_who_follows_nothing_is_called_also_after_whoever_knew_him_was_killed() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let folder = tempfile::tempdir().expect("a folder");
     let shape = Shape {
         edges: 2,

@@ -16,6 +16,9 @@ fn power_cut(args: &[&str]) -> (Output, serde_json::Value) {
 
 #[test]
 fn after_a_power_cut_at_any_write_everything_promised_is_there() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     let (output, json) = power_cut(&["--points", "3000", "--seed", "7"]);
     assert_eq!(output.status.code(), Some(0), "{json}");
     assert!(json["points"].as_u64() >= Some(3000), "{json}");
@@ -26,6 +29,9 @@ fn after_a_power_cut_at_any_write_everything_promised_is_there() {
 
 #[test]
 fn a_disk_whose_syncs_lie_is_noticed() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
     // Far behind the first votes, where entries were promised.
     let (output, json) = power_cut(&["--points", "3000", "--seed", "8", "--lying", "--from", "1000"]);
     assert_eq!(output.status.code(), Some(1), "{json}");

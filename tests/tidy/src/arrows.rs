@@ -126,6 +126,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("throng-state", &["throng-pages"]),
     ("throng-tidy", &["throng-tools"]),
     ("throng-bench", &["throng-tools"]),
+    ("throng-power", &["throng-tools"]),
     ("throng-transport", &["throng-tools"]),
     ("throng-server-api", &["throng-core"]),
     // Other languages load the library, and talk to a whole system.

@@ -39,6 +39,15 @@ pub fn has(program: &str) -> bool {
     found
 }
 
+/// Whether this is Linux. Elsewhere the running test is left out, because it needs the named facility.
+#[must_use]
+pub fn on_linux(facility: &str) -> bool {
+    if !cfg!(target_os = "linux") {
+        left_out(&format!("it needs {facility} of Linux"));
+    }
+    cfg!(target_os = "linux")
+}
+
 /// Tells that the running test leaves something out for want of what everybody can have. With `CI` set that is a failure.
 ///
 /// # Panics

@@ -48,6 +48,9 @@ async fn a_flood_from_many_networks_leaves_little_open_and_honest_clients_get_th
 
 #[tokio::test]
 async fn forged_addresses_of_a_network_do_not_lock_its_clients_out() {
+    if !throng_tools::on_linux("the whole loopback network 127.0.0.0/8") {
+        return;
+    }
     let limits = Limits {
         network: NetworkLimits {
             retry_above: 4,
@@ -77,6 +80,9 @@ async fn forged_addresses_of_a_network_do_not_lock_its_clients_out() {
 
 #[tokio::test]
 async fn a_network_that_proves_its_addresses_holds_a_bounded_number_of_handshakes() {
+    if !throng_tools::on_linux("the whole loopback network 127.0.0.0/8") {
+        return;
+    }
     let limits = Limits {
         network: NetworkLimits {
             retry_above: 1,
