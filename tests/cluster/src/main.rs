@@ -16,7 +16,7 @@ use throng_cluster::linearizable;
 use throng_cluster::operate;
 use throng_cluster::process::Binary;
 use throng_cluster::regions::{self, Phase};
-use throng_cluster::upgrade::{self, released, released::Released};
+use throng_cluster::upgrade::{self, released, released::Release, released::Released};
 
 /// Whole systems of real processes under faults: what was acked is stored, once, everywhere the same.
 ///
@@ -97,7 +97,10 @@ struct Upgrade {
     /// Phases, by name; all of them if none is given
     #[arg(long = "only", value_name = "PHASE", value_delimiter = ',')]
     phases: Vec<upgrade::Phase>,
-    /// The `throng` binary that was released; the one that is kept if not given, which is built the first time
+    /// The release to upgrade from
+    #[arg(long, value_name = "COMMIT", default_value = released::RELEASES[0].commit)]
+    from: Release,
+    /// The `throng` binary of that release; the one that is kept if not given, which is built the first time
     #[arg(long, value_name = "BINARY")]
     old: Option<PathBuf>,
     /// A Python that has the packages of tests/python/requirements.txt; the one that tests have made if not given
@@ -251,8 +254,8 @@ impl Upgrade {
         Ok(upgrade::Orders {
             binary: self.common.binary()?,
             released: match &self.old {
-                Some(binary) => Released::with(binary)?,
-                None => Released::kept_or_built()?,
+                Some(binary) => Released::with(self.from, binary)?,
+                None => Released::kept_or_built(self.from)?,
             },
             python,
             seed: self.common.seed,

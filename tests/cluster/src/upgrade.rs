@@ -15,16 +15,17 @@ mod rolling;
 mod talk;
 mod town;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use throng_protocol::model::Level;
 
 use self::released::Released;
 pub use self::report::Report;
 use crate::process::Binary;
-use crate::system::Shape;
+use crate::system::{Shape, System, blocking};
 use crate::tell;
 
 /// How long anything that is waited for may take; it takes seconds.
@@ -110,12 +111,24 @@ pub struct Orders {
     pub dir: PathBuf,
 }
 
+impl Orders {
+    /// Starts a cluster of the released build at the newest level of that release, as its operators run it.
+    async fn start_released(&self, folder: &Path, seed: u64, shape: Shape) -> Result<System> {
+        let old = &self.released.binary;
+        let system = System::start(old, &folder.join("system"), seed, shape).await?;
+        if self.released.release.level > Level::FIRST {
+            blocking(|| old.finish_upgrade(&system.cluster()))?;
+        }
+        Ok(system)
+    }
+}
+
 /// Runs the phases. Fails only where the machine is in the way; what the builds do wrong is in the report.
 pub async fn run(orders: &Orders) -> Result<Report> {
     let began = Instant::now();
     let mut report = Report {
         seed: orders.seed,
-        released: released::COMMIT,
+        released: orders.released.release.commit,
         ..Report::default()
     };
     for phase in Phase::ALL

@@ -34,7 +34,11 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     blocking(|| tools(old, new, &dir)).context("the released tools")?;
     clients.tools = true;
     if let Some(python) = &orders.python {
-        let client = orders.released.source()?.join("tests/python/conformance.py");
+        let client = orders
+            .released
+            .release
+            .source()?
+            .join("tests/python/conformance.py");
         let mut command = Command::new(python);
         command.arg(client).arg("--cluster").arg(&cluster);
         blocking(|| released::run(&mut command)).context("the released Python client")?;

@@ -1,5 +1,5 @@
-//! The level of the cluster rises when all nodes know it, and not before; from then on the released build takes no part, and
-//! says why.
+//! The level of the cluster rises when all nodes know it, and not before. From then on a release that does not support the
+//! level is refused with a reason, and one that does can still rejoin.
 
 use std::path::Path;
 use std::time::Instant;
@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::Deserialize;
+use throng_protocol::model::Level;
 
 use super::replays::Replays;
 use super::report::{Finish, Report};
@@ -42,14 +43,20 @@ struct Node {
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let mut system = System::start(old, &folder.join("system"), random.random(), SHAPE).await?;
+    let is_older = orders.released.release.level < Level::NEWEST;
+    let mut system = match is_older {
+        true => orders.start_released(folder, random.random(), SHAPE).await?,
+        // At the first level, so that there is one to rise to.
+        false => System::start(old, &folder.join("system"), random.random(), SHAPE).await?,
+    };
     let talk = Talk::start(new, &system.cluster(), random.random()).await?;
     let finish = report.finish.insert(Finish::default());
     // Clients of both builds go on through it.
     let replays = Replays::start([old, new], &system.cluster(), folder, random.random())?;
-    let raised = raise(&mut system, new, finish).await;
+    let raised = raise(&mut system, new, is_older, finish).await;
     let refused = match raised {
-        Ok(()) => refuse(&mut system, (old, new), &talk, finish).await,
+        Ok(()) if is_older => refuse(&mut system, (old, new), &talk, finish).await,
+        Ok(()) => readmit(&mut system, old, &talk, finish).await,
         Err(error) => Err(error),
     };
     let replayed = replays.finish().await;
@@ -66,8 +73,8 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// Brings all nodes to the new build. Whoever is of the released one or away holds the level back, and is named.
-async fn raise(system: &mut System, new: &Binary, finish: &mut Finish) -> Result<()> {
+/// Brings all nodes to the new build. A node of an older level, or one that is away, holds the level back and is named.
+async fn raise(system: &mut System, new: &Binary, is_older: bool, finish: &mut Finish) -> Result<()> {
     system.use_binary(new);
     for id in 1..CORES {
         restart(system, id)?;
@@ -76,11 +83,14 @@ async fn raise(system: &mut System, new: &Binary, finish: &mut Finish) -> Result
     system.spawn_edge(1)?;
     system.await_edge(1)?;
     let cluster = system.cluster();
-    held_back(new, &cluster, &[("core-3", "older"), ("edge-2", "older")])?;
+    if is_older {
+        held_back(new, &cluster, &[("core-3", "older"), ("edge-2", "older")])?;
+        finish.held_back += 1;
+    }
     system.stop_edge(2)?;
     system.stop_core(CORES)?;
     held_back(new, &cluster, &[("core-3", "away"), ("edge-2", "away")])?;
-    finish.held_back = 2;
+    finish.held_back += 1;
     system.spawn_core(CORES)?;
     system.await_core(CORES)?;
     system.spawn_edge(2)?;
@@ -114,7 +124,7 @@ async fn refuse(
         system.await_core(1).is_err(),
         "the released build opens a folder of a later format"
     );
-    said(system, new, "core-1", "format 2")?;
+    said(system, new, "core-1", &format!("format {}", finish.level))?;
     finish.refused_at_folder = true;
     system.kill_core(1)?;
 
@@ -132,6 +142,18 @@ async fn refuse(
     system.await_core(1)?;
     status::await_whole(new, &system.cluster(), PATIENCE)?;
     talk.served(BETWEEN, PATIENCE).await
+}
+
+/// A core node and an edge go back to a release that supports the new level, and serve.
+async fn readmit(system: &mut System, old: &Binary, talk: &Talk, finish: &mut Finish) -> Result<()> {
+    system.use_binary(old);
+    restart(system, 1)?;
+    system.stop_edge(2)?;
+    system.spawn_edge(2)?;
+    system.await_edge(2)?;
+    talk.served(BETWEEN, PATIENCE).await?;
+    finish.readmitted = true;
+    Ok(())
 }
 
 fn restart(system: &mut System, id: usize) -> Result<()> {

@@ -12,7 +12,7 @@ use super::{Orders, PATIENCE, SHAPE};
 use crate::audit;
 use crate::logs;
 use crate::status;
-use crate::system::{CORES, System, blocking};
+use crate::system::{CORES, blocking};
 
 /// Messages acked in every channel while a node is away: the others purge their logs meanwhile, and it needs snapshots.
 const MISSED: usize = 300;
@@ -24,7 +24,7 @@ const MOMENT_MAX: usize = 8;
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let mut system = System::start(old, &folder.join("system"), random.random(), SHAPE).await?;
+    let mut system = orders.start_released(folder, random.random(), SHAPE).await?;
     let cluster = system.cluster();
     let talk = Talk::start(new, &cluster, random.random()).await?;
     let killed = report.killed.insert(Killed::default());

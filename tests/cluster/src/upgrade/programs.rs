@@ -20,7 +20,7 @@ const SHARED: [&str; 3] = [
 
 /// Puts the programs into a package of their own that depends on today's SDK by its path, and runs them.
 pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
-    let source = orders.released.source()?.join(SDK);
+    let source = orders.released.release.source()?.join(SDK);
     let repository = released::repository()
         .canonicalize()
         .context("finding the repository")?;
@@ -39,7 +39,7 @@ pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     for programs in ["examples", "tests"] {
         copy(&source.join(programs), &package.join(programs))?;
     }
-    let target = orders.released.folder().join("programs");
+    let target = released::cache().join("programs");
     let mut cargo = released::cargo("test", &folder.join("Cargo.toml"), &target);
     released::run(cargo.args(["--examples", "--tests"]))?;
     let programs = |kind: &str| fs::read_dir(source.join(kind)).map_or(0, |files| files.count() as u64);
@@ -69,8 +69,10 @@ fn workspace(shared: &str, repository: &Path) -> String {
 /// The manifest of the SDK as that of a package that uses the SDK.
 fn of_its_own(manifest: &str) -> String {
     let manifest = manifest.replace("name = \"throng-client\"", "name = \"programs\"");
-    // With its default features, as whoever names it outside of our workspace has it.
-    let client = "throng-client = { workspace = true, features = [\"default\"] }";
+    // With their default features, as a package outside of our workspace gets them.
+    let defaults = |name: &str| format!("{name} = {{ workspace = true, features = [\"default\"] }}");
+    let manifest = manifest.replace("throng-transport.workspace = true", &defaults("throng-transport"));
+    let client = defaults("throng-client");
     manifest.replace("[dependencies]", &format!("[dependencies]\n{client}"))
 }
 

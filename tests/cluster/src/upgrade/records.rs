@@ -54,7 +54,7 @@ const KINDS: [&str; 24] = [
 /// Lets everything happen under leaders of either build, with nodes of the other among the followers.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let mut system = System::start(old, &folder.join("system"), orders.seed, WHOLE_LOGS).await?;
+    let mut system = orders.start_released(folder, orders.seed, WHOLE_LOGS).await?;
     let cluster = system.cluster();
     let records = report.records.insert(Records::default());
     let town = |group| Town {

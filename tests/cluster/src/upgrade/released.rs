@@ -1,80 +1,105 @@
-//! The released build whose users go on: its binary, built once from the repository's history and kept, and its sources.
+//! The releases that upgrades start from: their sources and binaries, built once from the git history and cached.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::str::FromStr;
 
 use anyhow::{Context, Result, ensure};
+use throng_protocol::model::Level;
 
 use crate::process::Binary;
 use crate::tell;
 
-/// The commit that was released.
-pub const COMMIT: &str = "f3a9132";
+/// Every release, oldest first. CONTRIBUTING.md lists the same.
+pub const RELEASES: [Release; 2] = [
+    Release {
+        commit: "f3a9132",
+        level: Level::FIRST,
+    },
+    Release {
+        commit: "524a827",
+        level: Level::SECOND,
+    },
+];
 
 /// The repository with its history.
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
-/// A released build.
+/// A released commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Release {
+    /// Its abbreviated hash.
+    pub commit: &'static str,
+    /// The newest cluster version that it supports.
+    pub level: Level,
+}
+
+impl FromStr for Release {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = RELEASES
+            .into_iter()
+            .find(|release| text.starts_with(release.commit));
+        found.ok_or_else(|| format!("the releases are: {}", RELEASES.map(|one| one.commit).join(", ")))
+    }
+}
+
+impl Release {
+    /// Where its sources and its binary are cached.
+    fn folder(self) -> PathBuf {
+        cache().join(self.commit)
+    }
+
+    /// Its sources, which are extracted from the git history on first use.
+    pub fn source(self) -> Result<PathBuf> {
+        source(self.commit, &self.folder())
+    }
+}
+
+/// A build of a release.
 #[derive(Debug, Clone)]
 pub struct Released {
+    /// The release.
+    pub release: Release,
     /// Its binary.
     pub binary: Binary,
-    /// Where what belongs to it is kept.
-    folder: PathBuf,
 }
 
 impl Released {
-    /// With a binary that somebody names.
-    pub fn with(binary: &Path) -> Result<Self> {
+    /// With an existing binary.
+    pub fn with(release: Release, binary: &Path) -> Result<Self> {
         ensure!(binary.is_file(), "there is no binary at {}", binary.display());
-        Ok(Self {
-            binary: Binary::new(binary),
-            folder: folder(),
-        })
+        let binary = Binary::new(binary);
+        Ok(Self { release, binary })
     }
 
-    /// The one that is kept, if it is.
-    pub fn kept() -> Option<Self> {
-        Self::with(&binary()).ok()
-    }
-
-    /// The one that is kept; built first if it is not.
-    pub fn kept_or_built() -> Result<Self> {
-        if let Some(kept) = Self::kept() {
-            return Ok(kept);
+    /// With the cached binary, which is built first if it is missing.
+    pub fn kept_or_built(release: Release) -> Result<Self> {
+        let folder = release.folder();
+        let kept = folder.join("throng");
+        if !kept.is_file() {
+            let source = release.source()?;
+            tell(format_args!(
+                "building throng as of {} into {}: once, and it takes minutes",
+                release.commit,
+                folder.display()
+            ));
+            let build = folder.join("build");
+            let mut cargo = cargo("build", &source.join("Cargo.toml"), &build);
+            run(cargo.args(["--locked", "--package", "throng"]))?;
+            // Atomic: an interrupted build leaves no partial binary.
+            std::fs::rename(build.join("debug/throng"), &kept).context("keeping the binary")?;
+            std::fs::remove_dir_all(&build).context("removing the build directory")?;
         }
-        let folder = folder();
-        let source = source(&folder)?;
-        tell(format_args!(
-            "building throng as of {COMMIT} into {}: once, and it takes minutes",
-            folder.display()
-        ));
-        let build = folder.join("build");
-        let mut cargo = cargo("build", &source.join("Cargo.toml"), &build);
-        run(cargo.args(["--locked", "--package", "throng"]))?;
-        // Whoever finds the binary finds all of it.
-        let (built, fresh) = (build.join("debug/throng"), folder.join("throng.new"));
-        std::fs::copy(&built, &fresh).context("keeping the binary")?;
-        std::fs::rename(&fresh, binary()).context("keeping the binary")?;
-        std::fs::remove_dir_all(&build).context("removing what the build needed")?;
-        Self::with(&binary())
-    }
-
-    /// The folder with its sources, which are taken out of the repository's history on first use.
-    pub fn source(&self) -> Result<PathBuf> {
-        source(&self.folder)
-    }
-
-    /// A folder for what is made of its sources and kept.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+        Self::with(release, &kept)
     }
 }
 
-/// Where the released binary is kept.
-pub fn binary() -> PathBuf {
-    folder().join("throng")
+/// The directory of everything that is built for upgrade tests.
+pub fn cache() -> PathBuf {
+    target().join("released")
 }
 
 /// The repository.
@@ -99,11 +124,7 @@ fn target() -> PathBuf {
     target.map_or_else(|| repository().join("target"), PathBuf::from)
 }
 
-fn folder() -> PathBuf {
-    target().join("released").join(COMMIT)
-}
-
-fn source(folder: &Path) -> Result<PathBuf> {
+fn source(commit: &str, folder: &Path) -> Result<PathBuf> {
     let source = folder.join("source");
     if source.is_dir() {
         return Ok(source);
@@ -116,7 +137,7 @@ fn source(folder: &Path) -> Result<PathBuf> {
     let mut git = Command::new("git");
     git.arg("-C")
         .arg(repository())
-        .args(["archive", COMMIT, "--output"]);
+        .args(["archive", commit, "--output"]);
     run(git.arg(&archive)).context("it takes a clone with the whole history (`git fetch --unshallow`)")?;
     let mut tar = Command::new("tar");
     run(tar.arg("-xf").arg(&archive).arg("-C").arg(&fresh))?;
@@ -148,4 +169,22 @@ pub fn run(command: &mut Command) -> Result<()> {
         String::from_utf8_lossy(&output.stderr)
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_releases_are_those_that_contributing_lists() {
+        let page = std::fs::read_to_string(repository().join("CONTRIBUTING.md")).unwrap();
+        let rows = page
+            .lines()
+            .filter(|line| line.starts_with("| ") && line.ends_with("` |"));
+        let listed: Vec<Release> = rows
+            .filter_map(|row| row.split('`').nth(1))
+            .map(|commit| commit.parse().unwrap())
+            .collect();
+        assert_eq!(listed, RELEASES);
+    }
 }

@@ -109,6 +109,8 @@ pub struct Finish {
     pub refused_at_folder: bool,
     /// Whether core nodes refuse an edge of the released build, which says why.
     pub refused_by_nodes: bool,
+    /// Whether nodes of the released build rejoin instead, because it supports the new level.
+    pub readmitted: bool,
     /// Messages of those who talked from the first to the last.
     #[serde(flatten)]
     pub talked: Talked,
@@ -170,9 +172,9 @@ impl Report {
                 .is_some_and(|clients| clients.chat && clients.tools),
             Phase::Programs => self.programs.as_ref().is_some_and(|programs| programs.tests > 0),
             Phase::Finish => self.finish.as_ref().is_some_and(|finish| {
-                let refused = finish.refused_at_folder && finish.refused_by_nodes;
+                let settled = finish.readmitted || (finish.refused_at_folder && finish.refused_by_nodes);
                 let raised = finish.held_back > 0 && finish.level > 1;
-                raised && refused && finish.talked.holds() && finish.replayed >= 2 && finish.divergent == 0
+                raised && settled && finish.talked.holds() && finish.replayed >= 2 && finish.divergent == 0
             }),
         }
     }
@@ -243,6 +245,7 @@ mod tests {
                 level: 2,
                 refused_at_folder: true,
                 refused_by_nodes: true,
+                readmitted: false,
                 talked: talked(),
                 replayed: 2,
                 divergent: 0,

@@ -27,7 +27,7 @@ const BETWEEN: usize = 3;
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     let mut random = StdRng::seed_from_u64(orders.seed);
     let (old, new) = (&orders.released.binary, &orders.binary);
-    let mut system = System::start(old, &folder.join("system"), random.random(), SHAPE).await?;
+    let mut system = orders.start_released(folder, random.random(), SHAPE).await?;
     let talk = Talk::start(new, &system.cluster(), random.random()).await?;
     let replays = Replays::start([old, new], &system.cluster(), folder, random.random())?;
     let rolling = report.rolling.insert(Rolling::default());
