@@ -393,9 +393,9 @@ async fn change_messages(town: &Town, name: &ChannelId, random: &mut StdRng) {
         ))
     });
     match (random.random_range(0..12), last) {
-        (0..3, Some((last, _))) => drop(ann.modify(&group, name, last, draft.body).await),
+        (0..3 | 8, Some((last, _))) => drop(ann.modify(&group, name, last, draft.body).await),
         (3, Some((last, _))) => drop(ann.recall(&group, name, last).await),
-        (4 | 5, Some((last, _))) if last.seq > Seq(1) => {
+        (4 | 5 | 9, Some((last, _))) if last.seq > Seq(1) => {
             drop(bob.hide(&group, name, last.epoch, vec![last.seq]).await)
         }
         (6, Some((position, generation))) => drop(
@@ -406,7 +406,10 @@ async fn change_messages(town: &Town, name: &ChannelId, random: &mut StdRng) {
             let target = user(["ann", "bob"].choose(random).expect("two"));
             drop(ann.send(&group, name, draft.only_for(vec![target])).await);
         }
-        _ => drop(ann.send(&group, name, draft).await),
+        _ => {
+            drop(ann.send(&group, name, draft.clone()).await);
+            drop(ann.send(&group, name, draft).await);
+        }
     }
 }
 
@@ -416,9 +419,8 @@ async fn change_group(town: &Town, back_end: &BackEnd, name: &ChannelId, random:
     let access = format!("{path}/access");
     let call = |method, path: &str, body| drop(back_end.call(method, path, &body));
     match random.random_range(0..20) {
-        0..7 => drop(town.ann.create_channel(&group, name).await),
-        7..10 => call("DELETE", &path, json!({})),
-        10..13 => call("PUT", &access, json!({"private": true})),
+        0..8 => call("DELETE", &path, json!({})),
+        8..13 => call("PUT", &access, json!({"private": true})),
         13 | 14 => call("PUT", &access, json!({"private": false})),
         15 | 16 => call(
             "POST",
@@ -444,16 +446,22 @@ async fn after_random_changes_live_and_stored_lists_equal_a_fresh_one() {
         return;
     };
     let names = ["hall", "attic", "porch"].map(channel);
-    for _ in 0..20 {
+    for _ in 0..40 {
         let stored = without_flags(&town.list);
         if stored.rows().count() == 0 {
             back_end.call("PUT", "town", &json!({"creator": "ann"}));
             back_end.call("POST", "town/members", &json!({"users": ["bob"]}));
             drop(town.ann.create_channel(&self::town(), &names[0]).await);
         }
-        for _ in 0..random.random_range(1..8) {
+        // Mostly single steps: a step that makes the client ask hides a missed update of the steps before it.
+        for _ in 0..*[1, 1, 1, 5].choose(&mut random).expect("four") {
             let name = names.choose(&mut random).expect("three");
-            match random.random_ratio(1, 3) {
+            let is_listed = town.list.get(&self::town(), name).is_some();
+            if !is_listed && town.ann.create_channel(&self::town(), name).await.is_ok() {
+                continue;
+            }
+            // The first channel gets most of the messages, the others come and go.
+            match random.random_ratio(if *name == names[0] && is_listed { 1 } else { 8 }, 10) {
                 true => change_group(&town, &back_end, name, &mut random).await,
                 false => change_messages(&town, name, &mut random).await,
             }
