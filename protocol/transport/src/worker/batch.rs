@@ -26,6 +26,7 @@ pub(super) struct Outlet {
     pub io: UdpSocket,
     pub udp: UdpSocketState,
     /// Whether replies must name the address they come from: the socket has several.
+    #[cfg(target_os = "linux")]
     names_source: bool,
     /// Whether the socket marks datagrams as ECN-capable by itself.
     marks: bool,
@@ -40,6 +41,7 @@ impl Outlet {
         Ok(Self {
             io: UdpSocket::from_std(socket)?,
             udp,
+            #[cfg(target_os = "linux")]
             names_source: addr.ip().is_unspecified(),
             marks,
         })
