@@ -20,6 +20,7 @@ use page::Page;
 
 /// Commands that are not carried out here, by how they begin, and why.
 const LEFT_OUT: &[(&str, &str)] = &[
+    (".ci/release", "the long checks, which take an hour"),
     (".ci/run", "runs these tests"),
     ("apt-get install", "changes the machine"),
     ("cargo build", "cargo has built what these tests run"),

@@ -9,6 +9,9 @@ const SITE: &str = "planted!(\"";
 /// Where the macro is defined and tested, and this file: neither plants anything.
 const NOT_READ: &[&str] = &["tests/planted/", "tests/tidy/"];
 
+/// The lists of injected bugs that `.ci/release` runs.
+const RUNNERS: [&str; 2] = ["tests/sim/src/planted.rs", ".ci/common.sh"];
+
 /// Mistakes without a line in the table, lines without a mistake, and sites in tests.
 #[must_use]
 pub fn findings(tree: &Tree) -> Vec<Finding> {
@@ -44,6 +47,17 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
         }
     }
     found
+}
+
+/// Injected bugs of the table that `.ci/release` never turns on.
+#[must_use]
+pub fn never_run(tree: &Tree) -> Vec<Finding> {
+    let runners = RUNNERS.iter().filter_map(|path| tree.text(path));
+    let words: Vec<&str> = runners.flat_map(|text| text.split([' ', '\n', '"'])).collect();
+    let mut listed = tree.text(TABLE).map(rows).unwrap_or_default();
+    listed.retain(|name| !words.contains(name));
+    let finding = |name| format!("no check injects `{name}`; add it to {}", RUNNERS.join(" or "));
+    listed.into_iter().map(finding).collect()
 }
 
 /// The names planted in a source.
@@ -93,6 +107,12 @@ mod tests {
                 .any(|found| found.contains("does not list"))
         );
         assert!(judged("fn f() {}\n", DOCS)[0].contains("planted nowhere"));
+    }
+
+    #[test]
+    fn a_bug_that_no_check_injects_is_found() {
+        let unrun = |script| never_run(&Tree::of(&[(TABLE, DOCS), (RUNNERS[1], script)])).len();
+        assert_eq!((unrun("unnoticed forgets\n"), unrun("forgets_more\n")), (0, 1));
     }
 
     #[test]

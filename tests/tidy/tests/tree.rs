@@ -62,6 +62,7 @@ fn no_file_names_a_machine() {
 #[test]
 fn planted_mistakes_are_listed_with_what_notices_them() {
     none(planted::findings(&files()));
+    none(planted::never_run(&files()));
 }
 
 #[test]
@@ -116,6 +117,20 @@ fn licences_of_dependencies_are_on_the_list() {
     );
     let files = files();
     none(licences::findings(&metadata, files.text("deny.toml").expect("deny.toml exists")).unwrap());
+}
+
+#[test]
+fn the_sdk_library_is_built_without_the_server_half_of_the_transport() {
+    let features = command(
+        Command::new(env!("CARGO"))
+            .args(["tree", "--locked", "--package", "throng-ffi", "--edges", "normal"])
+            .args(["--prefix", "none", "--format", "{lib} [{f}]"])
+            .current_dir(tree::root()),
+    );
+    let transport = features
+        .lines()
+        .find(|line| line.starts_with("throng_transport "));
+    assert_eq!(transport, Some("throng_transport []"));
 }
 
 fn files() -> Tree {

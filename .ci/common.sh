@@ -1,0 +1,130 @@
+# shellcheck shell=bash
+# Settings and steps that .ci/run and .ci/release share.
+
+# Tests whose toolchain is missing fail instead of skipping.
+export CI=true
+export CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=never
+# Built once: without what the next build would save by, without lines for debuggers, and in few parts, as Cargo.toml explains.
+export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_CODEGEN_UNITS=4
+
+target=${CARGO_TARGET_DIR:-target}
+
+step() {
+    local title=$1 from=$SECONDS
+    shift
+    echo "==> $title"
+    "$@"
+    echo "<== $title: $((SECONDS - from)) s"
+}
+
+# The tools beside Rust that tests drive: a C++ compiler and cmake for the FlatBuffers compiler,
+# Python for the client written from the specification, valgrind for the counted instructions, curl
+# for the Server API, the languages in which docs/tokens.md signs tokens, two browsers for the
+# TypeScript SDK, and Java with Maven for the Kotlin library.
+tools() {
+    local missing=()
+    command -v cc >/dev/null || missing+=(gcc)
+    command -v c++ >/dev/null || missing+=(g++)
+    command -v cmake >/dev/null || missing+=(cmake)
+    command -v make >/dev/null || missing+=(make)
+    command -v valgrind >/dev/null || missing+=(valgrind)
+    command -v git >/dev/null || missing+=(git)
+    command -v curl >/dev/null || missing+=(curl)
+    command -v node >/dev/null || missing+=(nodejs)
+    command -v go >/dev/null || missing+=(golang-go)
+    command -v npm >/dev/null || missing+=(npm)
+    command -v php >/dev/null || missing+=(php-cli)
+    command -v chromium >/dev/null || missing+=(chromium)
+    command -v firefox-esr >/dev/null || missing+=(firefox-esr)
+    command -v java >/dev/null || missing+=(default-jdk-headless)
+    command -v mvn >/dev/null || missing+=(maven)
+    python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3 python3-venv python3-pip)
+    if [ ${#missing[@]} -gt 0 ]; then
+        echo "installing ${missing[*]}"
+        apt-get update -qq
+        DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
+    fi
+    cargo --version
+    cmake --version | head -n 1
+    python3 --version
+}
+
+# The process tests keep many sockets open; the usual soft limit of 1024 is below their need.
+ulimit -n "$(ulimit -H -n)" 2>/dev/null || true
+
+# Copies what the build of the tests has of our dependencies: no mistake is in these, and to compile them again takes
+# longer than everything else about the mistakes. What does not fit cargo compiles anew.
+dependencies() {
+    mkdir -p "$2"
+    (cd "$1" && find .fingerprint build deps ! -type d ! -name '*throng*' ! -path '*/throng*' \
+        \( ! -path 'deps/*' -o -name '*.rlib' -o -name '*.rmeta' -o -name '*.so' -o -name '*.d' \) \
+        -print0 | xargs -0 cp -a --parents -t "$2")
+}
+
+# Selects the build with the injected bugs, which has a target directory of its own. Call it in a subshell.
+with_bugs() {
+    export THRONG_PLANTED=all CARGO_TARGET_DIR="$target/planted"
+    debug="$CARGO_TARGET_DIR/debug"
+    [ -e "$debug" ] || [ ! -e "$target/debug/deps" ] || dependencies "$target/debug" "$(realpath -m "$debug")"
+}
+
+# The bugs that the simulation must find; the argument selects a share of them, as in 2/4.
+bugs_simulation() (
+    with_bugs
+    cargo build --locked --workspace --bin throng-sim
+    "$debug/throng-sim" --planted-all --part "$1" --seeds 2000
+)
+
+bugs_processes() (
+    with_bugs
+    local scratch="$CARGO_TARGET_DIR/scratch"
+    rm -rf "$scratch" && mkdir -p "$scratch"
+    cargo build --locked --workspace --bin throng --bin throng-cluster --bin throng-power
+    unnoticed no_sync '"acked_lost":[1-9]|"unopenable":[1-9]' \
+        "$debug/throng-power" power-cut --points 2000 --json --dir "$scratch"
+    unnoticed leader_restore '"lost":[1-9]|"divergent":[1-9]' \
+        "$debug/throng-cluster" crash --rounds 20 --fault held-disk --json --dir "$scratch"
+    rm -rf "$scratch"
+)
+
+bugs_tests() (
+    with_bugs
+    # Always all of them together: one alone has other features of its dependencies, which are built again. Other tests than these
+    # take longer to compile than everything else here.
+    local tests=(cargo test --locked --lib --test state --test storage --test sdk -p throng-state -p throng-raft-store -p throng-client -p throng-fanout -p throng-protocol -p throng-gateway)
+    "${tests[@]}" --no-run
+    local mistake package name
+    while read -r mistake package name; do
+        echo "$mistake in $package"
+        "${tests[@]}" "$name"
+        unnoticed "$mistake" "^test .*$name .*FAILED" "${tests[@]}" "$name"
+    done <<'END'
+inbox_repeat_applied throng-state a_repeated_opening_does_not_empty_a_log
+rights_lost_unheard throng-state grants_from_before_a_loss_act_no_more_and_read_on
+signal_not_judged throng-state who_is_muted_or_has_no_permission_to_send_signals_nothing
+group_limits_ignored throng-state what_is_over_a_limit_of_its_group_is_refused
+floor_not_raised throng-state the_oldest_fences_fold_into_the_floor_and_leave_no_records
+install_keeps_overlay throng-raft-store what_a_reader_kept_in_memory_does_not_cover_an_installed_snapshot
+edge_keeps_grant throng-fanout a_grant_from_before_a_fence_is_stale_and_one_from_after_begins_at_its_place
+gap_repair_skips throng-fanout a_gap_is_asked_for_once_and_repaired_by_pages
+old_page_served throng-state a_page_of_what_is_kept_is_the_one_that_the_shard_reads
+recalled_page_is_back throng-gateway what_was_removed_is_not_back_after_a_restart
+ring_keeps_recalled throng-fanout nothing_of_a_recalled_message_is_handed_out_of_the_ring_whoever_comes
+page_serves_behind_fence throng-fanout catching_up_by_pages_stops_at_the_fence
+client_keeps_duplicates throng-protocol duplicates_are_dropped_and_an_overlapping_batch_is_cut
+position_saved_ahead throng-client what_a_run_left_unanswered_the_next_run_repeats_and_positions_go_on
+END
+)
+
+# Fails when a command with a mistake in it ends well, or ends otherwise without saying what is wrong.
+unnoticed() {
+    local mistake=$1 says=$2 log="$target/planted/$1.txt"
+    shift 2
+    if ! THRONG_MISTAKE=$mistake "$@" >"$log" 2>&1 </dev/null && grep -qE "$says" "$log"; then
+        echo "$mistake was noticed"
+    else
+        tail -n 50 "$log"
+        echo "$mistake was not noticed"
+        return 1
+    fi
+}
