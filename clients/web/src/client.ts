@@ -13,7 +13,8 @@ import { Queues } from './queues.ts';
 import type { Told } from './receiving.ts';
 import { type Events, Session } from './session.ts';
 import { Settings } from './settings.ts';
-import { memoryStore, type Store } from './store.ts';
+import { memoryStore, type Store, USER } from './store.ts';
+import { Sweep } from './sweep.ts';
 import type { Message } from './wire/frames.ts';
 import { unpackNews } from './wire/rows.ts';
 import type { Channels, Deliver, Groups, KeepChannel, List, ListNews, ListRead, Messages, Service, Signalled } from './wire/schema.ts';
@@ -70,11 +71,8 @@ const SERVED_WITHIN_MS = 300;
 /** A list of thousands of rows is not saved at each update. */
 const SAVE_LIST_AFTER_MS = 2_000;
 const EARLY_MAX = 200;
-/** Under these names the store keeps the list, and who the user is. */
+/** The key of the list in the store. */
 const LIST = 'list';
-const USER = 'user';
-/** Set once the stored messages have been checked: releases that did not know hidden messages have stored them. */
-const PRUNED = 'pruned';
 /** An `Authenticate` names at most so many channels. */
 const OPENS_MAX = 16;
 
@@ -98,6 +96,7 @@ export class Client {
   private channels = new Map<string, Channel>();
   private early: Deliver[] = [];
   private readonly edges = new Edges();
+  private readonly sweep: Sweep = new Sweep(this);
   private readonly queues = new Queues<string>();
   /** The session, while its edge does not reach the cluster. */
   private unserved: Session | undefined;
@@ -509,10 +508,9 @@ export class Client {
 
   /** Messages leave the store also in channels that are not open, and in those that another tab has stored. */
   private async watchStored(): Promise<void> {
-    const [places, isPruned] = await Promise.all([keptChannels(this.store), this.store.get(PRUNED)]);
-    const all = places.map((place) => this.channel(...place).removed);
-    for (const removed of all) removed.isWatched = true;
-    if (!isPruned) void Promise.all(all.map((removed) => removed.refresh())).then(() => this.store.set(PRUNED, !this.isClosed));
+    const stored = (await keptChannels(this.store)).map((place) => this.channel(...place));
+    for (const { removed } of stored) removed.isWatched = true;
+    await this.sweep.resume(stored);
   }
 
   /** Each row of the list names the oldest entry that its channel keeps. */
@@ -551,7 +549,7 @@ export class Client {
           const isMore = this.list.apply(answer);
           this.isListOld ||= isMore;
           // Hiding a message changes the row of its channel, and there is no other notification.
-          for (const [one, row] of rows) if (one.removed.isWatched && row !== this.list.get(one.group, one.name)) void one.removed.refresh();
+          this.sweep.add([...rows.keys()].filter((one) => one.removed.isWatched && rows.get(one) !== this.list.get(one.group, one.name)));
           this.applyRetention();
           this.tell('list', this.list);
         }

@@ -25,6 +25,9 @@ const nameOf = ([group, channel]: Place): string => `messages ${group}\n${channe
 /** Each update reads before it writes: two at once could restore messages that one of them has removed. */
 const updates = new Queues<Store>();
 
+/** Runs an operation when the updates that were started before it are committed. */
+export const afterUpdates = (store: Store, operation: () => Promise<void>): Promise<void> => updates.run(store, operation);
+
 /** The channels that have messages in the store. */
 export const keptChannels = async (store: Store): Promise<Place[]> => ((await store.get(CHANNELS)) as Place[] | undefined) ?? [];
 

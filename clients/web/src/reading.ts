@@ -20,11 +20,11 @@ export class ReadPosition {
 
   /** The user has seen everything up to an entry. */
   advance(epoch: number, seq: number): void {
-    // Positions in another log do not apply to this one.
-    if (epoch !== this.epoch) [this.epoch, this.seq, this.reported] = [epoch, 0, 0];
+    // Positions in another log do not apply to this one, and a recreated channel counts generations from 0.
+    if (epoch !== this.epoch) [this.epoch, this.generation, this.seq, this.reported] = [epoch, undefined, 0, 0];
     const { list } = this.client;
     const row = list.isCurrent ? list.get(this.place.group, this.place.channel) : undefined;
-    if (row) this.enter(row.generation);
+    if (row?.epoch === epoch) this.enter(row.generation);
     if (seq <= this.seq) return;
     this.seq = seq;
     void this.throttle();

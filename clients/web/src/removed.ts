@@ -15,7 +15,10 @@ export class Removed {
   isWatched = false;
   private readonly hidden = new Set<number>();
   private reading: Promise<void> | undefined;
-  private isStale = false;
+  /** Whether the hidden set may have changed since the last read began. */
+  private isStale = true;
+  /** Whether loads need not wait: the hidden set has been read since `invalidate`, or that has taken too long. */
+  private isRead = false;
   /** Actions that wait for the hidden set; `undefined` while they need not. */
   private held: (() => void)[] | undefined;
   private cancelHold = (): void => {};
@@ -45,9 +48,21 @@ export class Removed {
 
   /** Reads the hidden set again. */
   refresh(): Promise<void> {
-    this.isWatched = this.isStale = true;
-    this.reading ??= this.read();
-    return this.reading;
+    this.isStale = true;
+    return this.update();
+  }
+
+  /** Marks the hidden set as outdated. The next `update` or `load` reads it. */
+  invalidate(): void {
+    this.isStale = true;
+    this.isRead = false;
+  }
+
+  /** Reads the hidden set if it is outdated. Resolves when no read is in flight. */
+  async update(): Promise<void> {
+    this.isWatched = true;
+    if (this.isStale) this.reading ??= this.read();
+    await this.reading;
   }
 
   /** Reads the hidden set again, and delays `whenKnown` meanwhile: a hidden message is not to appear even briefly. */
@@ -59,12 +74,19 @@ export class Removed {
   /** Runs actions in call order, once the hidden set is known or has taken too long. */
   whenKnown(action: () => void): void {
     if (!this.held) return action();
-    if (this.held.push(action) === 1) this.cancelHold = this.client.host.after(HOLD_MAX_MS, () => this.release());
+    if (this.held.push(action) > 1) return;
+    this.cancelHold = this.client.host.after(HOLD_MAX_MS, () => {
+      this.isRead = true;
+      this.release();
+    });
   }
 
-  /** Loads entries of the channel, in parallel with the hidden set if that was never read. */
+  /** Loads entries of the channel, in parallel with the hidden set if that is not known. */
   async load<T>(request: Promise<T>): Promise<T> {
-    if (!this.isWatched) this.hold();
+    if (!this.isRead) {
+      this.held ??= [];
+      void this.update();
+    }
     const response = await request;
     await new Promise<void>((resolve) => this.whenKnown(resolve));
     return response;
@@ -75,6 +97,7 @@ export class Removed {
       this.isStale = false;
       // Refused if the user may not read the channel, or the cluster has no session shards: nothing is hidden then.
       await this.readPages().catch(() => {});
+      this.isRead ||= !this.isStale;
       this.release();
     }
     this.reading = undefined;

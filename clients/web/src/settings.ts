@@ -2,6 +2,7 @@
 //
 // An edge executes concurrent requests in any order, so each value has one write in flight, and every attempt sends the latest call.
 // A request on an abandoned connection can still arrive after a later one. The protocol cannot fence it, so it is detected and undone.
+// Detection is by value: another device that sets the same value within `LATE_WITHIN_MS` is undone as well, once.
 import type { Client } from './client.ts';
 import type { ThrongError } from './errors.ts';
 import { Queues } from './queues.ts';
@@ -9,6 +10,9 @@ import type { KeepChannel } from './wire/schema.ts';
 
 /** How long an unanswered write may still take effect: twice the idle timeout of its connection. */
 const LATE_WITHIN_MS = 120_000;
+
+/** Temporary errors of admission control: the request was not executed. After the others, such as a timeout at the leader, it still may be. */
+const NOT_EXECUTED = new Set(['too_many_requests', 'overloaded', 'draining']);
 
 type Value = string | boolean;
 
@@ -26,7 +30,7 @@ interface Setting {
   confirmed?: Write;
   /** Calls that have not returned. */
   calls: number;
-  /** Values of unanswered attempts, with the time until which each may still arrive. */
+  /** Values of attempts with no answer or an unknown outcome, with the time until which each may still arrive. */
   unanswered: Map<Value, number>;
 }
 
@@ -85,8 +89,10 @@ export class Settings {
       try {
         await session.ask('KeepChannel', write.fields);
       } catch (error) {
+        const { code, isTemporary } = error as ThrongError;
+        const mayArrive = isTemporary && !NOT_EXECUTED.has(code);
         // An empty draft more likely comes from another device that has sent the text, which must not come back.
-        if ((error as ThrongError).isTemporary && write.value !== '') setting.unanswered.set(write.value, performance.now() + LATE_WITHIN_MS);
+        if (mayArrive && write.value !== '') setting.unanswered.set(write.value, performance.now() + LATE_WITHIN_MS);
         throw error;
       }
       setting.confirmed = write;

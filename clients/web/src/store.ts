@@ -41,13 +41,29 @@ export function memoryStore(): Store {
   };
 }
 
+/** The key of the user whom a store belongs to. */
+export const USER = 'user';
+type Owner = [name: string, number: bigint];
+
 type Table = 'kept' | 'outgoing';
 const TABLES: Table[] = ['kept', 'outgoing'];
 
-/** One request in a transaction of its own. Resolves at the commit: a full disk may be reported only then. */
-function transact<T>(database: IDBDatabase, table: Table, use: (store: IDBObjectStore) => IDBRequest<T>): Promise<T> {
+/**
+ * One request in a transaction of its own. Resolves at the commit: a full disk may be reported only then.
+ * A database that was deleted may be back without an owner, or with another one. A write `claims` the former; the latter is refused.
+ */
+function transact<T>(database: IDBDatabase, table: Table, use: (store: IDBObjectStore) => IDBRequest<T>, owner?: Owner, claims = false): Promise<T> {
   return new Promise((resolve, reject) => {
-    const transaction = database.transaction(table, 'readwrite');
+    const transaction = database.transaction(TABLES, 'readwrite');
+    if (owner) {
+      const found: IDBRequest<Owner | undefined> = transaction.objectStore('kept').get(USER);
+      found.onsuccess = () => {
+        if (!found.result && claims) transaction.objectStore('kept').put(owner, USER);
+        if (!found.result || found.result[0] === owner[0]) return;
+        reject(new Error('the database now belongs to another user'));
+        transaction.abort();
+      };
+    }
     const request = use(transaction.objectStore(table));
     transaction.oncomplete = () => resolve(request.result);
     transaction.onabort = () => reject(transaction.error ?? new Error('the transaction was aborted'));
@@ -63,6 +79,8 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
   const unsaved: Record<Table, Map<string, { value: unknown }>> = { kept: new Map(), outgoing: new Map() };
   /** The outbox as last seen, so that newer messages do not overtake it while the database cannot be read. */
   let outbox = new Map<string, Outgoing>();
+  /** The user whom the outbox and the unsaved writes belong to, if known. */
+  let owner: Owner | undefined;
   let connection: Promise<IDBDatabase> | undefined;
 
   const open = (): Promise<IDBDatabase> =>
@@ -87,7 +105,8 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
   const save = async (database: IDBDatabase, table: Table, key: string): Promise<void> => {
     const write = unsaved[table].get(key);
     if (!write) return;
-    await transact<unknown>(database, table, (store) => (write.value === undefined ? store.delete(key) : store.put(write.value, key)) as IDBRequest);
+    const isPut = write.value !== undefined;
+    await transact<unknown>(database, table, (store) => (isPut ? store.put(write.value, key) : store.delete(key)) as IDBRequest, owner, isPut);
     if (unsaved[table].get(key) === write) unsaved[table].delete(key);
   };
 
@@ -112,18 +131,23 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
   };
 
   const write = (table: Table, key: string, value: unknown): Promise<void> => {
+    if (table === 'kept' && key === USER) owner = value as Owner | undefined;
     unsaved[table].set(key, { value });
     return attempt((database) => save(database, table, key));
   };
 
   return {
     async get(key) {
-      const stored = await attempt((database) => transact<unknown>(database, 'kept', (store) => store.get(key)));
+      const stored = await attempt(async (database) => {
+        const value = await transact<unknown>(database, 'kept', (store) => store.get(key), owner);
+        if (key === USER && !unsaved.kept.has(USER)) owner = value as Owner | undefined;
+        return value;
+      });
       return (unsaved.kept.get(key) ?? { value: stored }).value;
     },
     set: (key, value) => write('kept', key, value),
     async outgoing() {
-      const stored = await attempt((database) => transact<Outgoing[]>(database, 'outgoing', (store) => store.getAll()));
+      const stored = await attempt((database) => transact<Outgoing[]>(database, 'outgoing', (store) => store.getAll(), owner));
       if (stored) outbox = new Map(stored.map((one) => [String(one.key), one]));
       for (const [key, { value }] of unsaved.outgoing) {
         if (value) outbox.set(key, value as Outgoing);

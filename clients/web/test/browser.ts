@@ -15,7 +15,7 @@ export const PATIENCE_MS = 60_000;
 export async function launch(name: 'chrome' | 'firefox' = 'chrome'): Promise<Browser> {
   const executablePath = name === 'chrome' ? '/usr/bin/chromium' : '/usr/bin/firefox-esr';
   const args = name === 'chrome' ? ['--no-sandbox'] : [];
-  return puppeteer.launch({ browser: name, executablePath, headless: true, args });
+  return puppeteer.launch({ browser: name, executablePath, headless: true, args, timeout: 3 * PATIENCE_MS, protocolTimeout: 10 * PATIENCE_MS });
 }
 
 /** What a page is told instead of the truth, by the path of the request. */

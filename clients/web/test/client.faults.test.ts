@@ -5,6 +5,7 @@ import type { Heard } from '../src/carriers.ts';
 import { Edges, FALLBACK_MS } from '../src/edges.ts';
 import { type Host, inWorker } from '../src/host.ts';
 import { memoryStore, text } from '../src/index.ts';
+import { ReadPosition } from '../src/reading.ts';
 import { Session } from '../src/session.ts';
 import { decodeFrame, encodeFrame } from '../src/wire/frames.ts';
 import { connect, edge, message, until } from './edge.ts';
@@ -78,6 +79,57 @@ test('a draft that arrives late from an abandoned connection is undone, once', {
   for (let time = 0; time < 2; time += 1) await client.ask('ReadDraft', { group: 'readers', channel: 'books' });
   client.close();
   assert.equal(draft, 'sent');
+});
+
+for (const [code, expected] of [
+  [106, 'sent'],
+  [503, 'sent'],
+  [500, ''],
+] as const) {
+  test(`a draft that was refused with ${code} and appears later is ${expected ? 'left to the other device' : 'undone'}`, { timeout: 60_000 }, async () => {
+    let [draft, attempts] = ['', 0];
+    let changed = (): void => {};
+    edge(({ name, fields }, say) => {
+      changed = () => say('ListChanged', {});
+      if (name === 'ReadList') say('List', { request: fields.request });
+      if (name === 'ReadDraft') say('KeptDraft', { request: fields.request, draft: Buffer.from(draft) });
+      if (name !== 'KeepChannel') return;
+      attempts += 1;
+      if (attempts === 1) return say('Error', { request: fields.request, ...UNAVAILABLE, code });
+      draft = text(fields.draft);
+      say('Done', { request: fields.request });
+    });
+    const client = connect();
+    const books = client.channel('readers', 'books');
+    await books.keepDraft('sent');
+    await books.keepDraft('');
+    draft = 'sent';
+    changed();
+    await new Promise((resolve) => client.on('list', resolve));
+    for (let time = 0; time < 2; time += 1) await client.ask('ReadDraft', { group: 'readers', channel: 'books' });
+    client.close();
+    assert.equal(draft, expected);
+  });
+}
+
+test('marking as unread is noticed in a recreated channel', { timeout: 60_000 }, async (t) => {
+  let row = { epoch: 1, generation: 3 };
+  const reports: number[][] = [];
+  edge(({ name, fields }, say) => {
+    if (name !== 'MarkRead') return;
+    reports.push([fields.epoch, fields.generation]);
+    say('ReadUpTo', { request: fields.request, seq: fields.seq, ...row });
+  });
+  const client = connect();
+  t.after(() => client.close());
+  const position = new ReadPosition(client, { group: 'town', channel: 'a' });
+  for (row of [row, { epoch: 2, generation: 0 }, { epoch: 2, generation: 1 }]) {
+    const groups = [{ group: 'town', whole: true, rows: Uint8Array.of(0, 0, 1, 97, row.epoch, 5, 1, 0, 0, 0, row.generation) }];
+    client.list.apply({ request: 0n, version: new Uint8Array(), now_s: 0n, others: false, all: [], groups, more: false });
+    position.advance(row.epoch, 5);
+    await position.report();
+  }
+  assert.deepEqual(reports.at(-1), [2, 1]);
 });
 
 test('a read position from before the list is reported in the present generation', { timeout: 20_000 }, async () => {

@@ -166,11 +166,12 @@ test('quotes show what is elsewhere, as it is now', async () => {
   let edited = 'a draft';
   let tell = (): void => {};
   let missed = 0n;
+  let joins = 0;
   library(
     [message(10, 'see there', elsewhere), message(11, 'and before', quoting('', 0n, 2n)), message(12, 'secret', quoting('crew', 6n, 1n))],
     ({ name, fields }, say) => {
-      // The connection ends.
-      if (name === 'Join') return true;
+      // The connection ends, once: the request is retried.
+      if (name === 'Join') return joins++ === 0;
       if (name !== 'ReadMessages') return false;
       const [seq] = fields.seqs.map(Number);
       const versions = ['', 'a draft', 'the news', 'old news'];

@@ -12,6 +12,8 @@ export interface Setup {
   addresses?: Addresses;
   /** The URL of the worker's script. */
   worker?: string;
+  /** In place of one for this user. */
+  storeName?: string;
 }
 
 /** A client with the channel `a` of a group, and a record of its events. */
@@ -24,8 +26,8 @@ export class Harness {
   readonly shown = new Set<string>();
   readonly storeName: string;
 
-  constructor({ user, group, addresses: given, worker }: Setup) {
-    this.storeName = `${group} ${user}`;
+  constructor({ user, group, addresses: given, worker, storeName }: Setup) {
+    this.storeName = storeName ?? `${group} ${user}`;
     this.client = new Client({
       addresses: given ?? addresses,
       token: () => token(user),

@@ -18,6 +18,8 @@ declare const sdk: Harness;
 const link = process.env['LINK'] ?? '';
 const cluster = JSON.parse(readFileSync(join(process.env['CLUSTER'] ?? '', 'cluster.json'), 'utf8'));
 const OFFLINE: Addresses = { edges: [], webSockets: [] };
+/** The limit of each wait. It only ends a test that hangs: six run at once, on a machine that may be busy with others. */
+const WAIT_MS = 5 * PATIENCE_MS;
 const BODY_BYTES_MAX = 131_072;
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, at) => String(from + at));
 
@@ -58,6 +60,7 @@ async function logOf({ group }: Setup): Promise<string[]> {
 /** A tab without a client. Tabs of one context share their storage. */
 async function newTab(context?: BrowserContext): Promise<Page> {
   const page = await (context ?? (await browser.createBrowserContext())).newPage();
+  page.setDefaultTimeout(WAIT_MS);
   await page.setRequestInterception(true);
   page.on('request', (asked) => void (asked.url().endsWith('/app.js') ? asked.respond({ contentType: 'text/javascript', body: harness }) : asked.continue()));
   await page.goto(link);
@@ -73,7 +76,7 @@ async function start(page: Page, setup: Setup): Promise<Page> {
 }
 
 const device = async (setup: Setup): Promise<Page> => start(await newTab(), setup);
-const until = (page: Page, is: () => unknown): Promise<unknown> => page.waitForFunction(is, { polling: 50, timeout: PATIENCE_MS });
+const until = (page: Page, is: () => unknown): Promise<unknown> => page.waitForFunction(is, { polling: 50 });
 
 /** Sends without awaiting, and returns when the store has `stored` messages. */
 async function enqueue(page: Page, texts: string[], stored: number): Promise<void> {
@@ -157,6 +160,34 @@ async function survivesClosedDatabase(): Promise<void> {
   await start(page, setup);
   await page.evaluate(() => sdk.channel.send('4'));
   assert.deepEqual(await logOf(setup), numbers(0, 5));
+}
+
+/** Another tab signs out while a client with unsent messages still runs, and the next user gets a store of the same name. */
+async function keepsOwner(first: 'previous' | 'next'): Promise<void> {
+  const setup = await newGroup();
+  const next = { ...setup, user: `${setup.user}-next`, storeName: `${setup.group} ${setup.user}` };
+  const page = await device(setup);
+  await page.evaluate(() => sdk.channel.send('sent'));
+  await page.reload();
+  await start(page, { ...setup, addresses: OFFLINE });
+  await enqueue(page, ['unsent'], 1);
+  await until(page, () => sdk.client.user);
+  const other = await newTab(page.browserContext());
+  await other.evaluate((name) => new Promise((resolve) => indexedDB.deleteDatabase(name).addEventListener('success', () => resolve(0))), next.storeName);
+  if (first === 'previous') {
+    await enqueue(page, ['later'], 2);
+    await start(other, next);
+    await until(other, () => sdk.client.state.is !== 'connecting');
+    assert.match(await other.evaluate(() => sdk.client.state.why ?? ''), /has kept is that of/);
+  } else {
+    await start(other, next);
+    await other.evaluate(() => sdk.client.join(sdk.channel.group).then(() => sdk.client.store.outgoing()));
+    await page.evaluate(() => void sdk.channel.send('later'));
+    await until(page, async () => (await sdk.client.store.outgoing()).some((one) => one.body.length === 'later'.length));
+    await other.evaluate(() => sdk.channel.send('own'));
+    assert.match(await page.evaluate(() => sdk.warnings.join()), /belongs to another user/);
+  }
+  assert.deepEqual(await logOf(setup), first === 'previous' ? ['sent'] : ['sent', 'own']);
 }
 
 async function survivesMissingWorker(): Promise<void> {
@@ -291,7 +322,7 @@ async function crossesSlowLink(by: 'WebTransport' | 'WebSocket', direction: 'up'
 }
 
 // Most of these wait for the network or for a retention pass, so they overlap.
-describe('the SDK against a cluster', { concurrency: 6, timeout: 420_000 }, () => {
+describe('the SDK against a cluster', { concurrency: 6, timeout: 4 * WAIT_MS }, () => {
   for (const by of ['WebTransport', 'WebSocket'] as const) {
     for (const direction of ['up', 'down'] as const) test(`the largest message crosses a slow ${direction}link by ${by}`, () => crossesSlowLink(by, direction));
   }
@@ -302,5 +333,8 @@ describe('the SDK against a cluster', { concurrency: 6, timeout: 420_000 }, () =
   test('a position that another device moved back is read again', readsAgain);
   test('the last draft, pin and hiding of a channel win', lastCallWins);
   test('a closed IndexedDB loses and reorders nothing', survivesClosedDatabase);
+  for (const first of ['previous', 'next'] as const) {
+    test(`no message changes its sender when the ${first} user recreates a deleted IndexedDB`, () => keepsOwner(first));
+  }
   test('a missing worker is reported, and the client works without it', survivesMissingWorker);
 });
