@@ -85,7 +85,7 @@ fn the_sources_of_the_client_are_sound_and_make_the_files_of_the_page() {
 #[test]
 fn the_client_for_browsers_takes_every_vector_goes_on_and_is_small() {
     if *PACKAGES {
-        for tests in ["vectors", "client", "size"] {
+        for tests in ["vectors", "client", "list", "size"] {
             script(&["scripts/test.mjs", tests], &[]);
         }
     }
