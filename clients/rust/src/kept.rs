@@ -35,13 +35,19 @@ impl Client {
 
     pub(crate) fn keep_page(&self, group: &GroupId, channel: &ChannelId, page: &Page) {
         if self.store.keeps_entries() {
-            noted(self.store.save_page(group, channel, page.clone()));
+            let key = (group.clone(), channel.clone());
+            self.shared
+                .removals
+                .save_page(&*self.store, &key, None, page.clone());
         }
     }
 
     pub(crate) fn keep_changes(&self, group: &GroupId, channel: &ChannelId, stale: Stale, page: Page) {
         if self.store.keeps_entries() {
-            noted(self.store.save_changes(group, channel, stale, page));
+            let key = (group.clone(), channel.clone());
+            self.shared
+                .removals
+                .save_page(&*self.store, &key, Some(stale), page);
         }
     }
 
@@ -53,6 +59,11 @@ impl Client {
         if self.store.keeps_entries() {
             noted(self.store.save_hidden(group, channel, epoch, seqs));
         }
+        self.hide_in_chat(group, channel, epoch, seqs);
+    }
+
+    /// Takes hidden messages off the screen.
+    pub(crate) fn hide_in_chat(&self, group: &GroupId, channel: &ChannelId, epoch: Epoch, seqs: &[Seq]) {
         self.remove_from_chat(group, channel, |timeline| {
             // The first page may still be on its way.
             if timeline.last().is_none() && timeline.epoch() < epoch {

@@ -24,6 +24,8 @@ impl Client {
     /// Where the user was mentioned in a group, the newest first, at most 50; 0 leaves the number to the cluster. An empty
     /// `since` begins; the `next` of each answer goes on with older ones while there are `more`, and brings what is new
     /// from then on. Nothing comes twice.
+    ///
+    /// Mentions in messages that the user has hidden are included. To leave them out, compare with [`Self::hidden`].
     pub async fn mentions(
         &self,
         group: &GroupId,

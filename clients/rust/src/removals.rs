@@ -2,32 +2,37 @@
 //!
 //! Both change the channel's row in the list of all channels (SPEC 5.7, 5.8). So one task per client follows that list, with a version of its
 //! own. A changed row names the oldest entry, and is the cue to read the channel's hidden messages again. The version is the checkpoint in
-//! the store: the next run checks only the channels that have changed since.
+//! the store: the next run checks only the channels that have changed since. A channel that is new to the store is checked too.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use throng_protocol::code::Class;
-use throng_protocol::ids::{Position, Seq};
+use throng_protocol::ids::{Epoch, Position, Seq};
 use throng_protocol::limits::LIST_ROWS_MAX;
-use throng_protocol::message::{ListNews, ReadList, UNSENT};
+use throng_protocol::message::{Hidden, ListNews, ReadHidden, ReadList, UNSENT};
+use throng_protocol::timeline::Stale;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::Client;
+use crate::client::{Client, Page};
 use crate::driver::Key;
 use crate::error::RequestError;
 use crate::kept::noted;
 use crate::session::State;
+use crate::store::LocalStore;
 
-/// Rate limit for checks of channels that are stored but not open. A new message changes a row just as a hide does, so most checks find
-/// nothing, and in the long run they must cost the cluster no more than reports of read positions do.
+/// Rate limit for reads of the list, and for checks of channels that are stored but not open. A new message changes a row just as a hide
+/// does, so most checks find nothing, and in the long run they must cost the cluster no more than reports of read positions do.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Checks that may go out without a pause, as after a start.
 const CHECK_BURST: u32 = 64;
+/// The same for reads of the list: a hide soon after the read that follows a connect is not delayed.
+const LIST_BURST: u32 = 3;
 
 /// The driver's notifications for the task.
 #[derive(Debug, Default)]
@@ -35,6 +40,20 @@ pub(crate) struct Removals {
     is_followed: AtomicBool,
     pending: Mutex<Pending>,
     changed: Notify,
+    /// Locked while the checkpoint is written, so that it never passes an unchecked channel.
+    stored: Mutex<Stored>,
+    /// The generations of read positions in the list, of at most `LIST_ROWS_MAX` channels.
+    generations: Mutex<BTreeMap<Key, u32>>,
+}
+
+#[derive(Debug, Default)]
+struct Stored {
+    /// The epochs that this run has stored entries of, for at most `LIST_ROWS_MAX` channels.
+    epochs: BTreeMap<Key, Epoch>,
+    /// Channels that are new to the store, until the task takes them over. The store bounds it.
+    unchecked: BTreeSet<Key>,
+    /// The checkpoint was erased because of them.
+    is_checkpoint_erased: bool,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +69,42 @@ impl Removals {
     pub(crate) fn note_changed(&self) {
         self.pending.lock().list = true;
         self.changed.notify_one();
+    }
+
+    /// The generation of a channel's read position in the last list; 0 if unknown.
+    pub(crate) fn generation(&self, key: &Key) -> u32 {
+        self.generations.lock().get(key).copied().unwrap_or(0)
+    }
+
+    fn note_generation(&self, key: &Key, generation: u32) {
+        let mut generations = self.generations.lock();
+        generations.remove(key);
+        if generation > 0 && generations.len() < LIST_ROWS_MAX {
+            generations.insert(key.clone(), generation);
+        }
+    }
+
+    /// Stores a page, or with `stale` the changes of a range. The first entries of a channel and epoch may have been hidden before the
+    /// checkpoint, so they queue a check. Until then there is no checkpoint: if this run ends first, the next one checks everything.
+    pub(crate) fn save_page(&self, store: &dyn LocalStore, key: &Key, stale: Option<Stale>, page: Page) {
+        let mut stored = self.stored.lock();
+        if !page.entries.is_empty() && stored.epochs.get(key) != Some(&page.epoch) {
+            if stored.epochs.len() >= LIST_ROWS_MAX {
+                stored.epochs.clear();
+            }
+            stored.epochs.insert(key.clone(), page.epoch);
+            if store.epoch(&key.0, &key.1) != Ok(Some(page.epoch)) {
+                if !std::mem::replace(&mut stored.is_checkpoint_erased, true) {
+                    noted(store.save_checkpoint(&[]));
+                }
+                stored.unchecked.insert(key.clone());
+                self.changed.notify_one();
+            }
+        }
+        noted(match stale {
+            Some(stale) => store.save_changes(&key.0, &key.1, stale, page),
+            None => store.save_page(&key.0, &key.1, page),
+        });
     }
 
     /// A list update has come.
@@ -98,6 +153,39 @@ impl Client {
     }
 }
 
+/// A token bucket that gains a token every [`CHECK_INTERVAL`].
+struct Bucket {
+    burst: u32,
+    full_at: Instant,
+}
+
+impl Bucket {
+    fn new(burst: u32) -> Self {
+        let full_at = Instant::now();
+        Self { burst, full_at }
+    }
+
+    /// When it has a token.
+    fn ready_at(&self) -> Instant {
+        let now = Instant::now();
+        let missing = self.full_at.saturating_duration_since(now);
+        now + missing.saturating_sub(CHECK_INTERVAL * (self.burst - 1))
+    }
+
+    fn take(&mut self) {
+        self.full_at = self.full_at.max(Instant::now()) + CHECK_INTERVAL;
+    }
+
+    fn drain(&mut self) {
+        self.full_at = Instant::now() + CHECK_INTERVAL * self.burst;
+    }
+}
+
+/// An error without a code is the client's own, as when it closes: the checkpoint must not pass what was not read.
+fn is_retryable(error: &RequestError) -> bool {
+    error.class == Class::Retryable || error.code.is_none()
+}
+
 struct Reconciler {
     client: Client,
     /// The version of the last list, and the one that the store has as its checkpoint.
@@ -108,8 +196,12 @@ struct Reconciler {
     /// Channels whose hidden messages are to be read, first in, first out, and the same as a set.
     queue: VecDeque<Key>,
     queued: BTreeSet<Key>,
-    /// When the token bucket of the checks is full again.
-    full_at: Instant,
+    /// Hashes of the pages of hidden messages that the store has, by channel and `after`; of at most `LIST_ROWS_MAX` channels.
+    saved: BTreeMap<Key, BTreeMap<Seq, u64>>,
+    hasher: RandomState,
+    is_list_stale: bool,
+    list_reads: Bucket,
+    checks: Bucket,
 }
 
 impl Reconciler {
@@ -127,7 +219,11 @@ impl Reconciler {
             oldest: BTreeMap::new(),
             queue: VecDeque::new(),
             queued: BTreeSet::new(),
-            full_at: Instant::now(),
+            saved: BTreeMap::new(),
+            hasher: RandomState::new(),
+            is_list_stale: false,
+            list_reads: Bucket::new(LIST_BURST),
+            checks: Bucket::new(CHECK_BURST),
         }
     }
 
@@ -137,27 +233,35 @@ impl Reconciler {
             for (key, oldest) in pending.oldest {
                 self.apply_oldest(&key, oldest);
             }
-            // It has been retried until its deadline. The next connection, or the return of the service, brings another attempt.
-            if pending.list
-                && let Err(error) = self.read_list().await
-            {
-                tracing::debug!(%error, "the list cannot be checked for removed messages");
+            self.is_list_stale |= pending.list;
+            let unchecked = std::mem::take(&mut self.client.shared.removals.stored.lock().unchecked);
+            for key in unchecked {
+                self.saved.remove(&key);
+                self.enqueue(key);
             }
             self.save_checkpoint();
-            let now = Instant::now();
-            let wait = self
-                .full_at
-                .saturating_duration_since(now)
-                .saturating_sub(CHECK_INTERVAL * CHECK_BURST);
             tokio::select! {
-                () = self.client.shared.removals.changed.notified() => continue,
-                () = sleep_until(now + wait), if !self.queue.is_empty() => {}
+                () = self.client.shared.removals.changed.notified() => {}
+                () = sleep_until(self.list_reads.ready_at()), if self.is_list_stale => self.refresh().await,
+                () = sleep_until(self.checks.ready_at()), if !self.queue.is_empty() => {
+                    if let Some(key) = self.queue.pop_front() {
+                        self.queued.remove(&key);
+                        self.checks.take();
+                        self.check(key).await;
+                    }
+                }
             }
-            if let Some(key) = self.queue.pop_front() {
-                self.queued.remove(&key);
-                self.full_at = self.full_at.max(Instant::now()) + CHECK_INTERVAL;
-                self.check(key).await;
-            }
+        }
+    }
+
+    /// Reads the list. After a retryable error it stays stale, and is read again after [`CHECK_INTERVAL`].
+    async fn refresh(&mut self) {
+        self.is_list_stale = false;
+        self.list_reads.take();
+        if let Err(error) = self.read_list().await {
+            tracing::debug!(%error, "the list cannot be checked for removed messages");
+            self.is_list_stale = is_retryable(&error);
+            self.list_reads.drain();
         }
     }
 
@@ -173,6 +277,10 @@ impl Reconciler {
             for changed in list.groups {
                 for row in changed.rows {
                     let key = (changed.group.clone(), row.channel);
+                    self.client
+                        .shared
+                        .removals
+                        .note_generation(&key, row.read.generation);
                     self.apply_oldest(
                         &key,
                         Position {
@@ -212,16 +320,22 @@ impl Reconciler {
         }
     }
 
-    /// Reads the hidden messages of a channel. [`Client::hidden`] applies them to the store and the chat.
+    /// Reads the hidden messages of a channel, and applies them to the store and the chat.
     async fn check(&mut self, key: Key) {
-        let mut after = Some(Seq(0));
-        while let Some(seq) = after {
-            match self.client.hidden(&key.0, &key.1, seq).await {
-                Ok(hidden) => after = hidden.seqs.last().copied().filter(|_| hidden.more),
-                // An error without a code is the client's own, as when it closes: the checkpoint must not pass the channel.
-                Err(error) if error.class == Class::Retryable || error.code.is_none() => {
-                    return self.enqueue(key);
+        let mut next = Some(Seq(0));
+        while let Some(after) = next {
+            let read = ReadHidden {
+                request: UNSENT,
+                group: key.0.clone(),
+                channel: key.1.clone(),
+                after,
+            };
+            match self.client.ask(read).await {
+                Ok(hidden) => {
+                    self.apply_hidden(&key, after, &hidden);
+                    next = hidden.seqs.last().copied().filter(|_| hidden.more);
                 }
+                Err(error) if is_retryable(&error) => return self.enqueue(key),
                 Err(error) => {
                     return tracing::debug!(%error, channel = %key.1, "hidden messages cannot be read");
                 }
@@ -229,9 +343,35 @@ impl Reconciler {
         }
     }
 
+    /// Writes a page of hidden messages to the store only if it has changed. A chat may be newer than the last check, and always gets it.
+    fn apply_hidden(&mut self, key: &Key, after: Seq, Hidden { epoch, seqs, .. }: &Hidden) {
+        if seqs.is_empty() {
+            return;
+        }
+        if self.client.store.keeps_entries() {
+            if self.saved.len() >= LIST_ROWS_MAX {
+                self.saved.clear();
+            }
+            let hash = self.hasher.hash_one((epoch, seqs));
+            let pages = self.saved.entry(key.clone()).or_default();
+            if pages.get(&after) != Some(&hash) {
+                // The later pages begin elsewhere now.
+                pages.retain(|first, _| *first < after);
+                let written = self.client.store.save_hidden(&key.0, &key.1, *epoch, seqs);
+                pages.extend(written.is_ok().then_some((after, hash)));
+                noted(written);
+            }
+        }
+        self.client.hide_in_chat(&key.0, &key.1, *epoch, seqs);
+    }
+
     /// Stores the version once all its rows are checked.
     fn save_checkpoint(&mut self) {
-        if self.queue.is_empty() && self.checkpoint != self.version && self.client.store.keeps_entries() {
+        let mut stored = self.client.shared.removals.stored.lock();
+        let is_checked = self.queue.is_empty() && stored.unchecked.is_empty();
+        let is_behind = stored.is_checkpoint_erased || self.checkpoint != self.version;
+        if is_checked && is_behind && self.client.store.keeps_entries() {
+            stored.is_checkpoint_erased = false;
             noted(self.client.store.save_checkpoint(&self.version));
             self.checkpoint = self.version.clone();
         }

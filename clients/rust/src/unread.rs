@@ -71,8 +71,10 @@ impl Client {
     /// [`Self::has_read`] for SDKs in other languages, whose applications pass no generation: that of `read` is only a lower bound.
     #[doc(hidden)]
     pub fn has_read_in_any_generation(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
+        let listed = self.shared.removals.generation(&(group.clone(), channel.clone()));
+        let generation = read.generation.max(listed);
         self.note(group, channel, |noted| {
-            noted.read(read);
+            noted.read(ReadUpTo { generation, ..read });
             noted.any_generation = true;
         });
     }

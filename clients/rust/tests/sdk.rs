@@ -14,6 +14,8 @@ mod moves;
 mod net;
 #[path = "sdk/readme.rs"]
 mod readme;
+#[path = "sdk/reconcile.rs"]
+mod reconcile;
 #[path = "sdk/server.rs"]
 mod server;
 

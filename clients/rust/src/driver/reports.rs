@@ -15,9 +15,9 @@ use super::{Driver, Key, Reply};
 
 /// Time between reports of a reader who goes on reading a channel.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// How old a call without a known generation may be and still win over a mark as unread that its answer reveals: the interval, and as
-/// long again for the answer. An older call, as after a time offline, may well have come before the mark.
-const RECENT: Duration = Duration::from_secs(10);
+/// How old a call without a known generation may be and still win over a mark as unread that its answer reveals: time to connect, and a
+/// round trip. An older call, as after a time offline, may well have come before the mark.
+const RECENT: Duration = Duration::from_secs(3);
 /// Reports on their way at once: a quarter of the requests that an edge takes, so that messages never wait for them.
 const REPORTS_MAX: usize = 16;
 
@@ -74,8 +74,11 @@ struct Place {
     holds: ReadUpTo,
     /// The furthest place that was answered, whether it counts or not.
     answered: Position,
-    /// When the last call without a known generation came.
-    called: Option<Instant>,
+    /// The time and position of the last call without a known generation, unless the rate limit has delayed it: a mark as unread may
+    /// have come during that delay.
+    called: Option<(Instant, Position)>,
+    /// The last value of `holds` for which a repeated position has bypassed the rate limit.
+    rechecked: ReadUpTo,
 }
 
 impl Place {
@@ -94,11 +97,16 @@ impl Place {
     }
 
     /// The same for a caller that does not track generations. A position that was reported before is reported again: another device may
-    /// have moved it back, and only the answer shows that.
+    /// have moved it back, and only the answer shows that. The first repetition goes at once, so that the answer shows which came first.
     fn read_in_any_generation(&mut self, mut read: ReadUpTo) {
         read.generation = read.generation.max(self.holds.generation);
+        let is_repeated = self.waiting.is_none() && later(self.holds, read) == self.holds;
+        if is_repeated && self.rechecked != self.holds {
+            (self.rechecked, self.last) = (self.holds, None);
+        }
         self.waiting = Some(self.waiting.map_or(read, |waiting| later(waiting, read)));
-        self.called = Some(Instant::now());
+        let is_prompt = self.sent.is_some() || self.next() <= Instant::now();
+        self.called = is_prompt.then(|| (Instant::now(), read.position));
     }
 
     /// This client marks messages as unread. Positions that come after that call belong to the generation that it begins.
@@ -112,6 +120,7 @@ impl Place {
 
     /// A report is answered, with what holds.
     fn answer(&mut self, read: ReadUpTo, holds: ReadUpTo) {
+        let called = self.called.take().filter(|(at, _)| at.elapsed() <= RECENT);
         if read.generation < self.holds.generation {
             // A mark as unread of this client has come since.
             self.holds = later(self.holds, holds);
@@ -123,13 +132,11 @@ impl Place {
         }
         self.answered = self.answered.max(read.position);
         if holds.generation > read.generation
-            && self
-                .called
-                .take()
-                .is_some_and(|called| called.elapsed() <= RECENT)
+            && let Some((_, position)) = called
             && let Some(waiting) = &mut self.waiting
         {
-            waiting.generation = waiting.generation.max(holds.generation);
+            let generation = holds.generation;
+            *waiting = later(*waiting, ReadUpTo { position, generation });
             self.left = true;
         }
     }
@@ -219,6 +226,9 @@ impl Reports {
         self.on_way += 1;
         if let Some(place) = self.places.get_mut(key) {
             (place.sent, place.last, place.left) = (Some(read), Some(Instant::now()), false);
+            if let Some(due) = place.due.take() {
+                self.queue.remove(&(due, key.clone()));
+            }
         }
     }
 
@@ -268,9 +278,18 @@ impl Driver {
     }
 
     /// `false` if the machine has no room.
-    fn report(&mut self, key: &Key, read: ReadUpTo) -> bool {
-        // Positions bypass the inbox, and must not overtake a mark as unread that waits there.
-        self.take_commands();
+    fn report(&mut self, key: &Key, mut read: ReadUpTo) -> bool {
+        // Positions bypass the inbox. One must neither overtake an earlier mark as unread that waits there, nor follow a later one.
+        // A mark is noted before it is queued, so a position that is still current after both steps is later than every mark taken.
+        loop {
+            self.take_commands();
+            self.take_reports();
+            match self.reports.places.get(key).and_then(|place| place.waiting) {
+                None => return true,
+                Some(waiting) if waiting == read => break,
+                Some(waiting) => read = waiting,
+            }
+        }
         let mark = MarkRead {
             request: UNSENT,
             group: key.0.clone(),
@@ -337,6 +356,13 @@ mod tests {
         Some(read)
     }
 
+    fn without_generation(seq: u64) -> Noted {
+        Noted {
+            any_generation: true,
+            ..noted(read(0, seq), false)
+        }
+    }
+
     fn channel(number: usize) -> Key {
         let name = format!("channel {number}");
         (GroupId::new("group").unwrap(), ChannelId::new(&name).unwrap())
@@ -367,10 +393,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_position_that_was_moved_back_is_read_again_by_a_recent_call_without_a_generation() {
         let mut reports = Reports::default();
-        let call = Noted {
-            any_generation: true,
-            ..noted(read(0, 9), true)
-        };
+        let call = without_generation(9);
         reports.take(channel(1), call);
         assert_eq!(exchange(&mut reports, read(0, 9)), Some(read(0, 9)));
         reports.take(channel(1), call);
@@ -381,6 +404,28 @@ mod tests {
         tokio::time::advance(RECENT * 2).await;
         assert_eq!(exchange(&mut reports, read(2, 4)), Some(read(1, 9)));
         assert_eq!(reports.at(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_the_rate_limit_has_delayed_does_not_undo_a_mark_as_unread() {
+        let mut reports = Reports::default();
+        reports.take(channel(1), without_generation(8));
+        assert_eq!(exchange(&mut reports, read(0, 8)), Some(read(0, 8)));
+        tokio::time::advance(REPORT_INTERVAL - RECENT / 2).await;
+        reports.take(channel(1), without_generation(9));
+        assert_eq!(reports.next(), None);
+        tokio::time::advance(RECENT / 2).await;
+        assert_eq!(exchange(&mut reports, read(1, 4)), Some(read(0, 9)));
+        assert_eq!(reports.at(), None);
+        // A later call counts.
+        reports.take(channel(1), without_generation(9));
+        tokio::time::advance(REPORT_INTERVAL).await;
+        assert_eq!(exchange(&mut reports, read(1, 9)), Some(read(1, 9)));
+        // Only one repetition bypasses the rate limit.
+        reports.take(channel(1), without_generation(9));
+        assert_eq!(exchange(&mut reports, read(1, 9)), Some(read(1, 9)));
+        reports.take(channel(1), without_generation(9));
+        assert_eq!(reports.next(), None);
     }
 
     #[tokio::test(start_paused = true)]

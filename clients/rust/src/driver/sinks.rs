@@ -132,7 +132,8 @@ impl Driver {
                 entries: batch.entries.clone(),
                 oldest: Seq(0),
             };
-            kept::noted(self.config.store.save_page(&key.0, &key.1, page));
+            let store = &*self.config.store;
+            self.shared.removals.save_page(store, &key, None, page);
         }
         let mut prev = batch.prev;
         for entry in batch.entries {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -46,6 +46,14 @@ pub struct World {
     pub taken: Mutex<Vec<(UserId, Option<u64>)>>,
     /// Channels named as pending.
     pub pending: Mutex<Vec<ChannelId>>,
+    /// The user's read position, the same in all channels.
+    pub read: Mutex<throng_client::ReadUpTo>,
+    /// The user's hidden messages, the same in all channels.
+    pub hidden: Mutex<Vec<Seq>>,
+    /// Reads of the list. Each names the row of `names()` as changed.
+    pub list_reads: watch::Sender<u32>,
+    /// While it is set, reads of the list are refused as unavailable.
+    pub refuses_lists: AtomicBool,
     /// What an edge tells all its clients.
     notice: watch::Sender<Option<(String, Message)>>,
     folder: tempfile::TempDir,
@@ -63,6 +71,10 @@ impl World {
             kicked: watch::Sender::new(None),
             taken: Mutex::default(),
             pending: Mutex::default(),
+            read: Mutex::default(),
+            hidden: Mutex::default(),
+            list_reads: watch::Sender::new(0),
+            refuses_lists: AtomicBool::new(false),
             notice: watch::Sender::new(None),
             folder: tempfile::tempdir().unwrap(),
         })
@@ -336,6 +348,9 @@ impl Connection {
             | Message::CreateChannel(CreateChannel { request, .. })
             | Message::Leave(Leave { request, .. })
             | Message::Unsubscribe(Unsubscribe { request, .. }) => self.answer(Done { request }).await,
+            Message::MarkRead(m) => self.mark_read(m).await,
+            Message::ReadList(m) => self.list(m.request).await,
+            Message::ReadHidden(m) => self.hidden(m).await,
             Message::ClientAck(_) => {}
             other => panic!("the client sent {other:?}"),
         }
@@ -407,6 +422,71 @@ impl Connection {
             channel,
             seq,
         ));
+    }
+
+    async fn mark_read(&mut self, mark: MarkRead) {
+        let read = {
+            let mut holds = self.world.read.lock().unwrap();
+            if mark.read.generation >= holds.generation && (mark.back || mark.read.position > holds.position)
+            {
+                holds.position = mark.read.position;
+                holds.generation += u32::from(mark.back);
+            }
+            *holds
+        };
+        let request = mark.request;
+        self.answer(ReadUpTo { request, read }).await;
+    }
+
+    async fn list(&mut self, request: RequestId) {
+        self.world.list_reads.send_modify(|reads| *reads += 1);
+        if self.world.refuses_lists.load(Ordering::SeqCst) {
+            return self
+                .answer(Error::new(request, Code::Unavailable, "no leader"))
+                .await;
+        }
+        let (group, channel) = super::names();
+        let read = *self.world.read.lock().unwrap();
+        let row = throng_client::ListRow {
+            head: self.world.head(self.world.number(&group, &channel)),
+            channel,
+            epoch: EPOCH,
+            oldest: Seq(1),
+            read,
+            unread: 0,
+            mentions: 0,
+            private: true,
+            pinned: false,
+            hidden: false,
+            draft: false,
+            last: None,
+        };
+        self.answer(List {
+            request,
+            version: Bytes::from_static(b"1"),
+            now_s: 0,
+            others: false,
+            all: Vec::new(),
+            groups: vec![ListGroup {
+                group,
+                whole: false,
+                rows: vec![row],
+            }],
+            more: false,
+        })
+        .await;
+    }
+
+    async fn hidden(&mut self, read: ReadHidden) {
+        let seqs = self.world.hidden.lock().unwrap().clone();
+        self.answer(Hidden {
+            request: read.request,
+            channel: self.world.number(&read.group, &read.channel),
+            epoch: EPOCH,
+            seqs,
+            more: false,
+        })
+        .await;
     }
 
     async fn fenced(&mut self, request: RequestId, user: UserId, until_ms: Option<u64>) {
