@@ -1,7 +1,9 @@
 //! What lines ask for, carried out one after the other.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use throng_client::{
     Anchor, Change, ChannelId, Class, Client, Direction, Draft, Epoch, Fenced, GroupId, GroupTotal, Mention,
     Position, Quote, ReadUpTo, RequestError, Seq, Signal, UnreadChannel, UserId,
@@ -13,6 +15,9 @@ use crate::cli::when;
 
 /// Mentions shown at once.
 const MENTIONS: u32 = 20;
+
+/// Pages of mentions that are searched for those in messages that are not hidden.
+const MENTION_PAGES_MAX: usize = 10;
 
 /// Time between two checks for messages that another device has hidden.
 const HIDDEN_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -299,10 +304,42 @@ pub(super) async fn channels(client: Client, place: Room) -> Read {
     }
 }
 
-/// Where the user was mentioned in the group.
+/// Where the user was mentioned in the group, except in hidden messages.
 pub(super) async fn mentions(client: Client, place: Room) -> Read {
-    match client.mentions(&place.group, "", MENTIONS).await {
-        Ok(found) => Read::Mentions(found.mentions),
-        Err(error) => Read::Told(vec![format!("not done: /mentions\n     why: {}", error.text)]),
+    let (mut since, mut shown) = (String::new(), Vec::new());
+    for _ in 0..MENTION_PAGES_MAX {
+        let found = match client.mentions(&place.group, &since, MENTIONS).await {
+            Ok(found) => found,
+            Err(error) => return Read::Told(vec![format!("not done: /mentions\n     why: {}", error.text)]),
+        };
+        shown.extend(without_hidden(&client, &place.group, found.mentions).await);
+        if !found.more || found.missing > 0 || shown.len() >= MENTIONS as usize {
+            break;
+        }
+        since = found.next;
     }
+    shown.truncate(MENTIONS as usize);
+    Read::Mentions(shown)
+}
+
+/// Drops the mentions in hidden messages. Those of a channel that cannot be checked stay: a mention has no text.
+async fn without_hidden(client: &Client, group: &GroupId, mut mentions: Vec<Mention>) -> Vec<Mention> {
+    let mut ranges = BTreeMap::new();
+    for mention in &mentions {
+        let Position { epoch, seq } = mention.position;
+        let range = ranges
+            .entry((mention.channel.clone(), epoch))
+            .or_insert((seq, seq));
+        *range = (seq.min(range.0), seq.max(range.1));
+    }
+    let reads = ranges
+        .into_iter()
+        .map(|((channel, epoch), (seq, last))| async move {
+            let hidden = history::hidden(client, group, &channel, Position { epoch, seq }, last.next()).await;
+            let seqs = hidden.unwrap_or_default().into_iter();
+            seqs.map(move |seq| (channel.clone(), Position { epoch, seq }))
+        });
+    let hidden: BTreeSet<_> = join_all(reads).await.into_iter().flatten().collect();
+    mentions.retain(|mention| !hidden.contains(&(mention.channel.clone(), mention.position)));
+    mentions
 }

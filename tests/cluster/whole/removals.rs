@@ -1,12 +1,14 @@
 //! Hidden and expired messages leave the screen and the local store, although no delivery announces them.
 
+use std::io::Write;
 use std::net::UdpSocket;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use serde_json::json;
-use throng_client::{Chat, Client, Seq, Timeline};
+use throng_client::{Chat, Client, Direction, Draft, LocalStore, Mentions, Seq, Timeline};
+use throng_client_sqlite::SqliteStore;
 use throng_cluster::sdk::connect;
 use throng_cluster::system::blocking;
 use tokio::time::{interval, timeout};
@@ -73,6 +75,81 @@ async fn laptop(cluster: &Path, app: &App) -> Client {
     laptop
 }
 
+/// `throng chat` of the same user, ready for input, and its notes.
+fn terminal(cluster: &Path, app: &App) -> (Child, Heard) {
+    let mut terminal = Command::new(throng().path());
+    terminal.args(["chat", "--user", "ann", "--group", app.group.as_str()]);
+    terminal.args(["--channel", app.channel.as_str()]);
+    terminal.arg("--cluster").arg(cluster);
+    let terminal = terminal
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
+    let mut terminal = terminal.spawn().expect("it runs");
+    let notes = Heard::of(terminal.stderr.take().expect("piped"));
+    blocking(|| notes.wait_for("/help lists the commands"));
+    (terminal, notes)
+}
+
+/// Polls for a state that has no event.
+async fn poll(is_reached: impl AsyncFn() -> bool) {
+    let polls = async {
+        let mut ticks = interval(Duration::from_millis(50));
+        while !is_reached().await {
+            ticks.tick().await;
+        }
+    };
+    timeout(START, polls).await.expect("in time");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_hidden_earlier_leaves_a_new_store_and_the_mentions_of_the_terminal() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = folder.path().join("cluster");
+    let _system = up(&cluster, 1);
+    let app = App::install(&cluster, &folder.path().join("ann.db"), "ann");
+    let (group, channel) = (&app.group, &app.channel);
+    let laptop = laptop(&cluster, &app).await;
+    let bob = connect(&throng(), &cluster, "bob", 0).await.expect("connected");
+    bob.join(group).await.expect("joined");
+    let mentions = Mentions {
+        users: vec![app.user.clone()],
+        ..Mentions::default()
+    };
+    let sends =
+        ["1", "2"].map(|text| bob.send(group, channel, Draft::from(text).mentioning(mentions.clone())));
+    let epoch = futures_util::future::try_join_all(sends).await.expect("stored")[0].epoch;
+    poll(async || laptop.mentions(group, "", 0).await.expect("read").mentions.len() == 2).await;
+    laptop
+        .hide(group, channel, epoch, vec![Seq(1)])
+        .await
+        .expect("hidden");
+
+    let (mut terminal, notes) = terminal(&cluster, &app);
+    let mut input = terminal.stdin.take().expect("piped");
+    writeln!(input, "/mentions").expect("written");
+    let oldest = blocking(|| notes.wait_for("mentioned you in"));
+    assert!(oldest.ends_with("general: 2"), "{oldest}");
+    drop(input);
+    assert!(terminal.wait().expect("it ends").success());
+
+    for restarts in [false, true] {
+        let file = folder.path().join(format!("{restarts}.db"));
+        let app = App::install(&cluster, &file, "ann");
+        let store = SqliteStore::open(&file, &app.user).expect("opened");
+        let mut phone = app.start();
+        poll(async || !store.load_checkpoint().expect("read").is_empty()).await;
+        let page = phone.history(group, channel, Seq(0), Direction::After, 0);
+        assert_eq!(page.await.expect("read").entries.len(), 2);
+        if restarts {
+            phone.close().await;
+            phone = app.start();
+        }
+        until_first_stored(&phone, &app, |first| first == 2).await;
+        phone.close().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_hidden_on_another_device_leaves_the_screen_and_the_store() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -110,29 +187,12 @@ async fn a_message_hidden_on_another_device_leaves_the_screen_and_the_store() {
     phone.close().await;
     assert_eq!(offline(&app).await, [5, 6]);
 
-    let mut terminal = Command::new(throng().path());
-    terminal.args([
-        "chat",
-        "--user",
-        "ann",
-        "--group",
-        group.as_str(),
-        "--channel",
-        channel.as_str(),
-    ]);
-    terminal.arg("--cluster").arg(&cluster);
-    let terminal = terminal
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped());
-    let mut terminal = terminal.spawn().expect("it runs");
-    let notes = Heard::of(terminal.stderr.take().expect("piped"));
-    blocking(|| notes.wait_for("/help lists the commands"));
+    let (mut terminal, notes) = terminal(&cluster, &app);
     hide(5).await;
     blocking(|| notes.wait_for("5 is hidden from you"));
     // A quote does not bring a hidden message back.
     let position = throng_client::Position { epoch, seq: Seq(1) };
-    let quote = throng_client::Draft::from("see").quoting(position);
+    let quote = Draft::from("see").quoting(position);
     laptop.send(group, channel, quote).await.expect("stored");
     blocking(|| notes.wait_for("1 in general is hidden from you"));
     drop(terminal.stdin.take());
