@@ -14,6 +14,7 @@ use throng_protocol::ids::UserId;
 use crate::Api;
 use crate::body::Text;
 use crate::error::ApiError;
+use crate::objects::Strict;
 
 /// Names in the path.
 #[derive(Debug)]
@@ -42,10 +43,15 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Parameters<T> {
         let found: Result<Query<T>, QueryRejection> = Query::from_request_parts(parts, api).await;
         match found {
             Ok(Query(parameters)) => Ok(Self(parameters)),
-            Err(error) => Err(ApiError::invalid(format!(
-                "the parameters: {}",
-                error.body_text()
-            ))),
+            Err(error) => {
+                // The integer parser's messages do not say what is expected.
+                let expected = "expected a non-negative integer, such as 42";
+                let why = error
+                    .body_text()
+                    .replace("invalid digit found in string", expected)
+                    .replace("cannot parse integer from empty string", expected);
+                Err(ApiError::invalid(format!("the parameters: {why}")))
+            }
         }
     }
 }
@@ -63,7 +69,6 @@ impl<T: DeserializeOwned + Send> FromRequest<Api> for Input<T> {
 }
 
 fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
-    // serde takes the fields of an object from an array as well.
     if !text.starts_with('{') {
         return Err(ApiError::invalid(match text {
             "" => "this request reads a body, an object of JSON, and has none",
@@ -72,7 +77,7 @@ fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
     }
     let invalid = |why: &dyn fmt::Display| ApiError::invalid(format!("the body: {why}"));
     let mut parser = serde_json::Deserializer::from_str(text);
-    let object = serde_path_to_error::deserialize(&mut parser).map_err(|error| {
+    let object = serde_path_to_error::deserialize(Strict(&mut parser)).map_err(|error| {
         match error.path().to_string().as_str() {
             // The top level, or a syntax error in one of its keys.
             "." | "?" => invalid(error.inner()),

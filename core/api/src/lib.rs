@@ -32,6 +32,7 @@ mod members;
 mod memberships;
 mod mentions;
 mod messages;
+mod objects;
 mod openapi;
 mod paging;
 mod parameters;

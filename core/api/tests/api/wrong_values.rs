@@ -198,3 +198,49 @@ async fn an_element_of_a_list_is_reported_with_its_index() {
     let text = complaint(&answer).unwrap();
     assert!(text.contains("`qualities.mentions.users[1]`"), "{text}");
 }
+
+#[tokio::test]
+async fn only_an_empty_array_stands_for_an_object() {
+    let world = furnished().await;
+    let document = document(&world).await;
+    let mut swept = 0;
+    for operation in operations(&document) {
+        let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
+        for field in fields(&document, schema).iter().filter(|field| field.len() > 1) {
+            let parent = &field[..field.len() - 1];
+            for array in [json!([true]), json!(["bob"]), json!([null, "1-1"])] {
+                let mut body = valid_body(&operation);
+                *parent.iter().fold(&mut body, |body, name| &mut body[name]) = array;
+                let answer = world
+                    .ask(&operation.method, &path(&operation, "", ""), body)
+                    .await;
+                let expected = format!("`{}`: invalid type: array, expected an object", parent.join("."));
+                assert!(
+                    complaint(&answer).is_some_and(|text| text.contains(&expected)),
+                    "{expected}: {answer:?}"
+                );
+                swept += 1;
+            }
+        }
+    }
+    assert!(swept > 30, "{swept}");
+    for (key, message) in [
+        ("a", json!({"text": "hello", "qualities": []})),
+        ("b", json!({"text": "hello", "qualities": {"mentions": []}})),
+        ("c", json!({"text": "hello", "expansion": []})),
+    ] {
+        let (status, answer) = world.post("hall", message, key).await;
+        assert_eq!(status, StatusCode::OK, "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_parameter_that_is_no_number_is_reported_with_the_expected_form() {
+    let world = furnished().await;
+    for value in ["1-1", ""] {
+        let target = format!("/v1/groups/town/channels/hall/messages?after={value}");
+        let answer = world.ask("GET", &target, Value::Null).await;
+        let text = complaint(&answer).unwrap();
+        assert!(text.contains("after: expected a non-negative integer"), "{text}");
+    }
+}
