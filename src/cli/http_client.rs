@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum Proxy {
     /// By `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`. Loopback is always reached directly.
     FromEnvironment,
-    /// For services of this machine, such as instance metadata.
+    /// Connects directly, whatever the environment says.
     Never,
 }
 

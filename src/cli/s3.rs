@@ -4,6 +4,7 @@ mod config;
 mod connector;
 mod credentials;
 mod error;
+pub mod target;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +28,7 @@ use super::failure::Failure;
 use super::tell;
 
 /// The prefix of an object's URL on the command line.
-pub const SCHEME: &str = "s3://";
+const SCHEME: &str = "s3://";
 
 /// The size of a part; one part is in memory at a time. Stores require at least 5 MiB.
 const PART_BYTES: u64 = 16 * 1024 * 1024;

@@ -15,7 +15,7 @@ use super::verify::{self, Counts};
 use crate::cli::admin::Admin;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::s3::{self, Object, Upload};
+use crate::cli::s3::{Object, Upload, target};
 use crate::cli::signals::Signals;
 use crate::cli::tell;
 
@@ -63,8 +63,17 @@ impl fmt::Display for Copied {
 
 /// Makes the copy.
 pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
+    let place = args
+        .folder
+        .to_str()
+        .filter(|place| target::strip_scheme(place).is_some());
+    if place.is_none() {
+        target::refuse_url(
+            &args.folder,
+            "write s3://BUCKET/NAME, and name a store other than Amazon S3 in AWS_ENDPOINT_URL",
+        )?;
+    }
     let file = ClusterFile::read(&args.cluster)?;
-    let place = args.folder.to_str().filter(|place| place.starts_with(s3::SCHEME));
     // Missing credentials and bad settings are reported before any connection is made.
     let object = place.map(Object::at).transpose()?;
     let admin = Admin::connect(&file).await?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::backup::{begin, look_at};
 use super::verify::Counts;
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::s3::Object;
+use crate::cli::s3::{Object, target};
 use crate::cli::tell;
 
 /// The arguments of `throng ctl fetch`.
@@ -20,6 +20,10 @@ pub struct FetchArgs {
 
 /// Reads the copy into a folder, and looks whether it is whole.
 pub async fn run(args: FetchArgs) -> Result<Exit, Failure> {
+    target::refuse_url(
+        &args.folder,
+        "write s3://BUCKET/NAME first, and then a folder on this machine",
+    )?;
     let (object, folder): (Object, &Path) = (Object::at(&args.place)?, &args.folder);
     let failed = |error: std::io::Error| Failure::io("writing the copy", folder, &error);
     let mut written = begin(folder)?;

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use url::Url;
 
-use super::SCHEME;
+use super::target::strip_scheme;
 use crate::cli::failure::Failure;
+use crate::cli::http_client::Proxy;
 
 /// Selects path-style or virtual-hosted addressing.
 pub const ADDRESSING_STYLE: &str = "THRONG_S3_ADDRESSING_STYLE";
@@ -14,12 +15,16 @@ pub const ADDRESSING_STYLE: &str = "THRONG_S3_ADDRESSING_STYLE";
 /// Turns off the comparison of a part's ETag with its MD5.
 pub const VERIFY_ETAG: &str = "THRONG_S3_VERIFY_ETAG";
 
-/// Alibaba OSS, Tencent COS and Huawei OBS refuse path-style requests.
-const VIRTUAL_HOSTED_DOMAINS: [&str; 4] = [
-    ".aliyuncs.com",
-    ".myqcloud.com",
-    ".myhuaweicloud.com",
-    ".myhuaweicloud.eu",
+/// The opt-in for the proxy variables.
+pub const PROXY: &str = "THRONG_S3_PROXY";
+
+/// Alibaba OSS, Tencent COS and Huawei OBS refuse path-style requests. Each has a service label and a domain, which the
+/// provider's other services share.
+const VIRTUAL_HOSTED_SERVICES: [(&str, &str); 4] = [
+    ("oss", ".aliyuncs.com"),
+    ("cos", ".myqcloud.com"),
+    ("obs", ".myhuaweicloud.com"),
+    ("obs", ".myhuaweicloud.eu"),
 ];
 
 /// The characters of a path that Signature Version 4 escapes.
@@ -71,6 +76,7 @@ pub struct Config {
     pub region: String,
     pub ca_file: Option<PathBuf>,
     pub verify_etag: bool,
+    pub proxy: Proxy,
 }
 
 impl Config {
@@ -113,6 +119,10 @@ impl Config {
             region,
             ca_file: variables.get("AWS_CA_BUNDLE").map(PathBuf::from),
             verify_etag: variables.flag(VERIFY_ETAG)?.unwrap_or(true),
+            proxy: match variables.flag(PROXY)? {
+                Some(true) => Proxy::FromEnvironment,
+                _ => Proxy::Never,
+            },
         })
     }
 }
@@ -157,7 +167,7 @@ pub fn amazon(service: &str, region: &str) -> Result<Url, Failure> {
 
 /// The bucket and the key of `s3://BUCKET/KEY`.
 fn split(place: &str) -> Option<(&str, &str)> {
-    let (bucket, key) = place.strip_prefix(SCHEME)?.split_once('/')?;
+    let (bucket, key) = strip_scheme(place)?.split_once('/')?;
     let is_name = |part: &str| !matches!(part, "" | "." | "..");
     (is_name(bucket) && key.split('/').all(is_name)).then_some((bucket, key))
 }
@@ -170,8 +180,9 @@ fn is_label(name: &str) -> bool {
 /// An endpoint that already names the bucket stays path-style: existing backups were stored through it that way.
 fn requires_virtual_hosting(endpoint: &Url, bucket: &str) -> bool {
     endpoint.domain().is_some_and(|host| {
-        VIRTUAL_HOSTED_DOMAINS.iter().any(|domain| host.ends_with(domain))
-            && !host.starts_with(&format!("{bucket}."))
+        let label = host.strip_prefix("s3.").unwrap_or(host).split(['.', '-']).next();
+        let is_service = |(service, domain): (&str, &str)| label == Some(service) && host.ends_with(domain);
+        VIRTUAL_HOSTED_SERVICES.into_iter().any(is_service) && !host.starts_with(&format!("{bucket}."))
     })
 }
 
@@ -203,6 +214,7 @@ mod tests {
     #[test]
     fn a_place_names_a_bucket_and_an_object() {
         assert_eq!(split("s3://copies/town/monday"), Some(("copies", "town/monday")));
+        assert_eq!(split("S3://copies/Monday"), Some(("copies", "Monday")));
         for wrong in [
             "copies/monday",
             "s3://copies",
@@ -224,6 +236,26 @@ mod tests {
             ("http://u:pw@minio:9000/s3/?q", "", "http://minio:9000/s3/b/k"),
             ("http://minio:9000", "virtual", "http://b.minio:9000/k"),
             ("https://oss-r.aliyuncs.com", "", "https://b.oss-r.aliyuncs.com/k"),
+            (
+                "http://s3.oss-r.aliyuncs.com",
+                "",
+                "http://b.s3.oss-r.aliyuncs.com/k",
+            ),
+            (
+                "http://nlb-1.r.nlb.aliyuncs.com",
+                "",
+                "http://nlb-1.r.nlb.aliyuncs.com/b/k",
+            ),
+            (
+                "http://cost.clb.myqcloud.com",
+                "",
+                "http://cost.clb.myqcloud.com/b/k",
+            ),
+            (
+                "http://elb.myhuaweicloud.com",
+                "",
+                "http://elb.myhuaweicloud.com/b/k",
+            ),
             ("https://cos.r.myqcloud.com", "", "https://b.cos.r.myqcloud.com/k"),
             (
                 "https://cos.r.myqcloud.com",
@@ -263,6 +295,7 @@ mod tests {
                 ("AWS_ENDPOINT_URL", "http://u:hunter2@127.0.0.1"),
             ],
             &[(VERIFY_ETAG, "maybe")],
+            &[(PROXY, "http://u:hunter2@proxy")],
         ] {
             let failure = url("s3://b/k", variables).expect_err("refused");
             let text = failure.to_string();

@@ -13,8 +13,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Limited};
-use hyper::header::{CONTENT_LENGTH, CONTENT_RANGE, ETAG, HeaderMap, HeaderValue};
-use hyper::{Method, Response};
+use hyper::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderMap, HeaderValue};
+use hyper::{Method, Response, StatusCode};
 use md5::{Digest as _, Md5};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsAuthorizer, AwsCredential, AwsCredentialProvider};
 use object_store::client::{
@@ -28,7 +28,7 @@ use super::config::Config;
 use super::credentials::is_header_safe;
 use super::error::{Error, Refusal};
 use crate::cli::failure::Failure;
-use crate::cli::http_client::{self, Proxy};
+use crate::cli::http_client;
 
 /// The deadline of a request without a body, and the longest pause within a download.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -96,7 +96,7 @@ impl Operation {
 impl Connector {
     /// A connector for the object of `config`.
     pub fn new(config: &Config, credentials: AwsCredentialProvider) -> Result<Self, Failure> {
-        let http = http_client::build(&config.url, config.ca_file.as_deref(), Proxy::FromEnvironment)?;
+        let http = http_client::build(&config.url, config.ca_file.as_deref(), config.proxy)?;
         Ok(Self {
             http: HttpClient::new(http),
             url: config.url.clone(),
@@ -137,6 +137,12 @@ impl Connector {
         let (request, md5) = self.prepare(operation, request, credential).await?;
         let response = self.http.execute(request).await;
         let (head, body) = response.map_err(|error| Error::network(&error))?.into_parts();
+        if matches!(operation, Operation::Head | Operation::Get)
+            && head.status.is_success()
+            && is_web_page(&head.headers)
+        {
+            return Err(Error::WebPage);
+        }
         let respond = |body: HttpResponseBody| {
             let mut response = Response::new(body);
             *response.status_mut() = head.status;
@@ -146,7 +152,9 @@ impl Connector {
         let length = head.headers.get(CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
         let is_large = length.is_some_and(|length| length > ERROR_DOCUMENT_BYTES_MAX);
-        if operation == Operation::Get && head.status.is_success() && is_large {
+        // A range is never an error document, and buffering it would lose the received bytes if the connection broke.
+        let is_object = is_large || head.status == StatusCode::PARTIAL_CONTENT;
+        if operation == Operation::Get && head.status.is_success() && is_object {
             return Ok(respond(body));
         }
         let body = match read_bounded(body).await {
@@ -258,6 +266,16 @@ pub async fn read_bounded(body: HttpResponseBody) -> Result<Bytes, Error> {
 pub fn md5_of_etag(etag: &str) -> Option<[u8; 16]> {
     let hex = Some(etag.trim_matches('"')).filter(|hex| hex.len() == 32)?;
     u128::from_str_radix(hex, 16).ok().map(u128::to_be_bytes)
+}
+
+/// Whether a response is HTML from something other than a store. A store may label an object as HTML because of its name, but
+/// then adds headers of its own.
+fn is_web_page(headers: &HeaderMap) -> bool {
+    const STORE_PREFIXES: [&str; 5] = ["x-amz-", "x-goog-", "x-oss-", "x-cos-", "x-obs-"];
+    let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let is_from_store = |name: &str| STORE_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    content_type.is_some_and(|value| value.to_ascii_lowercase().starts_with("text/html"))
+        && !headers.keys().any(|name| is_from_store(name.as_str()))
 }
 
 /// Whether a response announces server-side encryption other than Amazon's SSE-S3, under which ETags remain MD5 digests.

@@ -99,7 +99,7 @@ fn role(config: &Config, variables: Variables<'_>) -> Result<AwsCredentialProvid
                 .with_config(Key::RoleArn, role)
                 .with_config(Key::RoleSessionName, session.as_deref().unwrap_or("throng"))
                 .with_config(Key::StsEndpoint, url.as_str());
-            (builder, Proxy::FromEnvironment)
+            (builder, config.proxy)
         }
         // The library requires a token file, and panics if it ends in a newline. The connector sends the token instead.
         Source::Container { .. } => {

@@ -6,8 +6,9 @@ use std::time::Duration;
 use hyper::{HeaderMap, StatusCode};
 use object_store::client::{HttpError, HttpErrorKind};
 
-use super::config::{ADDRESSING_STYLE, Config, VERIFY_ETAG};
+use super::config::{ADDRESSING_STYLE, Config, PROXY, VERIFY_ETAG};
 use crate::cli::failure::Failure;
+use crate::cli::http_client::Proxy;
 
 /// Characters of a store's text that a message shows.
 const TEXT_CHARS_MAX: usize = 400;
@@ -50,6 +51,10 @@ pub enum Error {
     Network(String),
     /// The server's certificate was rejected.
     Certificate(String),
+    /// The server answered a TLS handshake with something else.
+    NotTls(String),
+    /// The server answered with HTML, as the console of a store does.
+    WebPage,
     Timeout(Duration),
     /// Instance or pod credentials could not be obtained.
     Credentials(String),
@@ -187,15 +192,21 @@ impl Error {
     /// A transport error, by its innermost cause.
     pub fn network(error: &(dyn std::error::Error + 'static)) -> Self {
         let cause = chain(error).last().map(ToString::to_string).unwrap_or_default();
-        match cause.contains("certificate") {
-            true => Self::Certificate(cause),
-            false => Self::Network(cause),
+        match cause {
+            cause if cause.contains("certificate") => Self::Certificate(cause),
+            cause if cause.contains("InvalidContentType") => Self::NotTls(cause),
+            cause => Self::Network(cause),
         }
     }
 
     /// The message for the operator.
     pub fn explain(&self, config: &Config) -> Failure {
         let failure = |what: &str, next: &str| Failure::new(what, config.url.as_str(), next);
+        let endpoint = config.url.origin().ascii_serialization();
+        let proxy = match config.proxy {
+            Proxy::FromEnvironment => "the proxy variables apply too".to_owned(),
+            Proxy::Never => format!("a proxy is used only with {PROXY}=true"),
+        };
         let failure = match self {
             Self::Refused(refusal) => {
                 let (what, next) = refusal.advice(&config.region);
@@ -211,6 +222,14 @@ impl Error {
                 "the certificate of the store is not trusted",
                 "check AWS_ENDPOINT_URL, or name the CA of the store in AWS_CA_BUNDLE",
             ),
+            Self::NotTls(_) => failure(
+                &format!("{endpoint} does not respond with TLS"),
+                "check the port in AWS_ENDPOINT_URL; if the store serves plain HTTP, write http:// there",
+            ),
+            Self::WebPage => failure(
+                &format!("{endpoint} responds with an HTML page, not as an S3-compatible store"),
+                "set AWS_ENDPOINT_URL to the S3 API of the store, not to its web console",
+            ),
             Self::Credentials(_) => failure(
                 "instance or pod credentials could not be obtained",
                 "check the role of this machine or pod, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
@@ -222,11 +241,11 @@ impl Error {
             ),
             Self::Other(_) => failure(
                 "the store does not respond as an S3-compatible store does",
-                "check AWS_ENDPOINT_URL and the proxy variables",
+                &format!("check AWS_ENDPOINT_URL; {proxy}"),
             ),
             Self::Network(_) | Self::Timeout(_) => failure(
                 "the store cannot be used",
-                "check AWS_ENDPOINT_URL, the proxy variables and the network, and try again",
+                &format!("check AWS_ENDPOINT_URL and the network, and try again; {proxy}"),
             ),
         };
         failure.because(self.to_string())
@@ -252,13 +271,16 @@ impl fmt::Display for Error {
             }
             Self::EtagMismatch => f.write_str("the ETag of a part is not the MD5 of the bytes sent"),
             Self::Timeout(limit) => write!(f, "timeout: no response within {} s", limit.as_secs()),
+            Self::WebPage => f.write_str("the response has the content type text/html"),
             Self::Exists => f.write_str("the name is taken"),
             Self::MayOverwrite => f.write_str(
                 "the store does not support If-None-Match, and denies HEAD requests for the object",
             ),
-            Self::Network(text) | Self::Certificate(text) | Self::Credentials(text) | Self::Other(text) => {
-                f.write_str(text)
-            }
+            Self::Network(text)
+            | Self::Certificate(text)
+            | Self::NotTls(text)
+            | Self::Credentials(text)
+            | Self::Other(text) => f.write_str(text),
         }
     }
 }

@@ -153,6 +153,44 @@ async fn an_object_of_several_parts_is_downloaded_over_connections_that_break() 
 }
 
 #[tokio::test]
+async fn the_last_bytes_of_a_download_may_take_several_responses() {
+    let store = Store::new(|_| Action::Serve).await;
+    let data: Vec<u8> = (0..2_000_u32).flat_map(u32::to_le_bytes).collect();
+    std::fs::write(store.file("monday"), &data).expect("written");
+    let flaky = breaking(store.address, 1_500).await.expect("a proxy");
+    let found = download(&object(flaky, PLACE, &[]).expect("configured")).await;
+    assert!(found.expect("downloaded") == data);
+}
+
+#[tokio::test]
+async fn an_endpoint_with_a_web_page_or_without_tls_is_named() {
+    const HTML: (&str, &str) = ("content-type", "text/html; charset=utf-8");
+    for bytes in [10, 10_000] {
+        let console = Store::new(fault(
+            |_| true,
+            move || response(200, &[HTML], &"x".repeat(bytes)),
+        ))
+        .await;
+        let endpoint = format!("http://{} responds", console.address);
+        assert_fails(console.object().exists().await, &[&endpoint, "HTML"]);
+        assert_fails(download(&console.object()).await, &[&endpoint, "HTML"]);
+    }
+    let labelled = || response(200, &[HTML, ("x-amz-request-id", "1")], "data");
+    let store = Store::new(fault(|_| true, labelled)).await;
+    assert_eq!(download(&store.object()).await.as_deref(), Ok(&b"data"[..]));
+
+    let endpoint = format!("https://{}", store.address);
+    let ca = DevCa::open(&store.folder.path().join(".ca")).expect("a CA");
+    let ca = ca.ca_file().display().to_string();
+    let variables = [
+        ("AWS_ENDPOINT_URL", endpoint.as_str()),
+        ("AWS_CA_BUNDLE", ca.as_str()),
+    ];
+    let plain = object(store.address, PLACE, &variables).expect("configured");
+    assert_fails(plain.exists().await, &["TLS", "write http://"]);
+}
+
+#[tokio::test]
 async fn a_download_that_cannot_be_resumed_fails() {
     let is_resumed = |request: &Request| request.headers().contains_key("range");
     for (status, cause) in [(200, "non-partial"), (412, "replaced"), (503, "503")] {

@@ -170,6 +170,56 @@ fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
     assert_eq!(left.count(), 1, "only the bucket is left, and no part");
 }
 
+#[test]
+fn a_target_that_looks_like_another_url_is_refused() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let store = runtime.block_on(s3::serve(folder.path(), "b"));
+    let store = format!("http://{}", store.expect("a store"));
+    let cluster = folder.path().display().to_string();
+    for target in ["s3:/b/k", "S3:b/k", "gs://b/k", "https://store.invalid/b/k"] {
+        for args in [
+            &["ctl", "backup", "--cluster", &cluster, "core-1", target][..],
+            &["ctl", "fetch", "s3://b/k", target],
+        ] {
+            let (code, output) = run_with_store(&store, folder.path(), s3::SECRET, args);
+            let has_advice = output.contains("s3://BUCKET/NAME") && output.contains("put ./ before");
+            assert!(code == Some(2) && has_advice, "{args:?}: {output}");
+        }
+    }
+}
+
+#[test]
+fn proxy_variables_apply_only_after_the_opt_in() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let refusing = |code: &'static str| {
+        let refuse = move |_: &s3::Request| s3::Action::Respond(s3::error(403, code));
+        runtime
+            .block_on(s3::serve_with(folder.path(), "b", refuse))
+            .expect("a server")
+    };
+    let (store, proxy) = (refusing("FromStore"), refusing("FromProxy"));
+    for (opt_in, expected) in [("", "FromStore"), ("false", "FromStore"), ("true", "FromProxy")] {
+        let mut command = Command::new(throng().path());
+        command
+            .env_clear()
+            .env("AWS_ACCESS_KEY_ID", s3::KEY_ID)
+            .env("AWS_SECRET_ACCESS_KEY", s3::SECRET)
+            // This address reaches the store on loopback, but is not exempt from proxies.
+            .env("AWS_ENDPOINT_URL", format!("http://0.0.0.0:{}", store.port()))
+            .env("HTTP_PROXY", format!("http://{proxy}"))
+            .env("THRONG_S3_PROXY", opt_in)
+            .args(["ctl", "fetch", "S3://b/k"])
+            .arg(folder.path().join(format!("copy-{opt_in}")));
+        let output = command.output().expect("it runs");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains(expected),
+            "{output:?}"
+        );
+    }
+}
+
 /// The exit code and output of a command. It inherits no proxy, endpoint or credentials.
 fn run_with_store(endpoint: &str, temporary: &Path, secret: &str, args: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(throng().path());

@@ -1,0 +1,48 @@
+//! Distinguishes the URL of an object from a local folder on the command line.
+
+use std::path::Path;
+
+use super::SCHEME;
+use crate::cli::failure::Failure;
+
+/// The part after `s3://`. Schemes are case-insensitive.
+pub fn strip_scheme(target: &str) -> Option<&str> {
+    let (scheme, rest) = target.split_at_checked(SCHEME.len())?;
+    scheme.eq_ignore_ascii_case(SCHEME).then_some(rest)
+}
+
+/// Refuses a folder whose name looks like a URL, with the advice `next`: a backup would silently end up on this machine.
+pub fn refuse_url(folder: &Path, next: &str) -> Result<(), Failure> {
+    let text = folder.to_string_lossy();
+    if !looks_like_url(&text) {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        "this looks like a URL that cannot be used here",
+        text,
+        format!("{next}; for a local folder of this name, put ./ before it"),
+    ))
+}
+
+/// One slash is enough, because tools that normalize paths merge the two.
+fn looks_like_url(text: &str) -> bool {
+    text.trim_start().split_once(':').is_some_and(|(scheme, rest)| {
+        let is_scheme = scheme.starts_with(|c: char| c.is_ascii_alphabetic())
+            && scheme
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c));
+        scheme.eq_ignore_ascii_case("s3") || (is_scheme && rest.starts_with('/'))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_colon_alone_makes_no_url() {
+        for folder in ["copy", "copy-12:00/a", "./gs://b/k", "/mnt/s3:/b", "12:/a"] {
+            assert_eq!(refuse_url(Path::new(folder), ""), Ok(()));
+        }
+    }
+}
