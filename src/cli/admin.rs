@@ -22,7 +22,7 @@ use throng_transport::{ClusterConnectError, ClusterEndpoint, ClusterPool, Cluste
 use tokio::time::Instant;
 
 pub use self::access::ChannelOf;
-use super::cluster_file::ClusterFile;
+use super::cluster_file::{ClusterFile, app_id};
 use super::failure::Failure;
 use super::host_port::HostPort;
 use super::{tls, waiting};
@@ -88,9 +88,10 @@ impl Admin {
     /// Prepares access to the cluster of a file; connects when asked something.
     pub async fn connect(file: &ClusterFile) -> Result<Self, Failure> {
         let files = tls::admin_files(&file.tls);
-        let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &file.cluster).map_err(|error| {
-            tls::failure(&error).because("the directory is set by `tls` in cluster.json, or by --tls")
-        })?;
+        let tls =
+            ClusterTls::load(&files.ca, &files.cert, &files.key, file.cluster_name()?).map_err(|error| {
+                tls::failure(&error).because("the directory is set by `tls` in cluster.json, or by --tls")
+            })?;
         let endpoint = ClusterEndpoint::outgoing(&tls).map_err(|error| {
             Failure::new(error.to_string(), "this machine", "free a UDP port and try again")
         })?;
@@ -464,10 +465,6 @@ pub async fn ask_node<E>(
     tokio::time::timeout(limit, asked)
         .await
         .unwrap_or(Err(Silence::NoAnswer))
-}
-
-fn app_id(app: &str) -> Result<AppId, Failure> {
-    AppId::new(app).map_err(|error| name("app", &error))
 }
 
 fn name(what: &str, error: &throng_protocol::ids::NameError) -> Failure {

@@ -84,20 +84,19 @@ impl ClusterFile {
             return Err(Failure::no_cluster(dir));
         }
         let text = text::read("reading", &path)?;
-        let file: Self = json::parse(text.as_bytes()).map_err(|error| {
+        json::parse(text.as_bytes()).map_err(|error| {
             Failure::new(
                 format!("the file is not a cluster file: {error}"),
                 path.display().to_string(),
                 "stop `throng up` and start it again on this folder; it writes the file anew",
             )
-        })?;
-        let invalid = |field: &str, why: String| {
-            let what = format!("the value of `{field}` is invalid: {why}");
-            Failure::usage(what, path.display().to_string(), "correct it")
-        };
-        check_cluster_name(&file.cluster).map_err(|why| invalid("cluster", why))?;
-        AppId::new(&file.app_id).map_err(|why| invalid("app_id", why.to_string()))?;
-        Ok(file)
+        })
+    }
+
+    /// The cluster's name. Validated on use, because a file for commands that do not need it may leave it blank.
+    pub fn cluster_name(&self) -> Result<&str, Failure> {
+        check_cluster_name(&self.cluster).map_err(|why| invalid("cluster", why))?;
+        Ok(&self.cluster)
     }
 
     /// Replaces the file as one step, readable by this user alone.
@@ -126,6 +125,19 @@ impl ClusterFile {
             .iter()
             .filter_map(|node| node.core_id().map(|id| (id, node)))
     }
+}
+
+/// Validates the value of `app_id` on use, like [`ClusterFile::cluster_name`].
+pub fn app_id(text: &str) -> Result<AppId, Failure> {
+    AppId::new(text).map_err(|why| invalid("app_id", why))
+}
+
+fn invalid(field: &str, why: impl std::fmt::Display) -> Failure {
+    Failure::usage(
+        format!("the value of `{field}` is invalid: {why}"),
+        NAME,
+        "correct it",
+    )
 }
 
 /// A private file that is whole and on disk, and not at its place yet. Unless it is put there, nothing stays of it.
@@ -236,9 +248,27 @@ mod tests {
                 assert!(what.contains(&format!("`{path}{field}`")), "{what}");
             }
         }
-        assert!(refusal("/cluster", "Office".into()).contains("`cluster`"));
-        assert!(refusal("/app_id", "".into()).contains("`app_id`"));
         assert!(refusal("/nodes/0/addr", "host".into()).contains("`nodes[0].addr`"));
+    }
+
+    #[tokio::test]
+    async fn a_blank_field_fails_only_its_use() {
+        use crate::cli::{admin::Admin, token};
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut file = sample();
+        file.cluster.clear();
+        file.app_secret = "x".repeat(32);
+        file.write(dir.path()).expect("written");
+        let mut file = ClusterFile::read(dir.path()).expect("read");
+        token::sign(&file, "ann", token::LIFETIME).expect("signed");
+        let refused = Admin::connect(&file).await.expect_err("no name");
+        assert!(refused.what.contains("`cluster`"), "{refused}");
+
+        file.app_id.clear();
+        file.write(dir.path()).expect("written");
+        let file = ClusterFile::read(dir.path()).expect("read");
+        let refused = token::sign(&file, "ann", token::LIFETIME).expect_err("no app");
+        assert!(refused.what.contains("`app_id`"), "{refused}");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use throng_client::{
     State, StaticToken, TokenError, TokenSource, Trust, UserId, token_fn,
 };
 
-use super::cluster_file::{CA_CERT_SOURCE, ClusterFile};
+use super::cluster_file::{CA_CERT_SOURCE, ClusterFile, app_id};
 use super::failure::Failure;
 use super::{token, when};
 
@@ -73,20 +73,21 @@ impl Sdk {
     }
 
     async fn connect_to(&self, edges: Vec<String>, user: &str, device: &str) -> Result<Client, Failure> {
-        let config = self.config(edges, self.tokens(user), device)?;
+        let config = self.config(edges, self.tokens(user)?, device)?;
         Client::connect(config)
             .await
             .map_err(|error| self.refused(&error))
     }
 
     /// Tokens signed with the cluster's secret, a new one for each connection.
-    fn tokens(&self, user: &str) -> Arc<dyn TokenSource> {
+    fn tokens(&self, user: &str) -> Result<Arc<dyn TokenSource>, Failure> {
+        app_id(&self.file.app_id)?;
         let (file, name) = (self.file.clone(), user.to_owned());
-        token_fn(move || {
+        Ok(token_fn(move || {
             let token =
                 token::sign(&file, &name, token::LIFETIME).map_err(|failure| TokenError(failure.what));
             std::future::ready(token)
-        })
+        }))
     }
 
     fn config(
@@ -112,7 +113,7 @@ impl Sdk {
     pub fn start(&self, user: &str, token: Option<&str>, device: &str) -> Result<Client, Failure> {
         let tokens = match token {
             Some(token) => Arc::new(StaticToken(token.to_owned())),
-            None => self.tokens(user),
+            None => self.tokens(user)?,
         };
         let config = self.config(self.file.edges.clone(), tokens, device)?;
         Client::start(config).map_err(|error| self.refused(&error))

@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use throng_protocol::cluster::{AppKey, TokenAlgorithm};
-use throng_protocol::ids::AppId;
 use throng_server_api::token::{self, TOKEN_SECONDS_MAX};
 
 use super::cluster_file::ClusterFile;
@@ -43,7 +42,7 @@ fn sign_at(cluster: &ClusterFile, user: &str, seconds: u64, now: u64) -> Result<
             "stop `throng up` and start it again on this folder; it writes the file anew",
         )
     };
-    let app = AppId::new(&cluster.app_id).map_err(|error| failed(error.to_string()))?;
+    let app = super::cluster_file::app_id(&cluster.app_id)?;
     let key = AppKey {
         kid: KEY_ID.to_owned(),
         algorithm: TokenAlgorithm::Hs256,
@@ -61,7 +60,7 @@ pub fn run(dir: &Path, user: &str, seconds: u64) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::ids::UserId;
+    use throng_protocol::ids::{AppId, UserId};
 
     use super::*;
     use crate::cli::failure::Exit;

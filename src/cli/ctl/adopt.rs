@@ -156,6 +156,8 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
     }
     throng_transport::cluster::check_cluster_name(&args.name)
         .map_err(|why| Failure::usage(why, "--name", "give the `cluster` of the nodes' configuration"))?;
+    throng_protocol::ids::AppId::new(&args.app)
+        .map_err(|why| Failure::usage(why.to_string(), "--app", "give another name"))?;
     let secret: [u8; 32] = rand::random();
     Ok(ClusterFile {
         edges: args.edges.iter().map(ToString::to_string).collect(),
