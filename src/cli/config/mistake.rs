@@ -10,6 +10,9 @@ use crate::cli::failure::Failure;
 
 const NEXT: &str = "correct it; `throng config` prints an example";
 
+/// The start of a source that is an environment variable.
+pub(super) const VARIABLE: &str = "environment variable";
+
 /// The source of each value of a configuration, by its full path, such as `nodes[1].addr`.
 #[derive(Debug, Clone)]
 pub struct Sources {
@@ -48,6 +51,24 @@ impl Sources {
         }
     }
 
+    /// Adds the variables behind the settings that a failure mentions: the file does not show their values.
+    pub fn naming_variables(&self, failure: Failure) -> Failure {
+        let is_mentioned = |key: &str| match key.split_once('.') {
+            Some((table, name)) => failure.what.contains(table) && failure.what.contains(name),
+            None => failure.what.contains(&format!("`{key}`")),
+        };
+        let causes = self.places.iter().filter(|(key, source)| {
+            source.starts_with(VARIABLE) && **source != failure.place && is_mentioned(key)
+        });
+        let causes: Vec<String> = causes
+            .map(|(key, source)| format!("`{key}` is set by the {source}"))
+            .collect();
+        match causes.is_empty() || failure.why.is_some() {
+            true => failure,
+            false => failure.because(causes.join(", ")),
+        }
+    }
+
     /// Refuses the value at a path.
     pub fn invalid(&self, path: &str, why: impl Display) -> Failure {
         self.refuse(path, &format!("the value of `{path}` is invalid: {why}"))
@@ -67,10 +88,23 @@ pub(super) fn syntax_error(file: &str, text: &str, error: &TomlError) -> Failure
         Some((number, line)) => Failure::usage(
             format!("{message}: `{}`", line.trim()),
             format!("{file}, line {number}"),
-            NEXT,
+            if has_bare_text(line) {
+                "text needs quotes, as in key = \"text\""
+            } else {
+                NEXT
+            },
         ),
         None => Failure::usage(message, file, NEXT),
     }
+}
+
+/// Whether a line assigns something that is no TOML value and has no quotes, such as `cluster = throng`.
+fn has_bare_text(line: &str) -> bool {
+    let setting = line.split('#').next().and_then(|setting| setting.split_once('='));
+    setting.is_some_and(|(_, value)| {
+        let value = value.trim();
+        !value.is_empty() && !value.contains(['"', '\'', '[', '{']) && value.parse::<Value>().is_err()
+    })
 }
 
 pub(super) fn line_of(text: &str, at: usize) -> usize {

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use toml_edit::{Document, DocumentMut, Item, Value};
 
-use super::mistake::{Sources, line_of, syntax_error};
+use super::mistake::{Sources, VARIABLE, line_of, syntax_error};
 use super::variables::name_of;
 use crate::cli::failure::Failure;
 use crate::cli::text;
@@ -33,7 +33,7 @@ impl Overlay {
             let Some(value) = vars.get(OsStr::new(&name)).filter(|value| !value.is_empty()) else {
                 continue;
             };
-            let source = format!("environment variable {name}");
+            let source = format!("{VARIABLE} {name}");
             let Some(value) = value.to_str() else {
                 return Err(Failure::usage(
                     format!("the value of `{key}` is not UTF-8"),
@@ -87,11 +87,12 @@ fn parse<T: DeserializeOwned>(
     let document = Document::parse(text).map_err(|error| syntax_error(name, text, &error))?;
     let known = known_keys(example);
     if let Some((key, at)) = unknown_key(document.as_table(), &known) {
-        return Err(unknown(
-            &key,
-            format!("{name}, line {}", line_of(text, at)),
-            &known,
-        ));
+        let mut failure = unknown(&key, format!("{name}, line {}", line_of(text, at)), &known);
+        let top_level = key.rsplit_once('.').map(|(_, last)| last);
+        if let Some(last) = top_level.filter(|last| scalar_keys(example).contains_key(*last)) {
+            failure.next = format!("`{last}` is a top-level key: move it above the first table");
+        }
+        return Err(failure);
     }
     if let Some((key, at)) = empty_text(document.as_table()) {
         return Err(empty(&key, format!("{name}, line {}", line_of(text, at))));

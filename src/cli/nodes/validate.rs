@@ -1,5 +1,6 @@
 //! Validation of a parsed configuration, before anything is created or opened. Every error names the key and its source.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use throng_transport::cluster::check_cluster_name;
@@ -11,6 +12,10 @@ use crate::cli::failure::Failure;
 
 /// Validates the configuration of a core node.
 pub fn core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
+    check_core(file, sources).map_err(|failure| sources.naming_variables(failure))
+}
+
+fn check_core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
     check_cluster_name(&file.cluster).map_err(|why| sources.invalid("cluster", why))?;
     let me = own(file)?;
     distinct(&file.nodes)?;
@@ -27,6 +32,10 @@ pub fn core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
 
 /// Validates the configuration of an edge.
 pub fn gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
+    check_gateway(file, sources).map_err(|failure| sources.naming_variables(failure))
+}
+
+fn check_gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
     check_cluster_name(&file.cluster).map_err(|why| sources.invalid("cluster", why))?;
     let me = own_edge(file)?;
     distinct(&file.nodes)?;
@@ -35,8 +44,13 @@ pub fn gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
     }
     for (index, text) in file.proxy_protocol_from.iter().enumerate() {
         let path = format!("proxy_protocol_from[{index}]");
-        text.parse::<IpNetwork>()
-            .map_err(|why| sources.invalid(&path, why))?;
+        let network: IpNetwork = text.parse().map_err(|why| sources.invalid(&path, why))?;
+        if is_everything(network) {
+            tracing::warn!(
+                "`{path}` ({}) is {text}, so any client can claim any address and evade its limits: list only your load balancers",
+                sources.place(&path)
+            );
+        }
     }
     for (index, origin) in file.web_origins.iter().enumerate() {
         let has_no_path = origin
@@ -56,6 +70,16 @@ pub fn gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
         let why = why.strip_prefix("limits.").unwrap_or(&why);
         sources.refuse(first_word(why), why)
     })
+}
+
+/// Whether a network has all IPv4 or all IPv6 addresses.
+fn is_everything(network: IpNetwork) -> bool {
+    let ends: [[IpAddr; 2]; 2] = [
+        [[0_u8; 4].into(), [u8::MAX; 4].into()],
+        [[0_u8; 16].into(), [u8::MAX; 16].into()],
+    ];
+    ends.iter()
+        .any(|ends| ends.iter().all(|end| network.contains(*end)))
 }
 
 /// The load balancers of a validated configuration.
@@ -265,6 +289,45 @@ mod tests {
         let failure =
             validate(CORE_EXAMPLE, large_id.as_bytes(), &Overlay::default()).expect_err("too large");
         assert!(failure.what.contains("`nodes[1].id`"), "{failure}");
+    }
+
+    #[test]
+    fn a_conflict_between_a_variable_and_the_file_names_the_variable() {
+        for (example, name, value) in [
+            (GATEWAY_EXAMPLE, "THRONG_ID", "9"),
+            (CORE_EXAMPLE, "THRONG_ID", "9"),
+            (CORE_EXAMPLE, "THRONG_TIMINGS_ELECTION_MIN_MS", "9000"),
+        ] {
+            let variable = [(name.into(), value.into())];
+            let overlay = Overlay::environment("THRONG", example, variable.into_iter()).expect("UTF-8");
+            let failure = validate(example, example.as_bytes(), &overlay).expect_err(name);
+            assert!(failure.to_string().contains(name), "{failure}");
+        }
+    }
+
+    #[test]
+    fn common_toml_mistakes_get_specific_advice() {
+        let advice = |text: &str| {
+            let refused = validate(GATEWAY_EXAMPLE, text.as_bytes(), &Overlay::default());
+            refused.expect_err(text).next
+        };
+        assert!(advice("[[nodes]]\nproxy_protocol_from = []").contains("above the first table"));
+        assert!(advice("[[nodes]]\nadr = 1").contains("did you mean `nodes.addr`"));
+        for bare in ["cluster = throng", "[[nodes]]\naddr = 10.0.0.1:7101 # \"first\""] {
+            assert!(advice(bare).contains("needs quotes"), "{bare}");
+        }
+        assert!(!advice("id = 1\nid = 2").contains("quotes"));
+    }
+
+    #[test]
+    fn only_a_network_of_all_addresses_is_warned_of() {
+        let warns = |text: &str| is_everything(text.parse().expect("a network"));
+        assert!(
+            ["0.0.0.0/0", "10.0.0.0/0", "::/0", "::ffff:0.0.0.0/96"]
+                .into_iter()
+                .all(warns)
+        );
+        assert!(!["0.0.0.0/1", "10.0.0.7", "::/1"].into_iter().any(warns));
     }
 
     #[test]
