@@ -6,6 +6,7 @@ use std::sync::Arc;
 use throng_protocol::cluster::{EdgePlace, PeerId};
 use throng_protocol::code::Code;
 use throng_transport::tcp::TcpTls;
+use throng_transport::web_socket::IpNetwork;
 use throng_transport::{
     ClusterEndpoint, ClusterPool, ClusterTls, ServerEndpoint, ServerPort, ServerTls, WebSocketPort,
 };
@@ -101,11 +102,32 @@ impl Gateway {
     /// Starts an edge. It listens when this returns; the core need not be there yet, requests are
     /// refused as unavailable until it is. Must be called inside a tokio runtime.
     pub async fn start(config: GatewayConfig) -> Result<Self, GatewayError> {
-        Self::start_by(config, TimeSource::Clock(throng_transport::clock::now_ms)).await
+        Self::start_behind(config, Vec::new()).await
+    }
+
+    /// [`Self::start`] behind load balancers, whose PROXY headers are accepted from the first connection on.
+    pub async fn start_behind(
+        config: GatewayConfig,
+        balancers: Vec<IpNetwork>,
+    ) -> Result<Self, GatewayError> {
+        Self::open(
+            config,
+            TimeSource::Clock(throng_transport::clock::now_ms),
+            balancers,
+        )
+        .await
     }
 
     /// [`Self::start`] with another clock than the machine's.
     pub async fn start_by(config: GatewayConfig, time: TimeSource) -> Result<Self, GatewayError> {
+        Self::open(config, time, Vec::new()).await
+    }
+
+    async fn open(
+        config: GatewayConfig,
+        time: TimeSource,
+        balancers: Vec<IpNetwork>,
+    ) -> Result<Self, GatewayError> {
         config.check().map_err(GatewayError::Config)?;
         let files = &config.cluster_tls;
         let cluster_tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster)?;
@@ -127,6 +149,9 @@ impl Gateway {
             )?),
             None => None,
         };
+        if let Some(port) = &web_socket {
+            port.trust_proxies(balancers);
+        }
         let parts = GatewayParts {
             time,
             clients: ClientSide::bind(&config, &tls)?,

@@ -64,7 +64,8 @@ impl Gateway {
         Ok(is_new)
     }
 
-    /// Accepts the PROXY protocol on the WebSocket port from these load balancers, and from no others. An edge starts with none.
+    /// Accepts the PROXY protocol on the WebSocket port from these load balancers, and from no others. Replaces the list of
+    /// [`Self::start_behind`].
     pub fn trust_proxies(&self, networks: Vec<IpNetwork>) {
         if let Some(port) = &self.web_socket {
             port.trust_proxies(networks);

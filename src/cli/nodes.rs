@@ -221,7 +221,7 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
     }
     let until = Instant::now() + args.take_over();
     let gateway = loop {
-        match Gateway::start(config.clone()).await {
+        match Gateway::start_behind(config.clone(), validate::balancers(&file)).await {
             Ok(gateway) => break gateway,
             Err(GatewayError::AddressInUse { .. }) if Instant::now() < until => {
                 tokio::time::sleep(TAKE_OVER_PAUSE).await;
@@ -229,7 +229,6 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
             Err(error) => return Err(naming_path(gateway_failure(&error, &ports))),
         }
     };
-    gateway.trust_proxies(validate::balancers(&file));
     let running = RunningEdge {
         args: &args,
         edge: &gateway,

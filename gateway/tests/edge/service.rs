@@ -145,3 +145,25 @@ async fn a_cut_of_a_second_and_a_half_is_no_loss() {
     assert!(ann.takes_service_for_granted());
     assert!(takes_somebody(&edge).await);
 }
+
+#[tokio::test]
+async fn an_edge_trusts_its_balancers_from_the_first_connection_on() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let (mut edge, _link) = far_edge().await;
+    drop(edge.gateway.take());
+    let balancers = vec!["127.0.0.1".parse().unwrap()];
+    let gateway = Gateway::start_behind(edge.config.clone(), balancers)
+        .await
+        .unwrap();
+    let mut stream = tokio::net::TcpStream::connect(gateway.web_socket_addr().unwrap())
+        .await
+        .unwrap();
+    stream
+        .write_all(b"PROXY UNKNOWN\r\nGET / HTTP/1.0\r\n\r\n")
+        .await
+        .unwrap();
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).await.unwrap();
+    // Either answers the health check; a refused header gets 400.
+    assert!(start.ends_with(b"200") || start.ends_with(b"503"), "{start:?}");
+}

@@ -4,6 +4,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use throng_protocol::rate::Rate;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -11,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::admission::{Admission, Decision, HandshakeCounts, OpenHandshake};
 use crate::settings::Limits;
 
-/// Connections of listed load balancers that are not attributed to a client: health checks, and PROXY headers in transit.
+/// Connections of listed load balancers whose PROXY header is in transit, or names no client, as that of a health check.
 const BALANCER_CONNECTIONS_MAX: usize = 1_024;
 
 /// TLS handshakes that a network may begin beyond its handshake rate: room for health checks, which look like clients until then.
@@ -28,6 +29,7 @@ pub(crate) struct Budget {
     /// Bounds the rate of TLS handshakes per network.
     tls: Admission,
     balancers: Arc<Semaphore>,
+    balancers_refused: AtomicU64,
 }
 
 /// Counts as an open connection until it is dropped.
@@ -43,6 +45,7 @@ impl Budget {
             open: Admission::new(without_rate(limits)),
             tls: Admission::new(with_health_checks(limits)),
             balancers: Arc::new(Semaphore::new(BALANCER_CONNECTIONS_MAX)),
+            balancers_refused: AtomicU64::new(0),
         }
     }
 
@@ -59,11 +62,15 @@ impl Budget {
             counts.refused_network += own.refused_network;
             counts.ignored_network += own.ignored_network;
         }
+        counts.refused += self.balancers_refused.load(Ordering::Relaxed);
         counts
     }
 
     pub(super) fn balancer(&self) -> Option<Slot> {
-        let _permit = Arc::clone(&self.balancers).try_acquire_owned().ok()?;
+        let Ok(_permit) = Arc::clone(&self.balancers).try_acquire_owned() else {
+            self.balancers_refused.fetch_add(1, Ordering::Relaxed);
+            return None;
+        };
         Some(Slot::Balancer { _permit })
     }
 
@@ -94,4 +101,17 @@ fn with_health_checks(mut limits: Limits) -> Limits {
     rate.per_second = rate.per_second.saturating_add(HEALTH_CHECK_RATE.per_second);
     rate.burst = rate.burst.saturating_add(HEALTH_CHECK_RATE.burst);
     limits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_balancer_connection_over_the_bound_counts_as_refused() {
+        let budget = Budget::new(Limits::default());
+        let slots: Vec<Slot> = std::iter::from_fn(|| budget.balancer()).collect();
+        assert_eq!(slots.len(), BALANCER_CONNECTIONS_MAX);
+        assert_eq!(budget.add_to(HandshakeCounts::default()).refused, 1);
+    }
 }

@@ -190,7 +190,9 @@ impl WebSocketHandshake {
         }
         let stream: &mut TcpStream = &mut self.stream;
         let client = match proxy_header::detect(stream).await? {
-            Opening::NoHeader => None,
+            // Possibly a client that the balancer has forwarded, so the limits of the balancer's network apply.
+            Opening::NoHeader if is_balancer => return Ok(budget.client(from.ip())),
+            Opening::NoHeader => return Ok(slot),
             Opening::OtherMethod => return Err(reject(stream, WRONG_METHOD).await),
             Opening::V1 | Opening::V2 if !is_balancer => {
                 self.balancers.warn_of_unlisted(from.ip());

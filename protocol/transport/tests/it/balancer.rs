@@ -291,6 +291,29 @@ async fn limits_apply_to_the_network_in_the_header() {
 }
 
 #[tokio::test]
+async fn limits_apply_to_connections_of_a_balancer_without_a_header() {
+    let edge = Edge::new(&["127.0.0.1"]);
+    // Loopback has no limits per network, so the limit of the whole port is used.
+    edge.pair.server.set_limits(Limits {
+        handshakes_max: 1,
+        ..Limits::default()
+    });
+    let mut slow = edge.connect().await;
+    slow.write_all(b"GET / HT").await.unwrap();
+    let others = async {
+        while edge.pair.server.handshakes().open == 0 {
+            yield_now().await;
+        }
+        assert_eq!(edge.exchange(&[], true, UPGRADE).await, answered(""));
+        assert_eq!(edge.exchange(&v2(0x20, 0, &[]), true, GET).await, answered("200"));
+        drop(slow);
+    };
+    let both = timeout(PATIENCE, async { tokio::join!(edge.serve(PATIENCE), others) });
+    assert_eq!(both.await.unwrap().0, Outcome::Closed);
+    assert_eq!(edge.exchange(&[], false, GET).await, answered("200"));
+}
+
+#[tokio::test]
 async fn health_checks_report_whether_sessions_are_accepted_and_use_up_no_handshakes() {
     let mut edge = Edge::new(&["127.0.0.1"]);
     edge.limit(1);
