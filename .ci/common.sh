@@ -68,11 +68,11 @@ with_bugs() {
     [ -e "$debug" ] || [ ! -e "$target/debug/deps" ] || dependencies "$target/debug" "$(realpath -m "$debug")"
 }
 
-# The bugs that the simulation must find; the argument selects a share of them, as in 2/4.
+# The bugs that the simulation must find; the first argument selects a share of them, as in 2/4.
 bugs_simulation() (
     with_bugs
     cargo build --locked --workspace --bin throng-sim
-    "$debug/throng-sim" --planted-all --part "$1" --seeds 2000
+    "$debug/throng-sim" --planted-all --seeds 2000 --part "$@"
 )
 
 bugs_processes() (

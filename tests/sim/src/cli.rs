@@ -59,6 +59,9 @@ struct Args {
         hide_default_value = true
     )]
     part: Part,
+    /// Leaves out the bugs that few seeds find.
+    #[arg(long, requires = "planted_all")]
+    without_rare: bool,
     /// Begins with this one of them, and goes round.
     #[arg(long, requires = "planted_all", default_value_t = 0)]
     from: usize,
@@ -105,6 +108,7 @@ fn with_mistakes(args: &Args) -> ExitCode {
         until: args
             .within
             .map(|seconds| Instant::now() + Duration::from_secs(seconds)),
+        rare: !args.without_rare,
     };
     let Some(name) = &args.planted else {
         return exit(hunt::all(args.part, args.from, &effort));

@@ -33,6 +33,8 @@ pub struct Effort {
     pub jobs: usize,
     /// When there is no more time.
     pub until: Option<Instant>,
+    /// Whether bugs that few seeds find are searched for too.
+    pub rare: bool,
 }
 
 impl Effort {
@@ -184,6 +186,7 @@ impl FromStr for Part {
 pub fn all(part: Part, from: usize, effort: &Effort) -> bool {
     let began = Instant::now();
     let mut mistakes: Vec<Mistake> = part.mistakes().collect();
+    mistakes.retain(|mistake| effort.rare || mistake.skips == 0);
     let places = mistakes.len().max(1);
     mistakes.rotate_left(from % places);
     let (mut found, mut missed, mut left) = (0, 0, 0);
@@ -273,6 +276,7 @@ mod tests {
             seeds: 0..5,
             jobs: 1,
             until: Some(Instant::now()),
+            rare: true,
         };
         let hunt = one(MISTAKE, &effort);
         assert!(hunt.given_up && !hunt.found_as_intended());
