@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use throng_protocol::model::Level;
 use throng_raft_store::inspect::{EntryKind, Replica};
 use throng_state::command::Command;
 
@@ -80,8 +81,13 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
         ensure!(Instant::now() < deadline, "retention removes nothing");
     }
     await_level(new, &cluster)?;
-    // Nodes of the new build, which write applied records some seconds later, but at once for a copy.
-    for id in [1, 2] {
+    // Nodes write applied records some seconds later, but at once for a backup. The first release has neither the delay nor backups.
+    let delaying = if orders.released.release.level > Level::FIRST {
+        CORES
+    } else {
+        CORES - 1
+    };
+    for id in 1..=delaying {
         let (cluster, copy) = (cluster.display().to_string(), folder.join(format!("copy-{id}")));
         let (node, copy) = (format!("core-{id}"), copy.display().to_string());
         let copied = blocking(|| new.run(["ctl", "backup", "--cluster", &cluster, &node, &copy]))?;
