@@ -43,7 +43,8 @@ mod names;
 mod networks;
 #[cfg(feature = "server")]
 mod origins;
-#[cfg(all(test, feature = "server"))]
+#[cfg(test)]
+#[cfg(feature = "server")]
 mod over_time;
 #[cfg(feature = "server")]
 pub mod pool;
