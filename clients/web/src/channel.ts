@@ -95,6 +95,7 @@ export class Channel {
       begun: (at) =>
         inTurn(() => {
           this.prev = at.seq;
+          if (!from) void this.closeGap(at.seq);
         }),
       told: (one, epoch) => inTurn(() => this.take(one, epoch)),
       skipped: () => inTurn(() => void this.comeBack()),
@@ -257,6 +258,12 @@ export class Channel {
 
   private newest(): Promise<void> {
     return this.load(0);
+  }
+
+  /** The edge may read the first page before the subscription begins at `seq`: neither has the entries in between. */
+  private async closeGap(seq: number): Promise<void> {
+    await this.loading?.catch(() => {});
+    if (this.closed === undefined && seq >= this.timeline.oldest && !this.timeline.isLoaded(seq)) await this.newest();
   }
 
   /** Goes on at the head after a long absence, and learns what has changed in messages from before it. */

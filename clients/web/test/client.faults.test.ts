@@ -303,3 +303,24 @@ test('parts of a frame show that the edge is there', async (t) => {
   }
   assert.equal(seen.closedAt, undefined);
 });
+
+test('a message that is stored between the first page and the subscription is shown', { timeout: 60_000 }, async (t) => {
+  let pages = 0;
+  edge(({ name, fields }, say) => {
+    const start = { group: 'town', channel_name: 'hall', channel: 1n, epoch: 1, seq: 1n, head: 1n, start: 'Head' } as const;
+    if (name === 'Subscribe') say('Subscribed', { request: fields.request, ...start });
+    if (name === 'ReadHidden') say('Hidden', { request: fields.request, epoch: 1, seqs: [] });
+    if (name !== 'History') return;
+    const entries = pages++ === 0 ? [] : [message(1, 'in between')];
+    say('Page', { request: fields.request, epoch: 1, head: BigInt(entries.length), entries });
+  });
+  const client = connect();
+  t.after(() => client.close());
+  const hall = client.channel('town', 'hall');
+  hall.open();
+  await until(
+    (listener) => hall.on(listener),
+    () => hall.timeline.messages.length === 1,
+  );
+  assert.equal(pages, 2);
+});
