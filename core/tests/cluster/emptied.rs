@@ -17,17 +17,24 @@ impl TestCluster {
         self.configs[place].data.join("store")
     }
 
+    /// The store of a stopped node, once its last task has closed it. Until then LMDB opens no other store at that path.
+    pub async fn closed_store(&self, place: usize) -> PathBuf {
+        let lock = std::fs::File::open(self.store(place).join("LOCK")).unwrap();
+        until("the store is closed", || lock.try_lock().is_ok()).await;
+        self.store(place)
+    }
+
     /// Starts a node on an empty disk; the old data is kept aside.
     async fn empty(&mut self, place: usize) {
         let aside = self.configs[place].data.join("aside");
         let _ = std::fs::remove_dir_all(&aside);
-        std::fs::rename(self.store(place), aside).unwrap();
+        std::fs::rename(self.closed_store(place).await, aside).unwrap();
         self.start_node(place).await;
     }
 
     /// Starts a node on the data that was kept aside.
     async fn give_back(&mut self, place: usize) {
-        std::fs::remove_dir_all(self.store(place)).unwrap();
+        std::fs::remove_dir_all(self.closed_store(place).await).unwrap();
         std::fs::rename(self.configs[place].data.join("aside"), self.store(place)).unwrap();
         self.start_node(place).await;
     }
@@ -132,7 +139,7 @@ async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
     })
     .await;
     cluster.kill(0).await;
-    std::fs::remove_dir_all(cluster.store(0)).unwrap();
+    std::fs::remove_dir_all(cluster.closed_store(0).await).unwrap();
     cluster.start_node(0).await;
     cluster.ready().await;
 }

@@ -122,7 +122,7 @@ async fn a_node_comes_and_another_goes_while_people_write() {
     writer.write(10).await;
 
     // It may come back, as one that knows nothing.
-    std::fs::remove_dir_all(cluster.store(gone)).unwrap();
+    std::fs::remove_dir_all(cluster.closed_store(gone).await).unwrap();
     cluster.start_node(gone).await;
     until("it waits", || says(&cluster, gone, "`throng ctl node add`")).await;
     let back = cluster.new_node(gone);
@@ -288,7 +288,7 @@ async fn a_new_node_with_other_shards_in_its_configuration_says_which_are_right(
     })
     .await;
     cluster.kill(3).await;
-    std::fs::remove_dir_all(cluster.store(3)).unwrap();
+    std::fs::remove_dir_all(cluster.closed_store(3).await).unwrap();
     cluster.configs[3].shards.message = 2;
     cluster.start_node(3).await;
     cluster.ready().await;
@@ -318,7 +318,7 @@ async fn an_emptied_node_whose_configuration_names_nobody_begins_no_cluster_of_i
     cluster.kill(0).await;
     // As it was when this node began the cluster alone.
     cluster.configs[0].peers.clear();
-    std::fs::remove_dir_all(cluster.store(0)).unwrap();
+    std::fs::remove_dir_all(cluster.closed_store(0).await).unwrap();
     cluster.start_node(0).await;
     cluster.ready().await;
     assert_eq!(cluster.edge().map_of(0).await.nodes.len(), 3);
