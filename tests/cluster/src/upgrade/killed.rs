@@ -38,10 +38,21 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     let held = audit::replicas(&left, &talk.load.ledger)?;
 
     system.use_binary(new);
-    for id in 1..=CORES {
+    let others = || (1..=CORES).filter(|id| *id != behind);
+    for id in others() {
         system.spawn_core(id)?;
     }
-    system.await_cores().context("on what the released build left")?;
+    for id in others() {
+        system.await_core(id).context("on what the released build left")?;
+    }
+    // A leader of the first release purges nothing while a follower is away, and could now catch it up without a snapshot.
+    talk.served(MISSED, PATIENCE)
+        .await
+        .context("with the new build")?;
+    system.spawn_core(behind)?;
+    system
+        .await_core(behind)
+        .context("on what the released build left")?;
     talk.served(random.random_range(1..=MOMENT_MAX), PATIENCE).await?;
     status::await_whole(new, &cluster, PATIENCE).context("a node that was far behind")?;
 

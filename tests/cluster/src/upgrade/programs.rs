@@ -39,9 +39,13 @@ pub fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {
     for programs in ["examples", "tests"] {
         copy(&source.join(programs), &package.join(programs))?;
     }
+    // A test compares it with an example.
+    if source.join("README.md").is_file() {
+        fs::copy(source.join("README.md"), package.join("README.md")).context("copying the README")?;
+    }
     let target = released::cache().join("programs");
-    let mut cargo = released::cargo("test", &folder.join("Cargo.toml"), &target);
-    released::run(cargo.args(["--examples", "--tests"]))?;
+    // Without a selection of targets, cargo builds the examples as programs, which a test runs.
+    released::run(&mut released::cargo("test", &folder.join("Cargo.toml"), &target))?;
     let programs = |kind: &str| fs::read_dir(source.join(kind)).map_or(0, |files| files.count() as u64);
     report.programs = Some(Programs {
         examples: programs("examples"),
