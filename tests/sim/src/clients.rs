@@ -27,7 +27,7 @@ mod unread;
 
 pub use back_end::BackEnd;
 use mentions::Cursors;
-use unread::{List, Live};
+use unread::{Leak, List, Live};
 
 /// Before a client that could not connect tries again.
 const AGAIN: Duration = Duration::from_millis(200);
@@ -44,6 +44,7 @@ pub struct Device {
     store: Arc<MemoryStore>,
     cursors: Cursors,
     list: List,
+    leak: Leak,
     starts: u64,
 }
 
@@ -57,6 +58,7 @@ struct Driver {
     store: Arc<MemoryStore>,
     cursors: Cursors,
     list: List,
+    leak: Leak,
     live: Live,
     seed: u64,
 }
@@ -70,6 +72,7 @@ impl Device {
             store: Arc::default(),
             cursors: Arc::default(),
             list: Arc::default(),
+            leak: Leak::default(),
             starts: 0,
         }
     }
@@ -86,6 +89,7 @@ impl Device {
             store: Arc::clone(&self.store),
             cursors: Arc::clone(&self.cursors),
             list: Arc::clone(&self.list),
+            leak: Arc::clone(&self.leak),
             live: Live::default(),
             seed: seed.wrapping_mul(1_009) ^ (u64::from(self.client.0) << 32) ^ self.starts,
         };

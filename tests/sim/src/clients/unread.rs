@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use super::asks::{names, unnamed};
 use super::{AGAIN, Driver, refused};
 use crate::history::{Answer, Channel};
+use crate::world::SECRET;
 
 /// The list of a device; kept over its restarts.
 pub(super) type List = Arc<tokio::sync::Mutex<ChannelList>>;
@@ -17,13 +18,22 @@ pub(super) type List = Arc<tokio::sync::Mutex<ChannelList>>;
 /// The list that a device keeps current while it runs.
 pub(super) type Live = Arc<watch::Sender<ChannelList>>;
 
+/// The last row of [`SECRET`] that a device's live list has ever had; kept over its restarts. The next `List` removes a leaked row, so
+/// a look at the list alone would miss the leak.
+pub(super) type Leak = Arc<parking_lot::Mutex<Option<Answer>>>;
+
 impl Driver {
     /// Keeps a list of all channels current, for ever.
     pub(super) async fn keep_live(self, sdk: Sdk) {
         let mut list = ChannelList::default();
         loop {
             match sdk.list_changed(&mut list).await {
-                Ok(()) => drop(self.live.send_replace(list.clone())),
+                Ok(()) => {
+                    if let Some(row) = names(SECRET).and_then(|(group, id)| list.get(&group, &id)) {
+                        *self.leak.lock() = Some(told(row));
+                    }
+                    self.live.send_replace(list.clone());
+                }
                 Err(_) => sleep(AGAIN).await,
             }
         }
@@ -31,6 +41,9 @@ impl Driver {
 
     /// Looks a channel up in that list, once it knows of an entry and up to where the user has read.
     pub(super) async fn live(&self, channel: Channel, head: Seq, read: Seq) -> Answer {
+        if let Some(leaked) = self.leak.lock().clone().filter(|_| channel == SECRET) {
+            return leaked;
+        }
         let Some((group, id)) = names(channel) else {
             return unnamed();
         };
