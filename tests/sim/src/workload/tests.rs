@@ -234,33 +234,29 @@ fn everyone_settles_once_the_faults_are_over() {
 
 #[test]
 fn the_final_queries_for_mentions_wait_until_all_mentions_are_due() {
-    for elected_ms in [2_000, 9_000] {
+    // When the last message is sent, and the first final query.
+    let times_us = |elected_ms: u64| {
         let mut run = Perfect::new(1);
         run.run(0, 2_000);
         run.event(2_000_000, Host::World, What::Phase(Phase::Liveness));
         run.run(2_000, elected_ms);
         let (shard, term, node) = (throng_protocol::ids::ShardId(201), 2, 1);
-        run.event(
-            elected_ms * 1_000,
-            Host::Core(1),
-            What::LeaderChanged { shard, term, node },
-        );
-        run.run(elected_ms, 13_000);
+        let elected = What::LeaderChanged { shard, term, node };
+        run.event(elected_ms * 1_000, Host::Core(1), elected);
+        run.run(elected_ms, 30_000);
         let times = |wanted: fn(&Ask) -> bool| {
             let events = run.history.events().iter();
             let asked = events.filter(move |event| matches!(&event.what, What::Asked(_, ask) if wanted(ask)));
             asked.map(|event| event.at_us)
         };
-        let last_send_us = times(|ask| matches!(ask, Ask::Send { .. })).max().unwrap();
-        let first_query_us = times(|ask| matches!(ask, Ask::Mentions { whole: true, .. }))
-            .min()
-            .unwrap();
-        assert!(first_query_us >= last_send_us + HEARD_US, "{first_query_us}");
-        assert!(
-            first_query_us >= elected_ms * 1_000 + RESENT_US,
-            "{first_query_us}"
-        );
-    }
+        let sends = times(|ask| matches!(ask, Ask::Send { .. }));
+        let queries = times(|ask| matches!(ask, Ask::Mentions { whole: true, .. }));
+        (sends.max().unwrap(), queries.min().unwrap())
+    };
+    let (sent_us, queried_us) = times_us(2_000);
+    assert!(queried_us >= sent_us + HEARD_US, "{sent_us} {queried_us}");
+    let elected_ms = queried_us / 1_000 - 100;
+    assert!(times_us(elected_ms).1 >= elected_ms * 1_000 + RESENT_US);
 }
 
 #[test]
