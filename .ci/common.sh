@@ -19,7 +19,7 @@ step() {
 
 # The tools beside Rust that tests drive: a C++ compiler and cmake for the FlatBuffers compiler,
 # Python for the client written from the specification, valgrind for the counted instructions, curl
-# for the Server API, the languages in which docs/tokens.md signs tokens, two browsers for the
+# for the Server API, the languages in which docs/backend/tokens.md signs tokens, two browsers for the
 # TypeScript SDK, and Java with Maven for the Kotlin library.
 tools() {
     local missing=()

@@ -42,7 +42,9 @@ find "$root/usr/share/man" -type f -exec gzip --best --no-name {} +
 install -D -m 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 644 deploy/systemd/throng.sysusers "$root/usr/lib/sysusers.d/throng.conf"
 install -D -m 644 -t "$root/usr/share/throng" deploy/prometheus.yml deploy/grafana.json
-install -D -m 644 -t "$root/usr/share/doc/throng" README.md CHANGELOG.md LICENSE-* docs/*.md
+for page in README.md CHANGELOG.md LICENSE-* docs/*.md docs/*/*.md; do
+    install -D -m 644 "$page" "$root/usr/share/doc/throng/$page"
+done
 
 # The examples that the program prints, with the folders of the units: operators use these files from wherever they are.
 for kind in core gateway; do

@@ -243,7 +243,7 @@ impl Others {
         if empty.len() > all / 2 {
             return format!(
                 "a majority of the core nodes has lost its data ({empty_list}), and nothing begins anew while others have theirs \
-                 ({hold}): put the lost data folders back, or start all nodes on one copy (docs/upgrade.md, \"Back to a copy\")"
+                 ({hold}): put the lost data folders back, or start all nodes on one copy (docs/operate/upgrade.md, \"Back to a copy\")"
             );
         }
         format!("the store of this node is empty, and others have data ({hold}): {reason}")

@@ -112,7 +112,7 @@ fn nowhere(what: &str) -> Failure {
     Failure::usage(
         format!("cluster.json does not name {what} of the Server API"),
         "cluster.json",
-        "write it anew with `throng ctl adopt --server-api HOST:PORT`, or ask with curl (docs/server-api.md)",
+        "write it anew with `throng ctl adopt --server-api HOST:PORT`, or ask with curl (docs/backend/server-api.md)",
     )
 }
 

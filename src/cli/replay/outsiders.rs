@@ -231,7 +231,7 @@ impl Outsider {
         Failure::new(
             what,
             &self.command,
-            "run the command by itself; docs/replay.md says what it finds and what it writes",
+            "run the command by itself; docs/develop/replay.md says what it finds and what it writes",
         )
     }
 }

@@ -16,7 +16,7 @@ use crate::cli::failure::Failure;
 use crate::cli::{json, text};
 
 /// Where the fields of a trace are described.
-const DESCRIPTION: &str = "docs/replay.md says what a trace has";
+const DESCRIPTION: &str = "docs/develop/replay.md says what a trace has";
 
 /// One message of a trace; fields beyond these are not needed here.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -276,7 +276,7 @@ mod tests {
             let failure = after(line);
             assert!(failure.what.contains(why), "{failure}");
             assert_eq!(failure.place, "t.jsonl, line 4");
-            assert!(failure.next.contains("docs/replay.md"), "{failure}");
+            assert!(failure.next.contains("docs/develop/replay.md"), "{failure}");
         }
         assert_eq!(
             read(format!("{TWO}{{}}"), Some(2)).map(|trace| trace.lines.len()),

@@ -1,4 +1,4 @@
-//! An edge process behind a TCP load balancer: its setting, SIGHUP and health checks (docs/install.md).
+//! An edge process behind a TCP load balancer: its setting, SIGHUP and health checks (docs/operate/install.md).
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -1,4 +1,4 @@
-//! Nodes started one by one from the printed examples (docs/nodes.md).
+//! Nodes started one by one from the printed examples (docs/operate/nodes.md).
 
 use std::path::Path;
 use std::time::Duration;

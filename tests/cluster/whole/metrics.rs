@@ -40,7 +40,7 @@ const GAUGES: &[&str] = &[
     "throng_level",
 ];
 
-/// Counters and histograms that docs/operations.md names beside those: alerts are made of them.
+/// Counters and histograms that docs/operate/monitoring.md names beside those: alerts are made of them.
 const DOCUMENTED: &[&str] = &[
     "throng_core_peer_received_bytes",
     "throng_core_peer_sent_bytes",

@@ -95,57 +95,57 @@ const FILLED_IN: &[(&str, &str)] = &[
 /// Examples that do not run here: their page, a text in them, and where they run.
 const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
-        "docs/nodes.md",
+        "docs/operate/nodes.md",
         "throng config core >",
         "tests/cluster/whole/by_hand.rs, at addresses that are free",
     ),
     (
-        "docs/nodes.md",
+        "docs/operate/nodes.md",
         "throng core --config",
         "tests/cluster/whole/by_hand.rs, at addresses that are free",
     ),
     (
-        "docs/nodes.md",
+        "docs/operate/nodes.md",
         "throng ctl adopt",
         "tests/cluster/whole/by_hand.rs, at addresses that are free",
     ),
     (
-        "docs/nodes.md",
+        "docs/operate/nodes.md",
         "throng ctl node add",
         "tests/cluster/whole/nodes.rs, at addresses that are free",
     ),
     (
-        "docs/upgrade.md",
+        "docs/operate/upgrade.md",
         "throng ctl recover",
         "tests/cluster/whole/recover.rs, with nodes that are lost",
     ),
     (
-        "docs/upgrade.md",
+        "docs/operate/upgrade.md",
         "s3://BUCKET/monday",
         "tests/cluster/whole/backup.rs, with a store on this machine",
     ),
     (
-        "docs/install.md",
+        "docs/operate/install.md",
         "deploy/package.sh",
         "tests/cluster/whole/package.rs, with the binary under test",
     ),
     (
-        "docs/install.md",
+        "docs/operate/install.md",
         "docker build",
         "nowhere: it needs a container engine; tests/cluster/whole/package.rs runs the script of its first stage",
     ),
     (
-        "docs/install.md",
+        "docs/operate/install.md",
         "systemctl enable",
         "nowhere: it changes the machine; tests/cluster/whole/package.rs looks at the units",
     ),
     (
-        "docs/install.md",
+        "docs/operate/install.md",
         "throng ctl adopt",
         "tests/cluster/whole/by_hand.rs, at addresses that are free",
     ),
     (
-        "docs/replay.md",
+        "docs/develop/replay.md",
         "throng replay docs/sample-trace.jsonl",
         "docs/tour.md has the same command",
     ),
@@ -190,10 +190,10 @@ fn the_examples_of_the_readme_run_in_their_order() {
 
 #[test]
 fn the_examples_of_the_server_api_run_in_their_order() {
-    type_examples(|path| path == "docs/server-api.md");
+    type_examples(|path| path == "docs/backend/server-api.md");
 }
 
 #[test]
 fn the_examples_of_every_other_page_run_in_their_order() {
-    type_examples(|path| !["README.md", "docs/server-api.md"].contains(&path));
+    type_examples(|path| !["README.md", "docs/backend/server-api.md"].contains(&path));
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::python::present;
 use crate::{throng, up};
 
-const PAGE: &str = include_str!("../../../docs/server-api.md");
+const PAGE: &str = include_str!("../../../docs/backend/server-api.md");
 
 /// The lines of the page that a back end is written in.
 fn lines_of_curl() -> String {

@@ -9,7 +9,7 @@ use throng_cluster::sdk::connect_with;
 use crate::python::present;
 use crate::{throng, up};
 
-const PAGE: &str = include_str!("../../../docs/tokens.md");
+const PAGE: &str = include_str!("../../../docs/backend/tokens.md");
 
 /// An example of the page, and what runs it.
 struct Example {
@@ -80,7 +80,7 @@ impl Example {
             // Some systems have no newer one among their packages.
             let version = version.trim();
             throng_tools::tell(&format!(
-                "docs/tokens.md asks for Node {NODE}, and this is {version}"
+                "docs/backend/tokens.md asks for Node {NODE}, and this is {version}"
             ));
             return None;
         }

@@ -5,7 +5,7 @@
 //! its environment, so that one build serves every suite that looks for them. In every other build the macro is the word `false`: neither the
 //! mistakes nor a way to choose one exist, and not even their names are in the binary.
 //!
-//! `docs/testing.md` lists the mistakes and what notices each; `tests/tidy` holds the two together.
+//! `docs/develop/testing.md` lists the mistakes and what notices each; `tests/tidy` holds the two together.
 
 /// Whether a mistake is planted here. `false`, as a literal, in every normal build.
 #[cfg(not(planted))]

@@ -1,7 +1,7 @@
 //! The mistakes the simulation must find, each with the invariant it is planted for.
 //!
 //! A mistake may break more than one promise; it counts as found once the intended one is among
-//! them. The sites are in the product (`throng_planted::planted!`), `docs/testing.md` says what each
+//! them. The sites are in the product (`throng_planted::planted!`), `docs/develop/testing.md` says what each
 //! does wrong.
 
 use std::io;

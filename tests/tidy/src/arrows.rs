@@ -5,7 +5,7 @@ use crate::Finding;
 use crate::manifest::{Kind, Manifest};
 
 /// Every package and the packages of ours it may depend on, in any table of its manifest.
-/// A new arrow is a design decision: it comes with its reason in docs/decisions.md, in a commit of its own.
+/// A new arrow is a design decision: it comes with its reason in docs/internals/decisions.md, in a commit of its own.
 pub const ALLOWED: &[(&str, &[&str])] = &[
     ("throng-protocol", &[]),
     ("throng-transport", &["throng-protocol"]),
@@ -149,7 +149,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
     for package in packages {
         let Some((_, allowed)) = ALLOWED.iter().find(|(name, _)| *name == package.name) else {
             found.push(format!(
-                "{}: package `{}` is not in the table of arrows; add it to tests/tidy/src/arrows.rs and to docs/decisions.md",
+                "{}: package `{}` is not in the table of arrows; add it to tests/tidy/src/arrows.rs and to docs/internals/decisions.md",
                 package.path, package.name
             ));
             continue;
@@ -164,7 +164,7 @@ pub fn findings(packages: &[Manifest]) -> Vec<Finding> {
             if ours.contains(target) && !allowed.contains(&target) && !in_tests && !for_all {
                 found.push(format!(
                     "{}: `{}` must not depend on `{target}`; move what it needs to a package both may use \
-                     (mostly throng-protocol), or argue for the arrow in docs/decisions.md and add it to tests/tidy/src/arrows.rs",
+                     (mostly throng-protocol), or argue for the arrow in docs/internals/decisions.md and add it to tests/tidy/src/arrows.rs",
                     package.path, package.name
                 ));
             }

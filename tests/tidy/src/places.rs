@@ -68,6 +68,12 @@ mod tests {
 
     #[test]
     fn a_path_of_the_checkout_passes() {
-        assert!(findings(&Tree::of(&[("docs/a.md", "see docs/testing.md and ./data\n")])).is_empty());
+        assert!(
+            findings(&Tree::of(&[(
+                "docs/a.md",
+                "see docs/develop/testing.md and ./data\n"
+            )]))
+            .is_empty()
+        );
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{Finding, Tree};
 
-const TABLE: &str = "docs/testing.md";
+const TABLE: &str = "docs/develop/testing.md";
 const SITE: &str = "planted!(\"";
 /// Where the macro is defined and tested, and this file: neither plants anything.
 const NOT_READ: &[&str] = &["tests/planted/", "tests/tidy/"];
