@@ -110,17 +110,22 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "tests/cluster/whole/by_hand.rs, at addresses that are free",
     ),
     (
-        "docs/operate/nodes.md",
+        "docs/operate/membership.md",
+        "throng core --config",
+        "tests/cluster/whole/nodes.rs, at addresses that are free",
+    ),
+    (
+        "docs/operate/membership.md",
         "throng ctl node add",
         "tests/cluster/whole/nodes.rs, at addresses that are free",
     ),
     (
-        "docs/operate/upgrade.md",
+        "docs/operate/backup.md",
         "throng ctl recover",
         "tests/cluster/whole/recover.rs, with nodes that are lost",
     ),
     (
-        "docs/operate/upgrade.md",
+        "docs/operate/backup.md",
         "s3://BUCKET/monday",
         "tests/cluster/whole/backup.rs, with a store on this machine",
     ),
