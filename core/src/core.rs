@@ -15,20 +15,20 @@ use throng_transport::CertificatesInUse;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::beats::Beats;
 use crate::clock::SharedClock;
-use crate::cluster_state::{ClusterState, ClusterWatch};
+use crate::cluster::heartbeats::Beats;
+use crate::cluster::levels::Levels;
+use crate::cluster::map::{ClusterState, ClusterWatch};
+use crate::cluster::peers::Peers;
+use crate::cluster::placement::Leaders;
+use crate::cluster::rtt::Distances;
+use crate::cluster::traffic::Ways;
+use crate::dispatch::list_notifier::Listed;
 use crate::dispatch::refused;
-use crate::distances::Distances;
 use crate::feed::FeedRegistry;
-use crate::leaders::Leaders;
-use crate::levels::Levels;
-use crate::listed::Listed;
-use crate::metrics::Metrics;
-use crate::peers::Peers;
+use crate::node::metrics::Metrics;
 use crate::presence::Presence;
-use crate::replica::Replica;
-use crate::ways::Ways;
+use crate::shard::replica::Replica;
 
 /// What all parts of a running node share.
 #[derive(Debug)]

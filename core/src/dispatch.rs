@@ -5,30 +5,33 @@
 //! leader it knows.
 
 mod access;
-mod arrival;
+mod authorization;
 mod changes;
 mod channel;
 mod fences;
+pub(crate) mod forward;
+pub(crate) mod grant;
 mod group;
 mod hidden;
-mod kept;
+mod history_cache;
 mod leaders;
+pub(crate) mod list_notifier;
+mod list_updates;
+mod login;
 mod management;
 mod memberships;
 mod mentions;
 mod message;
 mod meta;
-mod news;
 mod node;
-mod numbers;
 mod online;
-mod pages;
-mod rights;
+mod preferences;
 mod signal;
 mod status;
 mod unread;
 mod upgrade;
 mod user;
+mod user_numbers;
 
 use std::future::ready;
 use std::sync::atomic::Ordering;
@@ -204,10 +207,12 @@ async fn by_shard(core: &Core, shard: ShardId, request: ShardRequest) -> Answer 
         }
         ShardRequest::Read { reads } => unread::take(core, shard, reads).await,
         ShardRequest::Unread { groups } => unread::count(core, shard, groups).await,
-        ShardRequest::News { since } => news::since(core, shard, since).await,
-        ShardRequest::GroupNews { since, groups } => news::of_groups(core, shard, since, groups).await,
-        ShardRequest::Listed { users } => news::tell(core, shard, users).await,
-        ShardRequest::Pages { questions } => pages::places(core, shard, questions).await,
+        ShardRequest::News { since } => list_updates::since(core, shard, since).await,
+        ShardRequest::GroupNews { since, groups } => {
+            list_updates::of_groups(core, shard, since, groups).await
+        }
+        ShardRequest::Listed { users } => list_updates::tell(core, shard, users).await,
+        ShardRequest::Pages { questions } => history_cache::places(core, shard, questions).await,
         ShardRequest::Mentions {
             after,
             before,

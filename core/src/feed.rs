@@ -8,6 +8,7 @@
 
 mod lane;
 mod registry;
+pub(crate) mod signal_queue;
 
 pub(crate) use lane::serve;
 pub(crate) use registry::FeedRegistry;

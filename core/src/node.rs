@@ -1,8 +1,17 @@
 //! A core node from start to drain.
 
-mod assembly;
+pub(crate) mod backup;
+pub(crate) mod config;
 mod drain;
-mod renewal;
+pub(crate) mod error;
+pub(crate) mod http;
+pub(crate) mod listener;
+pub(crate) mod metrics;
+pub(crate) mod readiness;
+pub(crate) mod recover;
+mod reload;
+mod start;
+pub(crate) mod status_log;
 
 pub(crate) use drain::hand_over;
 
@@ -23,23 +32,31 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::clock::{SharedClock, SystemClock};
-use crate::config::CoreConfig;
+use crate::cluster::bootstrap;
+use crate::cluster::clock_skew;
+use crate::cluster::heartbeats;
+use crate::cluster::join;
+use crate::cluster::levels;
+use crate::cluster::membership;
+use crate::cluster::peers::Peers;
+use crate::cluster::placement;
 use crate::core::Core;
+use crate::dispatch::forward;
+use crate::dispatch::list_notifier;
 use crate::dispatch::refused;
-use crate::error::CoreError;
 use crate::limits::SWEEP_INTERVAL;
-use crate::listen::Listener;
-use crate::metrics::Metrics;
-use crate::outbox;
-use crate::peers::Peers;
 use crate::raft::{Parts, RaftServer};
-use crate::readiness::Sight;
-use crate::replica::{Progress, Replica};
-use crate::{
-    beats, bootstrap, calls, clocks, leaders, levels, listed, newcomer, nodes, observe, purges, sweeps,
-};
+use crate::shard::outbox;
+use crate::shard::purge;
+use crate::shard::replica::{Progress, Replica};
+use crate::shard::retention;
+use config::CoreConfig;
+use error::CoreError;
+use listener::Listener;
+use metrics::Metrics;
+use readiness::Sight;
 
-use assembly::Assembly;
+use start::Assembly;
 
 /// The folder of the store inside a node's data folder.
 pub const STORE_FOLDER: &str = "store";
@@ -108,7 +125,7 @@ impl CoreNode {
             sweep_every: SWEEP_INTERVAL,
         };
         let node = Self::start_on(config, parts).await?;
-        renewal::begin(node.certificates(), &tls);
+        reload::begin(node.certificates(), &tls);
         Ok(node)
     }
 
@@ -277,7 +294,7 @@ impl BackEnds {
         if self.core.draining.is_cancelled() {
             return Err(refused(Code::Draining, "the node is draining"));
         }
-        let answer = calls::ask(&self.core, request).await;
+        let answer = forward::ask(&self.core, request).await;
         self.core.metrics().answered_back_end(&answer);
         drop(under_way);
         answer
@@ -311,31 +328,31 @@ impl CoreNode {
         self.spawn(listener.run(Arc::clone(&self.endpoint)));
         for replica in core.replicas() {
             let parts = newcomers.remove(&replica.shard());
-            self.spawn(newcomer::run(Arc::clone(core), Arc::clone(replica), parts));
+            self.spawn(join::run(Arc::clone(core), Arc::clone(replica), parts));
             self.spawn(serve_replica(Arc::clone(core), Arc::clone(replica)));
-            self.spawn(nodes::follow(Arc::clone(core), Arc::clone(replica)));
+            self.spawn(membership::follow(Arc::clone(core), Arc::clone(replica)));
             if replica.shard() != META_SHARD {
                 self.spawn(levels::follow(Arc::clone(core), Arc::clone(replica)));
             }
             // The others tell nobody anything.
             if matches!(replica.plane(), Plane::Management | Plane::Message) {
                 self.spawn(outbox::run(Arc::clone(core), Arc::clone(replica)));
-                self.spawn(purges::run(Arc::clone(core), Arc::clone(replica)));
+                self.spawn(purge::run(Arc::clone(core), Arc::clone(replica)));
             }
             if replica.plane() == Plane::Message {
-                self.spawn(sweeps::run(Arc::clone(core), Arc::clone(replica)));
+                self.spawn(retention::run(Arc::clone(core), Arc::clone(replica)));
             }
         }
-        self.spawn(beats::run(Arc::clone(core), config.shard_timing()));
-        self.spawn(leaders::run(Arc::clone(core)));
-        self.spawn(listed::run(Arc::clone(core)));
+        self.spawn(heartbeats::run(Arc::clone(core), config.shard_timing()));
+        self.spawn(placement::run(Arc::clone(core)));
+        self.spawn(list_notifier::run(Arc::clone(core)));
         self.spawn(levels::keep(Arc::clone(core)));
-        self.spawn(nodes::watch(Arc::clone(core)));
+        self.spawn(membership::watch(Arc::clone(core)));
         if let Some(meta) = core.replicas.get(&META_SHARD) {
             self.spawn(bootstrap::watch(Arc::clone(core), Arc::clone(meta), meta_applied));
             self.spawn(bootstrap::begin(Arc::clone(core), Arc::clone(meta), initial));
         }
-        self.spawn(clocks::run(Arc::clone(core)));
+        self.spawn(clock_skew::run(Arc::clone(core)));
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -399,7 +416,7 @@ async fn open_store(config: &CoreConfig) -> Result<NodeStore, CoreError> {
 }
 
 async fn observe_at(address: SocketAddr) -> Result<TcpListener, CoreError> {
-    observe::bind(address).await.map_err(|error| match error.kind() {
+    http::bind(address).await.map_err(|error| match error.kind() {
         std::io::ErrorKind::AddrInUse => CoreError::AddressInUse { address },
         _ => CoreError::Listen {
             address,

@@ -11,22 +11,22 @@
 //! leaves in one packet. Heartbeats are not held back to gather more of them, because the probes of
 //! linearizable reads travel as heartbeats. Nothing here knows what a command means.
 
-mod admission;
-mod commits;
+mod group_commit;
 mod handle;
 mod lanes;
+mod liveness;
 mod network;
-mod proposals;
-mod rivals;
+mod pacing;
+mod pre_vote;
+mod reconfiguration;
 mod server;
-mod service;
 mod ticks;
 
 pub(crate) use handle::{Parts, ProposeError, ShardHandle};
 pub(crate) use lanes::{BEAT_LANE, VOTE_LANE, is_raft_lane};
+pub(crate) use liveness::patience;
 pub(crate) use network::NetworkFactory;
 pub(crate) use server::RaftServer;
-pub(crate) use service::patience;
 
 /// A shard's Raft group.
 pub(crate) type Raft = openraft::Raft<throng_raft_store::TypeConfig, throng_raft_store::StateMachine>;

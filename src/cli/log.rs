@@ -63,7 +63,7 @@ mod tests {
             "debug",
             "INFO",
             "throng=debug",
-            "warn,throng_core::beats=trace",
+            "warn,throng_core::cluster::heartbeats=trace",
             "openraft",
             "0",
         ] {

@@ -6,8 +6,8 @@ use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
 use throng_state::command::{ChangeMessage, Command, MessageCommand};
 
+use super::authorization::writer;
 use super::message::{discreet, inboxes};
-use super::rights::writer;
 use super::{refused, unexpected};
 use crate::core::Core;
 

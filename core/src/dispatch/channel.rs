@@ -7,9 +7,9 @@ use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
 use throng_state::query::{self, ChangesWanted, PageWanted, Sent};
 use throng_state::{ApplyError, View};
 
+use super::authorization::claims;
 use super::message::{self, channel_unknown};
-use super::rights::claims;
-use super::{pages, refused};
+use super::{history_cache, refused};
 use crate::core::Core;
 
 /// Where a channel's log is.
@@ -72,7 +72,9 @@ pub(super) async fn read(core: &Core, of: ShardChannel, request: ChannelRequest)
                 .map(Reply::Page)
                 .ok_or_else(|| of_another_epoch(of.channel))
         }
-        ChannelRequest::Stretch { epoch, from, to } => pages::stretch(core, of, epoch, (from, to)).await,
+        ChannelRequest::Stretch { epoch, from, to } => {
+            history_cache::stretch(core, of, epoch, (from, to)).await
+        }
     }
 }
 

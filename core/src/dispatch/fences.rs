@@ -14,7 +14,7 @@ use throng_state::{Outgoing, Reply as StateReply, query};
 use super::{refused, unexpected};
 use crate::core::Core;
 use crate::limits::FENCE_TIMEOUT;
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// Carries a change out that message shards must hear of.
 pub(super) async fn take(core: &Core, app: AppId, group: GroupId, request: FenceRequest) -> Answer {

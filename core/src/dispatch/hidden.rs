@@ -10,10 +10,10 @@ use throng_protocol::placement::PlacementKey;
 use throng_state::command::{Command, SessionCommand};
 use throng_state::{Reply as StateReply, query};
 
-use super::rights::claims;
+use super::authorization::claims;
 use super::{refused, unexpected};
 use crate::core::Core;
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// Hides messages of a channel from the holder of a grant.
 pub(super) async fn hide(

@@ -6,9 +6,9 @@ use futures_util::future::join_all;
 use throng_protocol::cluster::{LeaderNode, LeadersStatus};
 use throng_protocol::ids::{NodeId, ShardId};
 
+use crate::cluster::placement::hand_over;
+use crate::cluster::rtt::millis;
 use crate::core::Core;
-use crate::distances::millis;
-use crate::leaders::hand_over;
 
 /// Hands over what is asked for, and tells who leads then.
 pub(super) async fn answer(core: &Core, wanted: Option<(Vec<ShardId>, NodeId)>) -> LeadersStatus {

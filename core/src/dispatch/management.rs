@@ -14,9 +14,9 @@ use throng_state::{Reply as StateReply, outbox::Delivery};
 
 use super::{refused, unexpected};
 use crate::core::Core;
-use crate::grant;
+use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// Groups of an app on one shard, a page of them.
 pub(super) async fn groups(

@@ -13,7 +13,7 @@ use tokio::task::yield_now;
 use super::management::{granted, group_unknown};
 use super::refused;
 use crate::core::Core;
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// What is asked of the groups of a user.
 pub(super) struct MembershipsWanted {

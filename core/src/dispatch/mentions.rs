@@ -6,9 +6,9 @@ use throng_protocol::ids::{AppId, GroupId, ShardId, UserId};
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::query::{self, Extent, MentionsWanted};
 
+use super::authorization::{claims, outdated};
 use super::management::group_unknown;
 use super::refused;
-use super::rights::{claims, outdated};
 use crate::core::Core;
 
 /// How far a group has come, and the shards that may know of mentions in it.

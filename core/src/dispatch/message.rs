@@ -13,11 +13,11 @@ use throng_state::command::{AppendMessage, Command, MessageCommand, SessionComma
 use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
+use super::authorization::{claims, unentitled, writer};
 use super::channel::ShardChannel;
-use super::rights::{claims, unentitled, writer};
 use super::{refused, unexpected};
 use crate::core::Core;
-use crate::replica::{Encoded, Replica};
+use crate::shard::replica::{Encoded, Replica};
 
 /// Appends a message. The seal and the age of the grant are judged here, everything else when the
 /// command is applied.

@@ -3,8 +3,8 @@
 use throng_protocol::cluster::{Answer, NodeRequest, Reply};
 
 use super::{leaders, message, meta, status, upgrade};
+use crate::cluster::membership;
 use crate::core::Core;
-use crate::nodes;
 
 pub(super) async fn carry_out(core: &Core, request: NodeRequest) -> Answer {
     match request {
@@ -24,6 +24,6 @@ pub(super) async fn carry_out(core: &Core, request: NodeRequest) -> Answer {
         NodeRequest::Leads => Ok(Reply::Leads(core.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(core, hand_over).await)),
         NodeRequest::Upgrade(request) => upgrade::carry_out(core, request).await,
-        NodeRequest::Nodes(request) => nodes::answer(core, request).await,
+        NodeRequest::Nodes(request) => membership::answer(core, request).await,
     }
 }

@@ -6,10 +6,10 @@ use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::placement::Plane;
 use throng_state::{Reply as StateReply, query};
 
-use super::rights::writer;
+use super::authorization::writer;
 use super::{refused, unexpected};
 use crate::core::Core;
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// Passes a signal on: to the lanes that follow its channel or channels of its group, or to those whose users it names.
 pub(super) async fn pass(core: &Core, shard: ShardId, signal: Signal) -> Answer {

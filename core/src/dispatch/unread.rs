@@ -16,10 +16,10 @@ use throng_state::query;
 use throng_state::{ApplyError, Reply as StateReply, View};
 use tokio::task::yield_now;
 
-use super::rights::{claims, outdated, unentitled};
+use super::authorization::{claims, outdated, unentitled};
 use super::{refused, unexpected};
 use crate::core::Core;
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// Channels whose places are read before others have a turn: less than a millisecond.
 const CHANNELS_AT_ONCE: usize = 100;

@@ -5,8 +5,8 @@ use throng_protocol::code::Code;
 use throng_protocol::model::Level;
 
 use super::refused;
+use crate::cluster::levels;
 use crate::core::Core;
-use crate::levels;
 
 /// Who may ask what. Edges are told the level, which their metrics show.
 pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {

@@ -3,14 +3,14 @@
 use throng_protocol::cluster::{Answer, Reply, UserRequest};
 use throng_protocol::ids::UserRef;
 
-use super::{arrival, hidden, kept, numbers, online, unread};
+use super::{hidden, login, online, preferences, unread, user_numbers};
 use crate::core::Core;
 
 pub(super) async fn carry_out(core: &Core, request: UserRequest) -> Answer {
     match request {
-        UserRequest::Number { app, user } => Ok(Reply::User(numbers::user(core, app, user).await?)),
+        UserRequest::Number { app, user } => Ok(Reply::User(user_numbers::user(core, app, user).await?)),
         UserRequest::KnownNumber { app, user } => {
-            Ok(Reply::KnownUser(numbers::known(core, &app, &user).await?))
+            Ok(Reply::KnownUser(user_numbers::known(core, &app, &user).await?))
         }
         UserRequest::Hide {
             grant,
@@ -48,13 +48,13 @@ pub(super) async fn carry_out(core: &Core, request: UserRequest) -> Answer {
             grant,
             channel,
             change,
-        } => kept::keep(core, &grant, channel, change).await,
-        UserRequest::Draft { grant, channel } => kept::draft(core, &grant, channel).await,
+        } => preferences::keep(core, &grant, channel, change).await,
+        UserRequest::Draft { grant, channel } => preferences::draft(core, &grant, channel).await,
         UserRequest::Arrive {
             app,
             user,
             registers,
             opens,
-        } => arrival::tell(core, app, user, registers, opens).await,
+        } => login::tell(core, app, user, registers, opens).await,
     }
 }

@@ -16,9 +16,9 @@ use tokio::time::Instant;
 use super::registry::{Followed, LaneWaker};
 use crate::core::Core;
 use crate::dispatch::refused;
+use crate::feed::signal_queue::Waiting;
 use crate::limits::{FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
-use crate::replica::Replica;
-use crate::signals::Waiting;
+use crate::shard::replica::Replica;
 
 /// Why a lane ended before its follower finished it.
 #[derive(Debug, thiserror::Error)]

@@ -9,7 +9,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::signals::{Signals, Waiting};
+use crate::feed::signal_queue::{Signals, Waiting};
 
 /// A group with channels on a shard.
 pub(crate) type FollowedGroup = (ShardId, AppId, GroupId);

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{CoreNode, GOODBYE};
 use crate::core::Core;
 use crate::limits::{HAND_OVER_ROUNDS, HAND_OVER_TIMEOUT};
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 impl CoreNode {
     /// Hands leadership to other nodes, lets what is under way finish, and stops. Takes at most

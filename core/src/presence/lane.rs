@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::registry::Outlet;
 use crate::core::Core;
-use crate::replica::Replica;
+use crate::shard::replica::Replica;
 
 /// Users of one frame, at some five bytes each.
 const LISTED_PER_FRAME_MAX: usize = 10_000;

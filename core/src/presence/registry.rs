@@ -9,8 +9,8 @@ use throng_protocol::ids::{GroupId, ShardId, UserNumber};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::feed::signal_queue::{Signals, Waiting};
 use crate::limits::ONLINE_PER_LANE_MAX;
-use crate::signals::{Signals, Waiting};
 
 /// Users of an edge whom a signal is for, and the group it was sent in.
 pub(super) type ToUsers = (GroupId, Vec<UserNumber>);

@@ -21,9 +21,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::proposals::Proposals;
-use super::rivals::Rivals;
-use super::service::Service;
+use super::group_commit::Proposals;
+use super::liveness::Service;
+use super::pre_vote::Rivals;
 use super::ticks::Ticks;
 use super::{NetworkFactory, Raft};
 use crate::limits::{

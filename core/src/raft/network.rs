@@ -18,11 +18,11 @@ use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{Member, ShardTiming, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
 
-use super::commits::{self, Committed};
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, SNAPSHOT_LANE, VOTE_LANE};
-use super::rivals::Rivals;
+use super::pacing::{self, Committed};
+use super::pre_vote::Rivals;
+use crate::cluster::peers::{PeerError, Peers};
 use crate::limits::{APPEND_TIMEOUT, SNAPSHOT_CHUNK_TIMEOUT, SNAPSHOT_INSTALL_TIMEOUT};
-use crate::peers::{PeerError, Peers};
 
 /// What a follower answers to requests for entries, one after the other.
 type Answers<'s> =
@@ -185,7 +185,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let requests = commits::riding(input, self.from.committed.clone());
+        let requests = pacing::riding(input, self.from.committed.clone());
         stream_append_sequential(self, requests, option)
     }
 

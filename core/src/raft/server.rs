@@ -16,11 +16,11 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::ShardHandle;
-use super::admission::Admitted;
 use super::handle::Group as MemberGroup;
+use super::reconfiguration::Admitted;
+use crate::cluster::peers::Peers;
 use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
-use crate::metrics::Metrics;
-use crate::peers::Peers;
+use crate::node::metrics::Metrics;
 
 /// The groups of this node.
 pub(crate) struct RaftServer {

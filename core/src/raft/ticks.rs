@@ -8,7 +8,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use super::service::Service;
+use super::liveness::Service;
 
 /// Whether a group ticks.
 #[derive(Debug)]

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     const SOURCE: (&str, &str) = (
-        "core/src/metrics.rs",
+        "core/src/node/metrics.rs",
         "registry.register(\"commits\", \"help\", commits);",
     );
 

@@ -41,11 +41,11 @@ const ALLOWED: &[(&str, &str)] = &[
         "for how long a link is away, and for how long anybody waits for it, is what is tested; the clock is paused",
     ),
     (
-        "core/src/raft/commits.rs",
+        "core/src/raft/pacing.rs",
         "for how long a commit waits for entries is what is tested; the clock is paused",
     ),
     (
-        "core/src/raft/proposals.rs",
+        "core/src/raft/group_commit.rs",
         "for how long a crowd is waited for is what is tested; the clock is paused",
     ),
     (

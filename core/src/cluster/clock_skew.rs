@@ -1,0 +1,210 @@
+//! Comparing clocks: a node whose clock is far from the majority's leads no shard.
+//!
+//! Time stamps of messages come from their leader's clock. One that runs ahead would push every
+//! channel it leads into the future, and `apply` never goes back. One that is far behind takes what
+//! others seal for grants from the future, and lets nobody in. So nodes ask each other for the
+//! time, and one that is ahead of the majority by more than half a second, or behind it by more than
+//! five, hands its shards to others and does not stand for election until its clock is right. Up to
+//! there a clock behind needs nothing: `apply` lifts its stamps.
+//!
+//! Such a node may have the only whole log of a shard, and then no other node can be elected. So it leads a shard that has had no
+//! leader for a while, gives the log to another node, and takes no commands meanwhile.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::{join_all, select_ok};
+use throng_protocol::cluster::{NodeRequest, Reply, Request};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::steady;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use crate::core::Core;
+use crate::limits::{
+    CATCH_UP_TIMEOUT, CLOCK_AHEAD_MS_MAX, CLOCK_BEHIND_MS_MAX, CLOCK_DOUBT_MAX, CLOCK_INTERVAL,
+    CLOCK_LEADERLESS_MAX, CLOCK_ROUND_TRIP_MAX,
+};
+use crate::shard::replica::Replica;
+
+/// Compares clocks until dropped.
+pub(crate) async fn run(core: Arc<Core>) {
+    let mut ticks = interval(CLOCK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut leaderless = BTreeMap::new();
+    loop {
+        ticks.tick().await;
+        let others: Vec<NodeId> = core.others().into_iter().collect();
+        // Together: one that does not answer holds up no other.
+        let asked = others.iter().map(|node| ahead_of(&core, *node));
+        let ahead: Vec<(NodeId, i64)> = join_all(asked).await.into_iter().flatten().collect();
+        let apart = ahead.iter().filter(|(_, ms)| is_wrong(ms.saturating_neg()));
+        note_distances(&core, &others);
+        *core.other_clocks_wrong.lock() = apart.map(|(node, _)| *node).collect();
+        let by = ahead_of_majority(others.len() + 1, &ahead);
+        core.metrics().clock_ahead(by);
+        let bar = is_wrong(by);
+        core.clock_wrong_ms
+            .store(if bar { by } else { 0 }, Ordering::Relaxed);
+        // A node that rests leads nothing either, unless a shard finds no other leader.
+        let rests = core.resting.is_cancelled();
+        if !bar && !rests {
+            leaderless.clear();
+        }
+        for replica in core.replicas() {
+            let nobody_leads = (bar || rests) && nobody_leads(replica, &mut leaderless);
+            let still_leads = replica.only_gives_over() && replica.handle().leadership().leads;
+            replica.only_give_over(bar && (nobody_leads || still_leads));
+            // A node that stops has given its place up already.
+            if !core.draining.is_cancelled() {
+                let may = !(bar || rests) || nobody_leads;
+                replica.handle().stand_for_election(may && !core.is_removed());
+            }
+        }
+        if bar {
+            tracing::error!(
+                ahead_ms = by,
+                "this clock is not the majority's: leading no shard until it is right"
+            );
+            step_down(&core, by, &ahead).await;
+        }
+    }
+}
+
+/// Whether a shard has had no leader for so long that no other replica can be elected.
+fn nobody_leads(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) -> bool {
+    if replica.handle().is_led() {
+        leaderless.remove(&replica.shard());
+        return false;
+    }
+    let since = leaderless.entry(replica.shard()).or_insert_with(Instant::now);
+    since.elapsed() >= CLOCK_LEADERLESS_MAX
+}
+
+/// Notes how long the ways to the others are, which these questions keep in use.
+fn note_distances(core: &Core, others: &[NodeId]) {
+    let heard = |node: &&NodeId| core.peers().heard(**node, core.silence_max);
+    let round_trips = others.iter().filter(heard).filter_map(|node| {
+        let path = core.peers().path(*node)?;
+        Some((*node, path.round_trip?))
+    });
+    core.distances.note(round_trips);
+}
+
+/// How far this clock is ahead of another node's, `None` if it cannot be told.
+async fn ahead_of(core: &Core, node: NodeId) -> Option<(NodeId, i64)> {
+    let (asked_ms, asked) = (core.now_ms(), Instant::now());
+    let answer = core
+        .peers()
+        .ask(node, &Request::Node(NodeRequest::Clock), CLOCK_ROUND_TRIP_MAX)
+        .await;
+    let Ok(Ok(Reply::Clock(theirs))) = answer else {
+        return None;
+    };
+    Some((node, ahead_by(asked_ms, asked.elapsed(), theirs)))
+}
+
+/// How far this clock was ahead of another one that was asked at a time and has answered after a round trip. The answer was
+/// given somewhere in between: over long ways that alone may look like a wrong clock, so this one gets the benefit of the doubt.
+fn ahead_by(asked_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
+    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let ahead = steady::ahead_by(asked_ms, ms(round_trip), theirs_ms);
+    let doubt = i64::try_from(ms((round_trip / 2).saturating_sub(CLOCK_DOUBT_MAX))).unwrap_or(i64::MAX);
+    ahead - ahead.clamp(-doubt, doubt)
+}
+
+/// How far this clock is ahead of the slowest majority of `nodes` clocks, this one among them; negative if it is behind
+/// the fastest. Nodes that did not answer count as agreeing: without a majority that says otherwise nothing happens.
+fn ahead_of_majority(nodes: usize, ahead: &[(NodeId, i64)]) -> i64 {
+    let mut offsets: Vec<i64> = ahead.iter().map(|(_, ms)| *ms).collect();
+    offsets.resize(nodes, 0);
+    offsets.sort_unstable();
+    let majority = nodes / 2 + 1;
+    let (behind, ahead) = (offsets[majority - 1].min(0), offsets[nodes - majority].max(0));
+    // Two majorities have a clock in common, so one of them is 0.
+    behind + ahead
+}
+
+/// Whether a node whose clock is so far ahead of others may not lead.
+fn is_wrong(ahead_ms: i64) -> bool {
+    !(-CLOCK_BEHIND_MS_MAX..=CLOCK_AHEAD_MS_MAX).contains(&ahead_ms)
+}
+
+/// Hands the shards this node leads to nodes whose clocks say as the majority's do that this one is wrong.
+async fn step_down(core: &Core, by: i64, ahead: &[(NodeId, i64)]) {
+    let right = |node: &NodeId| {
+        ahead
+            .iter()
+            .any(|(other, ms)| other == node && ms.signum() == by.signum() && is_wrong(*ms))
+    };
+    let led = core
+        .replicas()
+        .filter(|replica| replica.handle().leadership().leads);
+    let handed = led.map(|replica| async {
+        let voters: Vec<NodeId> = core.voters_of(replica).into_iter().filter(right).collect();
+        if let Err(error) = give_over(core, replica, &voters).await {
+            tracing::warn!(shard = %replica.shard(), error, "leadership was not handed over");
+        }
+    });
+    join_all(handed).await;
+}
+
+/// Hands a shard to the first of some voters that has all of its log.
+async fn give_over(core: &Core, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
+    if voters.is_empty() {
+        return Err("no node with a right clock has a replica of it".to_owned());
+    }
+    let caught_up = voters.iter().map(|&node| {
+        Box::pin(async move {
+            let patience = core.peers().within_reach(node, CATCH_UP_TIMEOUT);
+            let caught_up = timeout(patience, replica.handle().catch_up(node)).await;
+            caught_up.map(|()| node)
+        })
+    });
+    match select_ok(caught_up).await {
+        Ok((node, _)) => replica.handle().transfer_leader(node).await,
+        Err(_) => Err("no node with a right clock has all of its log yet".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(ms: &[i64]) -> Vec<(NodeId, i64)> {
+        ms.iter().zip(2..).map(|(ms, id)| (NodeId(id), *ms)).collect()
+    }
+
+    #[test]
+    fn the_way_to_another_clock_makes_none_wrong() {
+        let ahead = |round_trip, theirs| ahead_by(10_000, Duration::from_millis(round_trip), theirs);
+        assert_eq!(
+            [ahead(0, 9_400), ahead(200, 9_500), ahead(200, 10_700)],
+            [600, 600, -600]
+        );
+        // The answer was given 300 ms earlier or later than in the middle.
+        assert_eq!([ahead(600, 10_000), ahead(600, 10_600)], [125, -125]);
+        assert_eq!([ahead(600, 9_000), ahead(600, 20_000)], [1_125, -9_525]);
+        assert_eq!(ahead(600, 10_200), 0);
+    }
+
+    #[test]
+    fn a_clock_is_wrong_only_if_a_majority_says_so() {
+        // This node and one that cannot be asked agree with it, so one witness is no majority.
+        assert_eq!(ahead_of_majority(3, &of(&[900])), 0);
+        assert_eq!(ahead_of_majority(3, &of(&[900, 0])), 0);
+        assert_eq!(ahead_of_majority(3, &of(&[900, -100])), 0);
+        assert_eq!(ahead_of_majority(3, &of(&[900, 700])), 700);
+        assert_eq!(ahead_of_majority(5, &of(&[900, 700])), 0);
+        assert_eq!(ahead_of_majority(3, &of(&[-900, -700])), -700);
+        assert_eq!(ahead_of_majority(3, &of(&[-900, 700])), 0);
+        assert_eq!(ahead_of_majority(5, &of(&[-900, -700])), 0);
+        assert_eq!(ahead_of_majority(2, &of(&[-900])), 0);
+        assert_eq!(ahead_of_majority(1, &of(&[])), 0);
+        assert_eq!(
+            [-5_001, -5_000, 0, 500, 501].map(is_wrong),
+            [true, false, false, false, true]
+        );
+    }
+}

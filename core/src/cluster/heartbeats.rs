@@ -1,0 +1,189 @@
+//! One beat for all shards of a node.
+//!
+//! Followers must notice within a fraction of a second that their leader's node is gone, and it is the
+//! node that goes, with all shards it leads. So two nodes tell each other, in one request and its answer,
+//! what each leads; a shard whose leader is heard that way has nothing to look for itself and does not
+//! tick. Raft's own heartbeats carry what a node cannot know, that the group itself is alive and has no
+//! other leader, and renew the lease that writes need: they leave every second beat or so, for all shards at
+//! once, so that two of them fit into a lease.
+//!
+//! A beat decides nothing. Who leads, and when a shard stands for election, stays openraft's affair.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster;
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_raft_store::ShardTiming;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use crate::core::Core;
+use crate::limits::BEATS_UNDER_WAY_MAX;
+use crate::node::readiness::Sight;
+use crate::node::status_log::Journal;
+use crate::raft::BEAT_LANE;
+
+/// What a node says of itself.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Beat {
+    /// The shards it leads with a quorum, and the term of each.
+    leads: Vec<(ShardId, u64)>,
+}
+
+/// What a node has heard of others.
+#[derive(Debug, Default)]
+pub(crate) struct Beats {
+    /// When each of them asked last.
+    asked: Mutex<BTreeMap<NodeId, Instant>>,
+    /// Beats of others, asked for or not.
+    heard: AtomicU64,
+    /// Told after each round of heartbeats.
+    round: Notify,
+}
+
+impl Beats {
+    fn asked_by(&self, other: NodeId) {
+        self.asked.lock().insert(other, Instant::now());
+    }
+
+    /// How many beats of other nodes have been heard.
+    pub fn heard(&self) -> u64 {
+        self.heard.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the next round of heartbeats, or for one that was missed. For one task.
+    pub async fn next_round(&self) {
+        self.round.notified().await;
+    }
+
+    /// Whether it is this node that asks. One of two does, and its answer is the other's beat; but the
+    /// other does not wait for it for longer than a beat and a half.
+    fn asks(&self, me: NodeId, other: NodeId, period: Duration) -> bool {
+        let silence = self.asked.lock().get(&other).map(Instant::elapsed);
+        me < other || silence.is_none_or(|silence| silence > period * 3 / 2)
+    }
+}
+
+/// Every time between heartbeats, until dropped: exchanges beats with the other nodes, has shards look for a
+/// leader whose own is silent, sends the heartbeats that are due, and writes down what has changed. An answer may take
+/// longer than until the next beat, as that of a node far away does.
+pub(crate) async fn run(core: Arc<Core>, timing: ShardTiming) {
+    let period = timing.heartbeat;
+    let mut beats = interval(period);
+    beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut journal = Journal::begin(Instant::now());
+    let room = || Arc::new(Semaphore::new(BEATS_UNDER_WAY_MAX));
+    let mut rooms: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
+    let mut under_way = FuturesUnordered::new();
+    let mut turn = 0_u32;
+    loop {
+        tokio::select! {
+            _ = beats.tick() => {}
+            Some(()) = under_way.next() => continue,
+        }
+        core.replicas()
+            .for_each(|replica| replica.handle().listen_for_leader());
+        let due = turn.is_multiple_of(timing.beats_per_heartbeat());
+        let led: Vec<_> = core
+            .replicas()
+            .filter(|replica| due && replica.handle().leadership().leads)
+            .collect();
+        if due {
+            let leads = led.iter().map(|replica| replica.shard()).collect();
+            journal.note(Instant::now(), &Sight::of(&core), leads);
+        }
+        let heartbeats = join_all(led.into_iter().map(|replica| replica.handle().heartbeat()));
+        // One whose queue is full holds up no other.
+        under_way.push(timeout(period, heartbeats).map(drop).boxed());
+        let others = core.others();
+        rooms.retain(|node, _| others.contains(node));
+        for other in others {
+            let room = rooms.entry(other).or_insert_with(room);
+            if core.beats.asks(core.id(), other, period)
+                && let Ok(place) = Arc::clone(room).try_acquire_owned()
+            {
+                under_way.push(ask(&core, other, timing.election_max, place).boxed());
+            }
+        }
+        if due {
+            core.beats.round.notify_one();
+        }
+        turn = turn.wrapping_add(1);
+    }
+}
+
+async fn ask(core: &Core, other: NodeId, patience: Duration, _place: OwnedSemaphorePermit) {
+    let beat = cluster::encode(&beat(core));
+    // A node that does not answer is silent, which is all there is to know.
+    if let Ok(answer) = core.peers().call(other, BEAT_LANE, beat, patience).await {
+        hear(core, other, &answer);
+    }
+}
+
+/// Takes another node's beat, and answers with this one's.
+pub(crate) fn answer(core: &Core, from: NodeId, request: &Bytes) -> Bytes {
+    // One that was removed while it did not run finds out by hearing of no leader.
+    if !core.peers().members().contains(&from) {
+        return cluster::encode(&Beat { leads: Vec::new() });
+    }
+    core.beats.asked_by(from);
+    hear(core, from, request);
+    cluster::encode(&beat(core))
+}
+
+fn beat(core: &Core) -> Beat {
+    let led = core.replicas().filter_map(|replica| {
+        let leadership = replica.handle().leadership();
+        // Followers cannot know how many others follow.
+        let leads = leadership.leads && replica.handle().is_led();
+        leads.then_some((replica.shard(), leadership.term))
+    });
+    Beat { leads: led.collect() }
+}
+
+fn hear(core: &Core, from: NodeId, beat: &Bytes) {
+    core.peers().hear(from);
+    let Ok(beat) = cluster::decode::<Beat>(beat) else {
+        tracing::warn!(%from, "a node's beat makes no sense");
+        return;
+    };
+    core.beats.heard.fetch_add(1, Ordering::Relaxed);
+    let leads: BTreeMap<ShardId, u64> = beat.leads.into_iter().collect();
+    for replica in core.replicas() {
+        match leads.get(&replica.shard()) {
+            Some(term) => replica.handle().heard_node(from, *term),
+            None => replica.handle().missed_node(from),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PERIOD: Duration = Duration::from_millis(150);
+
+    #[tokio::test(start_paused = true)]
+    async fn of_two_nodes_one_asks_and_the_other_only_when_it_is_not_asked() {
+        let (beats, low, high) = (Beats::default(), NodeId(1), NodeId(2));
+        assert!(beats.asks(low, high, PERIOD));
+        assert!(beats.asks(high, low, PERIOD), "nobody has asked yet");
+        beats.asked_by(low);
+        beats.asked_by(high);
+        assert!(beats.asks(low, high, PERIOD));
+        assert!(!beats.asks(high, low, PERIOD));
+        tokio::time::advance(PERIOD * 3 / 2).await;
+        assert!(!beats.asks(high, low, PERIOD));
+        tokio::time::advance(Duration::from_millis(1)).await;
+        assert!(beats.asks(high, low, PERIOD));
+    }
+}

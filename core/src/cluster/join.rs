@@ -1,0 +1,370 @@
+//! Replicas whose store is new: in a cluster that begins, after a disk was emptied, and of a node that is added.
+//!
+//! From inside the two look alike, and they must not be taken for each other: two emptied nodes would begin anew beside the one
+//! that has everything. So a replica asks the others of its shard. Only if all of them answer, and none holds anything, a
+//! group is formed. If one does, this disk was emptied, and its replica asks the leader to become a member anew. A node of which the
+//! group has never heard was added by an operator, or waits for that.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use throng_planted::planted;
+use throng_protocol::cluster::{
+    MetaRequest, NEWEST_VERSION, NodeRequest, NodesReply, NodesRequest, Reply, Request,
+};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{ClusterMap, Plane};
+use throng_raft_store::Member;
+use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::core::Core;
+use crate::limits::{ALONE_AFTER, CALL_ATTEMPT_TIMEOUT, NEWCOMER_PAUSE, PROPOSE_TIMEOUT, REMOVED_PAUSE};
+use crate::node::readiness::{NAMED_MAX, list};
+use crate::raft::{Parts, VOTE_LANE};
+use crate::shard::replica::Replica;
+
+/// What the others of a shard say of themselves.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Others {
+    new: Vec<NodeId>,
+    found: Vec<NodeId>,
+    hold: Vec<NodeId>,
+    /// Of the first release, which does not say it: as before, such nodes count as new where nobody else has data.
+    older: Vec<NodeId>,
+    silent: Vec<NodeId>,
+}
+
+/// Has a replica take part in its shard's group. `parts` are there as long as it is in none.
+pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>, parts: Option<Parts>) {
+    if let Some(parts) = parts {
+        let member = settle(&core, &replica).await;
+        let begun = match parts.log.become_member(member).await {
+            Ok(()) => replica.handle().begin(member, parts).await,
+            Err(error) => Err(error.to_string()),
+        };
+        if let Err(error) = begun {
+            replica.give_up(&error);
+            return;
+        }
+    }
+    match replica.handle().member() {
+        Some(member) if member.life > 0 => join(&core, &replica, member).await,
+        _ => form(&core, &replica).await,
+    }
+    replica.handle().wait_for(None);
+}
+
+/// Finds out which member of its group a replica is.
+async fn settle(core: &Core, replica: &Replica) -> Member {
+    let (me, began) = (core.id(), Instant::now());
+    loop {
+        let others = look(core, replica).await;
+        if planted!("emptied_disk_votes") {
+            return Member::first(me);
+        }
+        if !others.hold.is_empty() {
+            match ask_to_join(core, replica, &others.hold, None).await {
+                Ok((0, _)) => match added(core, replica, &others.hold).await {
+                    Ok(member) => return member,
+                    Err(reason) => wait(replica, reason).await,
+                },
+                Ok((life, _)) => {
+                    tracing::warn!(
+                        shard = %replica.shard(),
+                        life,
+                        "the store of this node was emptied: it gets the data of the shard from the others"
+                    );
+                    return Member { node: me, life };
+                }
+                Err(reason) => {
+                    // Who leads may have come after this configuration was written.
+                    learn_nodes(core, &others.hold).await;
+                    wait(replica, others.lost(me, &reason)).await;
+                }
+            }
+        } else if others.silent.is_empty() && others.is_nobody() && began.elapsed() < ALONE_AFTER {
+            // A node that was alone when its cluster began may not be alone any more, and the others look for it.
+            wait(replica, "looks whether others have its data".to_owned()).await;
+        } else if others.silent.is_empty() {
+            return Member::first(me);
+        } else {
+            wait(replica, others.missing()).await;
+        }
+    }
+}
+
+/// Takes over which nodes there are from others that have the map.
+async fn learn_nodes(core: &Core, others: &[NodeId]) -> Option<ClusterMap> {
+    let map = ask_others(
+        core,
+        others,
+        Request::Meta(MetaRequest::Map),
+        |reply| match reply {
+            Reply::Map(map) => Some(map),
+            _ => None,
+        },
+    );
+    let map = map.await?;
+    core.peers().update(&map);
+    Some(map)
+}
+
+/// Who the replica of a node is that was added to the cluster.
+async fn added(core: &Core, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
+    let map = learn_nodes(core, others)
+        .await
+        .ok_or("no other node tells the cluster's map")?;
+    let theirs: BTreeSet<ShardId> = map.shards.iter().map(|shard| shard.id).collect();
+    let ours: BTreeSet<ShardId> = core.replicas().map(|replica| replica.shard()).collect();
+    if theirs != ours {
+        let of = |plane| map.shards.iter().filter(|shard| shard.plane == plane).count();
+        return Err(format!(
+            "this cluster has other shards than the configuration of this node: write management = {}, message = {} and session = {} \
+             into its [shards], and start it again",
+            of(Plane::Management),
+            of(Plane::Message),
+            of(Plane::Session)
+        ));
+    }
+    let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
+    let version = ask_others(core, others, request, |reply| match reply {
+        Reply::Nodes(NodesReply::MapVersion(version)) => Some(version),
+        _ => None,
+    });
+    let version = version.await.ok_or("nobody leads the meta shard at the moment")?;
+    let member = Member::added(core.id(), version);
+    let member =
+        member.ok_or("the nodes of this cluster were changed too often to add one that was there before")?;
+    tracing::info!(shard = %replica.shard(), "this node was added to the cluster: it gets the data of the shard from the others");
+    Ok(member)
+}
+
+/// The first answer of some nodes that is one to a question.
+async fn ask_others<T>(
+    core: &Core,
+    nodes: &[NodeId],
+    request: Request,
+    take: impl Fn(Reply) -> Option<T>,
+) -> Option<T> {
+    for node in nodes {
+        let patience = core.peers().within_reach(*node, CALL_ATTEMPT_TIMEOUT);
+        if let Ok(Ok(reply)) = core.peers().ask(*node, &request, patience).await
+            && let Some(answer) = take(reply)
+        {
+            return Some(answer);
+        }
+    }
+    None
+}
+
+/// Asks the leader until this replica has a vote, and the one before it has none any more.
+async fn join(core: &Core, replica: &Replica, member: Member) {
+    loop {
+        let voters = others_of(core, replica);
+        let reason = match ask_to_join(core, replica, &voters, Some(member.life)).await {
+            Ok((_, true)) => return,
+            Ok(_) => "the others have it, and this node does not have all of it yet".to_owned(),
+            // This replica may lead itself.
+            Err(reason) => match replica.handle().complete_own_vote(&core.peers().members()).await {
+                Ok(true) => return,
+                _ => reason,
+            },
+        };
+        wait(
+            replica,
+            format!("the store of this node was new, and it has no vote yet: {reason}"),
+        )
+        .await;
+        if core.is_removed() {
+            // Its own map says so, which may be old. If it is right, the others say no for as long as this node runs.
+            let _ = timeout(REMOVED_PAUSE, core.cluster.subscribe().changed()).await;
+        }
+    }
+}
+
+/// Forms a shard's group if this node is the one to do it: the first voter of the map, which differs from shard to shard, so that
+/// leadership begins spread over the nodes.
+async fn form(core: &Core, replica: &Replica) {
+    if replica.voters().first() != Some(&core.id()) {
+        return;
+    }
+    while replica.handle().stand() == Stand::Founds {
+        let others = look(core, replica).await;
+        if !others.hold.is_empty() {
+            return;
+        }
+        if others.silent.is_empty() && others.new.is_empty() {
+            // Fails only when the group has stopped, and then for good.
+            if let Err(error) = replica.handle().initialize(replica.voters()).await {
+                tracing::error!(shard = %replica.shard(), error, "the shard's group was not formed");
+            }
+            return;
+        }
+        wait(replica, others.missing()).await;
+    }
+}
+
+impl Others {
+    /// Whether this node knows no other one.
+    fn is_nobody(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn add(&mut self, node: NodeId, stand: Option<Stand>) {
+        match stand {
+            Some(Stand::New) => self.new.push(node),
+            Some(Stand::Founds) => self.found.push(node),
+            Some(Stand::Holds) => self.hold.push(node),
+            None => self.silent.push(node),
+        }
+    }
+
+    /// Who is waited for while nobody who answers holds anything.
+    fn missing(&self) -> String {
+        if self.silent.is_empty() {
+            return "core nodes are about to begin the cluster".to_owned();
+        }
+        format!(
+            "the store of this node is new, and a cluster begins only when all core nodes are there, as one may have data: start \
+             {}",
+            list(&self.silent, NAMED_MAX)
+        )
+    }
+
+    /// What is wrong while others hold data and take this replica in no more.
+    fn lost(&self, me: NodeId, reason: &str) -> String {
+        let mut empty = self.new.clone();
+        empty.push(me);
+        empty.sort();
+        let all = empty.len() + self.found.len() + self.hold.len() + self.older.len() + self.silent.len();
+        let (empty_list, hold) = (list(&empty, NAMED_MAX), list(&self.hold, NAMED_MAX));
+        if empty.len() > all / 2 {
+            return format!(
+                "a majority of the core nodes has lost its data ({empty_list}), and nothing begins anew while others have theirs \
+                 ({hold}): put the lost data folders back, or start all nodes on one copy (docs/operate/upgrade.md, \"Back to a copy\")"
+            );
+        }
+        format!("the store of this node is empty, and others have data ({hold}): {reason}")
+    }
+}
+
+fn others_of(core: &Core, replica: &Replica) -> Vec<NodeId> {
+    let nodes: BTreeSet<NodeId> = match core.cluster() {
+        Ok(_) => core.others(),
+        // The configuration may be older than the cluster: whoever connects is asked too.
+        Err(_) => replica
+            .voters()
+            .iter()
+            .copied()
+            .chain(core.peers().known())
+            .collect(),
+    };
+    nodes.into_iter().filter(|node| *node != core.id()).collect()
+}
+
+async fn look(core: &Core, replica: &Replica) -> Others {
+    let nodes = others_of(core, replica);
+    let asked = nodes.iter().map(|node| ask(core, replica, *node, RaftBody::Look));
+    let mut others = Others::default();
+    for (node, answer) in nodes.iter().zip(join_all(asked).await) {
+        match answer {
+            Ok(Some(RaftAnswer::Stands(stand))) => others.add(*node, Some(stand)),
+            Ok(None) => others.older.push(*node),
+            _ => others.add(*node, None),
+        }
+    }
+    others
+}
+
+/// Asks nodes for a place in the group, until one of them leads it.
+async fn ask_to_join(
+    core: &Core,
+    replica: &Replica,
+    nodes: &[NodeId],
+    life: Option<u16>,
+) -> Result<(u16, bool), String> {
+    let mut last = "none of them answers".to_owned();
+    for node in nodes {
+        match ask(core, replica, *node, RaftBody::Join { life }).await {
+            Ok(Some(RaftAnswer::Joins { life, votes })) => return Ok((life, votes)),
+            Ok(Some(RaftAnswer::Failed(reason))) | Err(reason) => last = reason,
+            Ok(None) => {
+                last = format!("core node {node} is of an older release, which does not do it: upgrade it")
+            }
+            Ok(_) => {}
+        }
+    }
+    Err(last)
+}
+
+/// What a node's replica answers; `None` if the node is of the first release.
+async fn ask(
+    core: &Core,
+    replica: &Replica,
+    node: NodeId,
+    body: RaftBody,
+) -> Result<Option<RaftAnswer>, String> {
+    let client = core.peers().rpc(node, VOTE_LANE).await;
+    let client = client.map_err(|error| error.to_string())?;
+    if client.version() < NEWEST_VERSION {
+        return Ok(None);
+    }
+    let patience = match &body {
+        RaftBody::Join { .. } => PROPOSE_TIMEOUT,
+        _ => CALL_ATTEMPT_TIMEOUT,
+    };
+    let request = RaftRequest {
+        shard: replica.shard(),
+        life: 0,
+        body,
+    };
+    let patience = core.peers().within_reach(node, patience);
+    let answer = client.call(request.encode(), patience).await;
+    let answer = answer.map_err(|error| error.to_string())?;
+    RaftAnswer::decode(&answer)
+        .map(Some)
+        .map_err(|error| error.to_string())
+}
+
+/// Says what a replica waits for, and waits before the others are asked again.
+async fn wait(replica: &Replica, what: String) {
+    if replica.handle().waits().as_ref() != Some(&what) {
+        tracing::info!(shard = %replica.shard(), "waits: {what}");
+        replica.handle().wait_for(Some(what));
+    }
+    sleep(NEWCOMER_PAUSE).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_waits_says_for_whom_and_what_to_do() {
+        let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
+        let one_away = Others {
+            new: nodes(&[2]),
+            silent: nodes(&[3]),
+            ..Others::default()
+        };
+        assert!(one_away.missing().ends_with("start 3"), "{}", one_away.missing());
+        let two_lost = Others {
+            new: nodes(&[2]),
+            hold: nodes(&[3]),
+            ..Others::default()
+        };
+        let text = two_lost.lost(NodeId(1), "nobody leads");
+        assert!(
+            text.contains("majority") && text.contains("(1, 2)") && text.contains("(3)"),
+            "{text}"
+        );
+        let one_lost = Others {
+            hold: nodes(&[2, 3]),
+            ..Others::default()
+        };
+        let text = one_lost.lost(NodeId(1), "nobody leads");
+        assert!(text.ends_with("others have data (2, 3): nobody leads"), "{text}");
+    }
+}

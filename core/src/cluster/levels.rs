@@ -1,0 +1,195 @@
+//! The level of the cluster: what all nodes know, and may therefore be stored and decided.
+//!
+//! It rises when an operator, or `throng up`, asks the leader of the meta shard for that and no node is of an older release or
+//! away ([`finish`]). Every core node first lets its folder hold what belongs to the level and takes no older node any more; only
+//! then is the level committed, in the meta shard, and the leaders of the others follow by themselves ([`follow`]). So whoever is
+//! interrupted in between has nothing that a node of the same release cannot go on with.
+
+mod edges;
+mod survey;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::{BUILD, NEWEST_VERSION, NodeVersions, PeerId, Refusal, versions_at};
+use throng_protocol::model::Level;
+use throng_raft_store::NodeStore;
+use throng_state::{Command, Reply};
+use throng_transport::{ClusterConnection, ClusterEndpoint};
+use tokio::time::sleep;
+
+use crate::core::Core;
+use crate::dispatch::unexpected;
+use crate::limits::{EDGES_KNOWN_MAX, RAISE_RETRY_PAUSE};
+use crate::shard::replica::Replica;
+
+use edges::{Connected, Edges};
+
+pub(crate) use survey::{finish, survey};
+
+/// The level of this node's folder, and who connects to it.
+#[derive(Debug)]
+pub(crate) struct Levels {
+    store: NodeStore,
+    endpoint: Arc<ClusterEndpoint>,
+    edges: Edges,
+    /// Nodes of other releases that were refused and have not been taken since.
+    refused: Mutex<BTreeSet<PeerId>>,
+}
+
+impl Levels {
+    /// For a node on its store and endpoint: takes no nodes that could not read what the store may hold.
+    pub fn new(store: NodeStore, endpoint: Arc<ClusterEndpoint>) -> Self {
+        endpoint.speak(versions_at(store.level()));
+        Self {
+            store,
+            endpoint,
+            edges: Edges::default(),
+            refused: Mutex::default(),
+        }
+    }
+
+    /// The store of this node.
+    pub fn store(&self) -> &NodeStore {
+        &self.store
+    }
+
+    /// Notes a peer that has connected, until what this returns is dropped.
+    pub fn connected<'a>(&'a self, connection: &'a ClusterConnection) -> Connected<'a> {
+        self.refused.lock().remove(&connection.peer());
+        let connected = self.edges.connected(connection);
+        // It may have settled its version before the folder's level rose, and come here after the others were looked through.
+        // Operators' tools of older releases go on.
+        if connection.peer() != PeerId::Admin {
+            edges::close_other(connection, versions_at(self.store.level()));
+        }
+        connected
+    }
+
+    /// Notes a node that is not taken, as it is of another release. Returns whether that is new.
+    pub fn refuses(&self, peer: PeerId) -> bool {
+        let mut refused = self.refused.lock();
+        refused.len() < EDGES_KNOWN_MAX && refused.insert(peer)
+    }
+
+    /// Lets the folder hold what belongs to a level, and takes no node any more that does not know it.
+    pub async fn hold(&self, level: Level) -> io::Result<()> {
+        if self.store.level() < level {
+            self.store.hold(level).await?;
+            tracing::info!(%level, "this folder may hold what belongs to a new level; older releases refuse it from now on");
+        }
+        let spoken = versions_at(self.store.level());
+        self.endpoint.speak(spoken);
+        self.edges.close_others(spoken);
+        Ok(())
+    }
+}
+
+impl Core {
+    /// The level of the cluster, as this node has it.
+    pub fn level(&self) -> Level {
+        self.cluster.current().map_or(Level::FIRST, |state| state.level)
+    }
+
+    /// What this node runs and knows of others.
+    pub fn versions(&self) -> NodeVersions {
+        let levels = self.replicas().filter_map(|replica| replica.level().ok());
+        NodeVersions {
+            node: self.id(),
+            build: BUILD.to_owned(),
+            wire: NEWEST_VERSION,
+            newest: Level::NEWEST.number(),
+            format: self.levels.store.level().number(),
+            level: levels.min().unwrap_or(Level::FIRST).number(),
+            edges: self.levels.edges.list(),
+        }
+    }
+}
+
+/// Holds the level of the cluster whenever that has risen, also where this node was not asked for it.
+pub(crate) async fn keep(core: Arc<Core>) {
+    let mut cluster = core.cluster.subscribe();
+    loop {
+        cluster.mark_unchanged();
+        while let Err(error) = core.levels.hold(core.level()).await {
+            tracing::error!(%error, "the folder's format could not be raised");
+            sleep(RAISE_RETRY_PAUSE).await;
+        }
+        if cluster.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Raises the level of a shard that this node leads.
+async fn raise(replica: &Replica, level: Level) -> Result<(), Refusal> {
+    let level = level.number();
+    match replica.propose(Command::Raise { level }).await? {
+        Reply::Done => Ok(()),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Raises the level of a shard to that of the cluster whenever this node leads it and it is below.
+pub(crate) async fn follow(core: Arc<Core>, replica: Arc<Replica>) {
+    let (mut cluster, mut leadership) = (core.cluster.subscribe(), replica.handle().watch_leadership());
+    loop {
+        cluster.mark_unchanged();
+        let leads = leadership.borrow_and_update().leads;
+        let level = core.level();
+        if leads && replica.level().is_ok_and(|own| own < level) {
+            match raise(&replica, level).await {
+                Ok(()) => {
+                    tracing::debug!(shard = %replica.shard(), %level, "the shard has taken the level over")
+                }
+                Err(refusal) => {
+                    tracing::debug!(shard = %replica.shard(), ?refusal, "the shard has not taken the level over yet");
+                    sleep(RAISE_RETRY_PAUSE).await;
+                    continue;
+                }
+            }
+        }
+        tokio::select! {
+            changed = cluster.changed() => if changed.is_err() { return },
+            changed = leadership.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use throng_protocol::cluster::FIRST_VERSION;
+    use throng_protocol::ids::{EdgeId, NodeId};
+    use throng_raft_store::SimDisk;
+    use throng_transport::ClusterTls;
+    use throng_transport::dev_ca::DevCa;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_older_edge_that_connects_while_the_level_rises_does_not_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(folder.path()).unwrap();
+        let bind = |peer| {
+            let files = ca.node(peer, "dev").unwrap();
+            let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
+            Arc::new(ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap())
+        };
+        let core = PeerId::Core(NodeId(1));
+        let (node, edge) = (bind(core), bind(PeerId::Edge(EdgeId(1))));
+        edge.speak(&[FIRST_VERSION]);
+        let store = NodeStore::in_memory(SimDisk::new(1).store());
+        let levels = Levels::new(store, Arc::clone(&node));
+        let accept = async { node.accept().await.unwrap().finish(Duration::from_secs(20)).await };
+        let (there, here) = tokio::join!(edge.connect(node.local_addr().unwrap(), core), accept);
+        let (there, here) = (there.unwrap(), here.unwrap());
+        levels.hold(Level::NEWEST).await.unwrap();
+        let _connected = levels.connected(&here);
+        assert!(here.is_closed());
+        there.closed().await;
+    }
+}

@@ -1,0 +1,277 @@
+//! What all nodes of a cluster run, who keeps its level from rising, and the rise.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use throng_protocol::cluster::{
+    Answer, ClusterVersions, EdgeVersions, FIRST_VERSION, HoldsBack, KnownNode, NodeRequest, NodeVersions,
+    PeerId, Refusal, Reply, Request, SECOND_LEVEL_SINCE, UpgradeReply, UpgradeRequest,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{EdgeId, NodeId};
+use throng_protocol::model::Level;
+use throng_protocol::placement::META_SHARD;
+
+use super::raise;
+use crate::cluster::peers::PeerError;
+use crate::core::Core;
+use crate::dispatch::refused;
+use crate::limits::CALL_ATTEMPT_TIMEOUT;
+
+/// What a core node has said, or why it has not.
+#[derive(Debug)]
+enum SurveyAnswer {
+    Versions(NodeVersions),
+    /// It does not know the question.
+    Older,
+    Nothing,
+}
+
+/// Asks all core nodes what they run and know. Edges in `without` keep nothing from rising while they are away.
+pub(crate) async fn survey(core: &Core, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
+    let cluster = core.cluster()?;
+    let nodes = cluster.map.nodes.iter().map(|node| node.id);
+    let asked = nodes.map(|node| async move {
+        let told = match node == core.id() {
+            true => SurveyAnswer::Versions(core.versions()),
+            false => look(core, node).await,
+        };
+        (node, told)
+    });
+    let told = join_all(asked).await;
+    Ok(judge(core.level(), told, without))
+}
+
+async fn look(core: &Core, node: NodeId) -> SurveyAnswer {
+    match ask(core, node, UpgradeRequest::Look).await {
+        Ok(Ok(Reply::Upgrade(UpgradeReply::Node(versions)))) => SurveyAnswer::Versions(versions),
+        Err(PeerError::Older(_)) => SurveyAnswer::Older,
+        _ => SurveyAnswer::Nothing,
+    }
+}
+
+async fn ask(core: &Core, node: NodeId, request: UpgradeRequest) -> Result<Answer, PeerError> {
+    let patience = core.peers().within_reach(node, CALL_ATTEMPT_TIMEOUT);
+    core.peers()
+        .ask(node, &Request::Node(NodeRequest::Upgrade(request)), patience)
+        .await
+}
+
+/// What is known of all nodes, and who keeps the level from rising.
+fn judge(level: Level, told: Vec<(NodeId, SurveyAnswer)>, without: &[EdgeId]) -> ClusterVersions {
+    let mut edges: BTreeMap<EdgeId, EdgeVersions> = BTreeMap::new();
+    // These say nothing of edges, which may be at them alone.
+    let has_older = told.iter().any(|(_, told)| matches!(told, SurveyAnswer::Older));
+    let mut nodes = Vec::new();
+    for (node, told) in told {
+        if let SurveyAnswer::Versions(versions) = &told {
+            versions.edges.iter().for_each(|edge| add(&mut edges, edge));
+        }
+        nodes.push(core_node(node, told));
+    }
+    nodes.extend(edges.into_values().map(|edge| {
+        let holds_back = match edge.connected {
+            true if edge.wire >= SECOND_LEVEL_SINCE => None,
+            true => Some(HoldsBack::Older),
+            false => (!has_older && !without.contains(&edge.edge)).then_some(HoldsBack::Away),
+        };
+        KnownNode {
+            peer: PeerId::Edge(edge.edge),
+            build: edge.build,
+            wire: Some(edge.wire),
+            format: None,
+            level: None,
+            holds_back,
+        }
+    }));
+    // The node that was asked may not have heard of the newest one yet.
+    let level = nodes
+        .iter()
+        .filter_map(|node| node.level)
+        .fold(level.number(), u16::max);
+    ClusterVersions {
+        level,
+        newest: Level::NEWEST.number(),
+        nodes,
+    }
+}
+
+/// Takes over what another core node knows of an edge: where it is connected counts, and there the oldest it speaks.
+fn add(edges: &mut BTreeMap<EdgeId, EdgeVersions>, found: &EdgeVersions) {
+    let known = edges.entry(found.edge).or_insert_with(|| found.clone());
+    let counts_more = match (found.connected, known.connected) {
+        (true, true) => found.wire < known.wire,
+        (now, before) => now && !before,
+    };
+    if counts_more {
+        known.clone_from(found);
+    }
+}
+
+fn core_node(node: NodeId, told: SurveyAnswer) -> KnownNode {
+    let unknown = KnownNode {
+        peer: PeerId::Core(node),
+        build: None,
+        wire: None,
+        format: None,
+        level: None,
+        holds_back: Some(HoldsBack::Away),
+    };
+    match told {
+        SurveyAnswer::Nothing => unknown,
+        SurveyAnswer::Older => KnownNode {
+            wire: Some(FIRST_VERSION),
+            holds_back: Some(HoldsBack::Older),
+            ..unknown
+        },
+        SurveyAnswer::Versions(versions) => KnownNode {
+            build: Some(versions.build),
+            wire: Some(versions.wire),
+            format: Some(versions.format),
+            level: Some(versions.level),
+            holds_back: (versions.newest < Level::NEWEST.number()).then_some(HoldsBack::Older),
+            ..unknown
+        },
+    }
+}
+
+/// Raises the level of the cluster if nobody keeps it from that; for the leader of the meta shard. Tells what all nodes run then.
+pub(crate) async fn finish(core: &Core, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
+    let meta = core.replica(META_SHARD)?;
+    meta.linearize().await?;
+    let seen = survey(core, without).await?;
+    let level = meta.level()?;
+    if level >= Level::NEWEST || seen.holding_back().next().is_some() {
+        // What this node has told itself of the cluster may be a moment older.
+        return Ok(ClusterVersions {
+            level: level.number(),
+            ..seen
+        });
+    }
+    let nodes = core
+        .cluster()?
+        .map
+        .nodes
+        .iter()
+        .map(|node| node.id)
+        .collect::<Vec<_>>();
+    let held = join_all(nodes.into_iter().map(|node| hold(core, node))).await;
+    if let Some(failure) = held.into_iter().find_map(Result::err) {
+        return Err(refused(Code::Unavailable, failure));
+    }
+    raise(&meta, Level::NEWEST).await?;
+    tracing::info!(level = %Level::NEWEST, "the cluster has a new level: nodes of older releases take no part any more");
+    Ok(ClusterVersions {
+        level: Level::NEWEST.number(),
+        ..seen
+    })
+}
+
+/// Has a core node hold the level, this one or another.
+async fn hold(core: &Core, node: NodeId) -> Result<(), String> {
+    if node == core.id() {
+        let held = core.levels.hold(Level::NEWEST).await;
+        return held.map_err(|error| {
+            format!("core node {node} cannot store what belongs to the new level: {error}")
+        });
+    }
+    let level = Level::NEWEST.number();
+    match ask(core, node, UpgradeRequest::Hold { level }).await {
+        Ok(Ok(Reply::Upgrade(UpgradeReply::Held))) => Ok(()),
+        Ok(Err(Refusal::Code { text, .. })) => Err(format!("core node {node}: {text}")),
+        Ok(other) => Err(format!("core node {node} answered something else: {other:?}")),
+        Err(error) => Err(format!("core node {node} cannot be reached: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn versions(node: u64, edges: &[(u64, u16, bool)]) -> SurveyAnswer {
+        let edge = |(id, wire, connected): &(u64, u16, bool)| EdgeVersions {
+            edge: EdgeId(*id),
+            build: None,
+            wire: *wire,
+            connected: *connected,
+        };
+        SurveyAnswer::Versions(NodeVersions {
+            node: NodeId(node),
+            build: "1.0.0".to_owned(),
+            wire: SECOND_LEVEL_SINCE,
+            newest: Level::NEWEST.number(),
+            format: 1,
+            level: 1,
+            edges: edges.iter().map(edge).collect(),
+        })
+    }
+
+    fn holding_back(told: [SurveyAnswer; 3], without: &[u64]) -> Vec<(PeerId, HoldsBack)> {
+        let told = (1..).map(NodeId).zip(told).collect();
+        let without: Vec<EdgeId> = without.iter().copied().map(EdgeId).collect();
+        judge(Level::FIRST, told, &without).holding_back().collect()
+    }
+
+    #[test]
+    fn nodes_that_are_older_or_away_hold_the_level_back() {
+        let (core, edge) = (|id| PeerId::Core(NodeId(id)), |id| PeerId::Edge(EdgeId(id)));
+        let all_new = [
+            versions(1, &[(1, 9, true)]),
+            versions(2, &[(1, 9, true)]),
+            versions(3, &[]),
+        ];
+        assert_eq!(holding_back(all_new, &[]), []);
+        let some = [
+            versions(1, &[(1, 1, true), (2, 9, false)]),
+            SurveyAnswer::Older,
+            SurveyAnswer::Nothing,
+        ];
+        assert_eq!(
+            holding_back(some, &[]),
+            [
+                (core(2), HoldsBack::Older),
+                (core(3), HoldsBack::Away),
+                (edge(1), HoldsBack::Older),
+            ],
+            "edge 2 may be at node 2"
+        );
+    }
+
+    #[test]
+    fn the_level_is_that_of_the_cluster_when_a_node_is_asked_that_has_not_taken_it_over() {
+        let mut ahead = versions(2, &[]);
+        if let SurveyAnswer::Versions(versions) = &mut ahead {
+            versions.level = 2;
+        }
+        let told = vec![(NodeId(1), versions(1, &[])), (NodeId(2), ahead)];
+        assert_eq!(judge(Level::FIRST, told, &[]).level, 2);
+    }
+
+    #[test]
+    fn an_edge_counts_where_it_is_connected_and_is_not_waited_for_when_that_is_said() {
+        // It was of the first release when node 1 saw it last, and has come back to node 2 alone.
+        let back = || {
+            [
+                versions(1, &[(1, 1, false)]),
+                versions(2, &[(1, 9, true)]),
+                versions(3, &[]),
+            ]
+        };
+        assert_eq!(holding_back(back(), &[]), []);
+        let gone = || {
+            [
+                versions(1, &[(1, 1, false), (2, 1, true)]),
+                versions(2, &[]),
+                versions(3, &[]),
+            ]
+        };
+        let edge = |id| PeerId::Edge(EdgeId(id));
+        let both = [(edge(1), HoldsBack::Away), (edge(2), HoldsBack::Older)];
+        assert_eq!(holding_back(gone(), &[]), both);
+        assert_eq!(
+            holding_back(gone(), &[1, 2]),
+            [both[1]],
+            "one that is there is not given up"
+        );
+    }
+}

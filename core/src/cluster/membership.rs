@@ -1,0 +1,198 @@
+//! Which core nodes the cluster has, and changing that while it serves.
+//!
+//! An operator asks the leader of the meta shard, which looks at all nodes, and commits a new map if nothing is in the way
+//! (`judge.rs`). Everything else follows from the map: the replicas of a new node ask for a vote (`newcomer.rs`), and the leaders of
+//! the shards take votes from nodes that the map has no more (`follow.rs`). So there is nothing that an interrupted change could leave
+//! half done.
+
+mod plan;
+mod reconcile;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use throng_protocol::cluster::{
+    Answer, NewNode, NodeGroups, NodeRequest, NodesChange, NodesReply, NodesRequest, Refusal, Reply, Request,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::model::Level;
+use throng_protocol::placement::{ClusterMap, META_SHARD};
+use throng_raft_store::wire::Stand;
+use throng_state::command::{Command, MetaCommand};
+use throng_state::{Reply as StateReply, query};
+
+use crate::core::Core;
+use crate::dispatch::{refused, unexpected};
+use crate::limits::CALL_ATTEMPT_TIMEOUT;
+use crate::node::hand_over;
+use crate::shard::replica::Replica;
+
+pub(crate) use reconcile::{follow, watch};
+
+use plan::{Newcomer, Seen};
+
+/// Answers what is asked of the nodes of the cluster.
+pub(crate) async fn answer(core: &Core, request: NodesRequest) -> Answer {
+    let reply = match request {
+        NodesRequest::Look => NodesReply::Node(groups(core)),
+        NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_map(core).await?.version),
+        NodesRequest::Drain => NodesReply::Drained(drain(core).await),
+        NodesRequest::Survey => {
+            let map = confirmed_map(core).await?;
+            NodesReply::Cluster(survey(core, map).await.report())
+        }
+        NodesRequest::Change {
+            change,
+            dry_run,
+            force,
+        } => alter(core, &change, dry_run, force).await?,
+    };
+    Ok(Reply::Nodes(reply))
+}
+
+/// The map, as a quorum has it; refused where another node leads the meta shard.
+async fn confirmed_map(core: &Core) -> Result<ClusterMap, Refusal> {
+    let meta = core.replica(META_SHARD)?;
+    meta.linearize().await?;
+    let map = meta.read(query::cluster_map)?;
+    map.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
+}
+
+/// The version of the map as the leader of the meta shard has it.
+async fn newest_version(core: &Core) -> Option<u64> {
+    let leader = core.known_leader(META_SHARD)?;
+    if leader == core.id() {
+        return confirmed_map(core).await.ok().map(|map| map.version);
+    }
+    let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
+    let patience = core.peers().within_reach(leader, CALL_ATTEMPT_TIMEOUT);
+    match core.peers().ask(leader, &request, patience).await {
+        Ok(Ok(Reply::Nodes(NodesReply::MapVersion(version)))) => Some(version),
+        _ => None,
+    }
+}
+
+fn groups(core: &Core) -> NodeGroups {
+    let holds = |stand| stand == Stand::Holds;
+    let takes_part =
+        |replica: &Arc<Replica>| replica.handle().waits().is_none() && replica.failure().is_none();
+    NodeGroups {
+        takes_part: core.replicas().all(takes_part),
+        holds: core.replicas().any(|replica| holds(replica.handle().stand())),
+        groups: core
+            .replicas()
+            .filter_map(|replica| replica.handle().members())
+            .collect(),
+    }
+}
+
+/// Looks at all nodes of a map, and at those that have votes without being in it.
+async fn survey(core: &Core, map: ClusterMap) -> Seen {
+    let mut nodes = look_at(core, map.nodes.iter().map(|node| node.id)).await;
+    let seen = Seen { map, nodes };
+    let others: Vec<NodeId> = seen.voters().filter(|node| !seen.map.has(*node)).collect();
+    nodes = look_at(core, others).await;
+    Seen {
+        nodes: seen.nodes.into_iter().chain(nodes).collect(),
+        ..seen
+    }
+}
+
+async fn look_at(
+    core: &Core,
+    nodes: impl IntoIterator<Item = NodeId>,
+) -> BTreeMap<NodeId, Option<NodeGroups>> {
+    let asked = nodes.into_iter().map(|node| async move {
+        if node == core.id() {
+            return (node, Some(groups(core)));
+        }
+        let patience = core.peers().within_reach(node, CALL_ATTEMPT_TIMEOUT);
+        let answer = core.peers().ask(node, &look(), patience).await;
+        (node, answer.ok().and_then(told))
+    });
+    join_all(asked).await.into_iter().collect()
+}
+
+fn look() -> Request {
+    Request::Node(NodeRequest::Nodes(NodesRequest::Look))
+}
+
+fn told(answer: Answer) -> Option<NodeGroups> {
+    match answer {
+        Ok(Reply::Nodes(NodesReply::Node(groups))) => Some(groups),
+        _ => None,
+    }
+}
+
+/// Commits another map, unless something is in the way.
+async fn alter(core: &Core, change: &NodesChange, dry_run: bool, force: bool) -> Result<NodesReply, Refusal> {
+    let map = confirmed_map(core).await?;
+    let newcomer = match change {
+        NodesChange::Add(new) | NodesChange::Replace { new, .. } if !map.has(new.node) => {
+            look_at_newcomer(core, new).await
+        }
+        _ => Newcomer::Silent("nobody has asked it".to_owned()),
+    };
+    let seen = survey(core, map).await;
+    if core.replica(META_SHARD)?.level()? == Level::FIRST {
+        return Ok(NodesReply::Hindered(plan::older()));
+    }
+    let map = match seen.judge(change, &newcomer, force) {
+        Ok(Some(map)) => map,
+        Ok(None) => return Ok(NodesReply::Cluster(seen.report())),
+        Err(hindrance) => return Ok(NodesReply::Hindered(hindrance)),
+    };
+    if dry_run {
+        return Ok(NodesReply::Cluster(seen.report()));
+    }
+    let command = MetaCommand::PutMap { map: map.clone() };
+    match core.replica(META_SHARD)?.propose(Command::Meta(command)).await {
+        Ok(StateReply::Done) => {}
+        Ok(other) => return Err(unexpected(&other)),
+        // Another map has come since this one was read.
+        Err(Refusal::Code {
+            code: Code::InvalidField,
+            ..
+        }) => return Ok(NodesReply::Hindered(plan::overtaken())),
+        Err(refusal) => return Err(refusal),
+    }
+    tracing::info!(
+        ?change,
+        version = map.version,
+        "an operator has changed which core nodes there are"
+    );
+    Ok(NodesReply::Cluster(Seen { map, ..seen }.report()))
+}
+
+/// Looks at a node that is in no map, where an operator says that it is.
+async fn look_at_newcomer(core: &Core, new: &NewNode) -> Newcomer {
+    let answer = core
+        .peers()
+        .ask_at(new.node, &new.address, &look(), CALL_ATTEMPT_TIMEOUT * 2)
+        .await;
+    match answer {
+        Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Newcomer::Answers(groups),
+        Ok(other) => Newcomer::Silent(format!("it answers something else: {other:?}")),
+        Err(error) => Newcomer::Silent(error.to_string()),
+    }
+}
+
+/// Has this node lead nothing until it is started again. Returns the shards that nobody has taken.
+async fn drain(core: &Core) -> Vec<ShardId> {
+    core.rest();
+    let leaving = core.peers().watch_leaving();
+    let handed = core
+        .replicas()
+        .map(|replica| hand_over(core, replica, leaving.clone()));
+    let offers: usize = join_all(handed).await.into_iter().sum();
+    tracing::info!(
+        offers,
+        "an operator has drained this node: it leads nothing until it is started again"
+    );
+    let led = core
+        .replicas()
+        .filter(|replica| replica.handle().leadership().leads);
+    led.map(|replica| replica.shard()).collect()
+}

@@ -1,0 +1,527 @@
+//! Whether a change of the nodes can be made now, and what to do first if not. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use throng_protocol::cluster::{
+    ClusterNodes, GroupMembers, Hindrance, NewNode, NodeGroups, NodeStanding, NodesChange,
+};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{ClusterMap, NodeInfo};
+use throng_raft_store::NODE_MAX;
+
+use crate::node::readiness::{NAMED_MAX, list};
+
+/// The map, and what nodes say of their groups; `None` for those that do not answer.
+#[derive(Debug, Clone)]
+pub(super) struct Seen {
+    pub map: ClusterMap,
+    pub nodes: BTreeMap<NodeId, Option<NodeGroups>>,
+}
+
+/// A node that is to come, as it was found.
+#[derive(Debug)]
+pub(super) enum Newcomer {
+    Answers(NodeGroups),
+    /// It does not, for this reason.
+    Silent(String),
+}
+
+/// The new map; `None` where it is as wanted already.
+type Judged = Result<Option<ClusterMap>, Hindrance>;
+
+fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
+    Hindrance {
+        what: what.into(),
+        next: next.into(),
+    }
+}
+
+/// Nodes of the first release know no members but those that a group began with.
+pub(super) fn older() -> Hindrance {
+    hindrance(
+        "the last upgrade of the cluster is not finished, and older releases cannot do this",
+        "finish it with `throng ctl upgrade finish`",
+    )
+}
+
+/// Two operators change the nodes at once.
+pub(super) fn overtaken() -> Hindrance {
+    hindrance(
+        "somebody else has changed the core nodes in this moment",
+        "see what they did with `throng ctl node list`, and ask again if it is still wanted",
+    )
+}
+
+/// The least number of nodes that is more than half.
+fn majority(nodes: usize) -> usize {
+    nodes / 2 + 1
+}
+
+/// How many nodes may fail.
+fn spare(nodes: usize) -> usize {
+    nodes.saturating_sub(1) / 2
+}
+
+impl Seen {
+    /// What the leader of each shard says of its group.
+    fn groups(&self) -> BTreeMap<ShardId, &GroupMembers> {
+        let mut groups: BTreeMap<ShardId, &GroupMembers> = BTreeMap::new();
+        let told = self.nodes.values().flatten().flat_map(|node| &node.groups);
+        for group in told.filter(|group| group.leads) {
+            // One that was replaced may not know it yet.
+            let known = groups.entry(group.shard).or_insert(group);
+            if group.term > known.term {
+                *known = group;
+            }
+        }
+        groups
+    }
+
+    /// All nodes that have a vote in some shard.
+    pub fn voters(&self) -> impl Iterator<Item = NodeId> + use<> {
+        let groups = self.groups();
+        let voters: BTreeSet<NodeId> = groups
+            .values()
+            .flat_map(|group| group.voters.iter().copied())
+            .collect();
+        voters.into_iter()
+    }
+
+    /// What operators are told.
+    pub fn report(&self) -> ClusterNodes {
+        let groups = self.groups();
+        let count = |node: NodeId, counts: &dyn Fn(&GroupMembers, NodeId) -> bool| {
+            let counted = groups.values().filter(|group| counts(group, node)).count();
+            u32::try_from(counted).unwrap_or(u32::MAX)
+        };
+        let leads = |node: NodeId| {
+            let told = self.nodes.get(&node).and_then(Option::as_ref);
+            let led = |group: &&&GroupMembers| told.is_some_and(|told| told.groups.contains(group));
+            u32::try_from(groups.values().filter(led).count()).unwrap_or(u32::MAX)
+        };
+        let nodes: BTreeSet<NodeId> = self
+            .map
+            .nodes
+            .iter()
+            .map(|node| node.id)
+            .chain(self.voters())
+            .collect();
+        let standing = |node: NodeId| NodeStanding {
+            node,
+            address: self.map.node(node).map(|info| info.address.clone()),
+            answers: matches!(self.nodes.get(&node), Some(Some(_))),
+            takes_part: self.silent(&[node]).is_empty(),
+            votes: count(node, &|group, node| group.voters.contains(&node)),
+            leads: leads(node),
+        };
+        ClusterNodes {
+            version: self.map.version,
+            shards: u32::try_from(self.map.shards.len()).unwrap_or(u32::MAX),
+            nodes: nodes.into_iter().map(standing).collect(),
+        }
+    }
+
+    /// The map after a change, or what is in its way.
+    pub fn judge(&self, change: &NodesChange, newcomer: &Newcomer, force: bool) -> Judged {
+        match change {
+            NodesChange::Add(new) => self.add(new, newcomer),
+            NodesChange::Replace { old, new } => self.replace(*old, new, newcomer),
+            NodesChange::Remove(node) => self.remove(*node, force),
+        }
+    }
+
+    fn add(&self, new: &NewNode, newcomer: &Newcomer) -> Judged {
+        if self.map.has(new.node) {
+            return Ok(None);
+        }
+        self.is_settled(None)?;
+        let silent = self.silent(&self.ids());
+        if !silent.is_empty() {
+            return Err(hindrance(
+                format!(
+                    "{} cannot decide now, as they do not answer or lack data, and with one node more a majority is harder to reach",
+                    named(&silent)
+                ),
+                "start them and wait until they are ready, or put the new node in the place of one: `throng ctl node replace`",
+            ));
+        }
+        can_come(new, newcomer)?;
+        Ok(Some(self.with(Some(new), None)))
+    }
+
+    fn replace(&self, old: NodeId, new: &NewNode, newcomer: &Newcomer) -> Judged {
+        if !self.map.has(old) {
+            return match self.map.has(new.node) {
+                true => Ok(None),
+                false => Err(self.unknown(old)),
+            };
+        }
+        if self.map.has(new.node) {
+            return Err(hindrance(
+                format!("core-{} is one of the cluster already", new.node),
+                "name a new node, or remove the old one: `throng ctl node remove`",
+            ));
+        }
+        if self.map.nodes.len() == 1 {
+            return Err(hindrance(
+                format!("core-{old} is the only core node, and has all the data"),
+                format!(
+                    "add core-{0} first, and then remove core-{old}: `throng ctl node add {0}`",
+                    new.node
+                ),
+            ));
+        }
+        // Whoever was to come and did not may be replaced itself.
+        self.is_settled(Some(old))?;
+        self.can_decide(&self.ids())?;
+        can_come(new, newcomer)?;
+        Ok(Some(self.with(Some(new), Some(old))))
+    }
+
+    fn remove(&self, node: NodeId, force: bool) -> Judged {
+        if !self.map.has(node) {
+            return Ok(None);
+        }
+        let stay: Vec<NodeId> = self.ids().into_iter().filter(|id| *id != node).collect();
+        if stay.is_empty() {
+            return Err(hindrance(
+                "it is the only core node, and has all the data",
+                "add another one first",
+            ));
+        }
+        self.is_settled(Some(node))?;
+        self.can_decide(&self.ids())?;
+        self.can_decide(&stay)?;
+        let (before, after) = (spare(self.map.nodes.len()), spare(stay.len()));
+        if after == 0 && before > 0 && !force {
+            return Err(hindrance(
+                format!(
+                    "with {} core nodes the cluster bears the loss of none",
+                    stay.len()
+                ),
+                "add a node first, or put a new one in its place with `throng ctl node replace`; --force removes it all the same",
+            ));
+        }
+        Ok(Some(self.with(None, Some(node))))
+    }
+
+    fn ids(&self) -> Vec<NodeId> {
+        self.map.nodes.iter().map(|node| node.id).collect()
+    }
+
+    /// Those of some nodes on which nobody can count: they do not answer, or do not have all of their data yet.
+    fn silent(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let takes_part = |told: &NodeGroups| told.takes_part;
+        let answers = |node: &NodeId| {
+            self.nodes
+                .get(node)
+                .and_then(Option::as_ref)
+                .is_some_and(takes_part)
+        };
+        nodes.iter().copied().filter(|node| !answers(node)).collect()
+    }
+
+    fn unknown(&self, node: NodeId) -> Hindrance {
+        hindrance(
+            format!("the cluster has no core-{node}, only {}", named(&self.ids())),
+            "name one of these",
+        )
+    }
+
+    /// Whether the groups are as the map says, apart from what concerns one node.
+    fn is_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
+        let report = self.report();
+        let groups = self.groups();
+        let unled: Vec<ShardId> = self
+            .map
+            .shards
+            .iter()
+            .map(|shard| shard.id)
+            .filter(|id| !groups.contains_key(id))
+            .collect();
+        if !unled.is_empty() {
+            return Err(hindrance(
+                format!(
+                    "nobody leads {} of {} shards now ({})",
+                    unled.len(),
+                    report.shards,
+                    list(&unled, NAMED_MAX)
+                ),
+                "wait for a moment; if that lasts, `throng ctl status` says what to do",
+            ));
+        }
+        // Where one was to come in the place of another and did not, that one still has its votes.
+        let never_came = report
+            .changing()
+            .any(|node| Some(node.node) == except && node.address.is_some());
+        let matters =
+            |node: &&NodeStanding| Some(node.node) != except && !(never_came && node.address.is_none());
+        let changing = report.changing().find(matters);
+        match changing {
+            None => Ok(()),
+            Some(NodeStanding {
+                node,
+                votes,
+                address,
+                answers,
+                ..
+            }) => {
+                let (shards, goes) = (report.shards, if address.is_some() { "comes" } else { "goes" });
+                let next = match *answers || address.is_none() {
+                    true => "wait until that is over: `throng ctl node list` shows it".to_owned(),
+                    false => format!(
+                        "start core-{node}, which does not answer; or give it up with `throng ctl node remove`"
+                    ),
+                };
+                Err(hindrance(
+                    format!("core-{node} still {goes}: it has a vote in {votes} of {shards} shards"),
+                    next,
+                ))
+            }
+        }
+    }
+
+    /// Whether more than half of some nodes answer.
+    fn can_decide(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
+        let silent = self.silent(nodes);
+        let (answer, needed) = (nodes.len() - silent.len(), majority(nodes.len()));
+        if answer >= needed {
+            return Ok(());
+        }
+        Err(hindrance(
+            format!(
+                "{} cannot decide now, as they do not answer or lack data: of {} only {answer} would be left, and {needed} are needed",
+                named(&silent),
+                named(nodes)
+            ),
+            "start these first and wait until they are ready, or replace them",
+        ))
+    }
+
+    fn with(&self, new: Option<&NewNode>, old: Option<NodeId>) -> ClusterMap {
+        let stay = self.map.nodes.iter().filter(|node| Some(node.id) != old).cloned();
+        let new = new.map(|new| NodeInfo {
+            id: new.node,
+            address: new.address.clone(),
+        });
+        self.map.with_nodes(stay.chain(new).collect())
+    }
+}
+
+/// Whether a new node is there and has nothing yet.
+fn can_come(new: &NewNode, newcomer: &Newcomer) -> Result<(), Hindrance> {
+    let node = new.node;
+    if node > NODE_MAX {
+        return Err(hindrance(
+            format!("core nodes have ids up to {NODE_MAX}"),
+            "choose a smaller one",
+        ));
+    }
+    match newcomer {
+        Newcomer::Silent(why) => Err(hindrance(
+            format!("core-{node} does not answer at {}: {why}", new.address),
+            "start it first, with all core nodes and itself in its `nodes`: it waits until it is added",
+        )),
+        Newcomer::Answers(groups) if groups.holds => Err(hindrance(
+            format!("core-{node} has data already"),
+            "start it on an empty folder: it gets its data from the others",
+        )),
+        Newcomer::Answers(_) => Ok(()),
+    }
+}
+
+fn named(nodes: &[NodeId]) -> String {
+    let names: Vec<String> = nodes.iter().map(|node| format!("core-{node}")).collect();
+    list(&names, NAMED_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(id: u64) -> NewNode {
+        NewNode {
+            node: NodeId(id),
+            address: format!("core-{id}:1"),
+        }
+    }
+
+    fn info(id: u64) -> NodeInfo {
+        NodeInfo {
+            id: NodeId(id),
+            address: at(id).address,
+        }
+    }
+
+    fn groups(voters: &[u64], leads: bool) -> NodeGroups {
+        let group = |shard| GroupMembers {
+            shard: ShardId(shard),
+            term: 1,
+            leads,
+            voters: voters.iter().copied().map(NodeId).collect(),
+            is_changing: false,
+        };
+        NodeGroups {
+            takes_part: true,
+            holds: !voters.is_empty(),
+            groups: [0, 1, 101].map(group).into(),
+        }
+    }
+
+    /// A cluster of `nodes` in the map, of which the first leads all shards with these voters, and some do not answer.
+    fn seen(nodes: &[u64], voters: &[u64], silent: &[u64]) -> Seen {
+        let leader = nodes.iter().find(|id| !silent.contains(id));
+        let all: BTreeSet<u64> = nodes.iter().chain(voters).copied().collect();
+        let told = |id: u64| (!silent.contains(&id)).then(|| groups(voters, Some(&id) == leader));
+        Seen {
+            map: ClusterMap::initial(nodes.iter().copied().map(info).collect(), (1, 1, 0), nodes.len()),
+            nodes: all.into_iter().map(|id| (NodeId(id), told(id))).collect(),
+        }
+    }
+
+    fn new() -> Newcomer {
+        Newcomer::Answers(groups(&[], false))
+    }
+
+    fn ids(map: &ClusterMap) -> Vec<u64> {
+        map.nodes.iter().map(|node| node.id.0).collect()
+    }
+
+    #[test]
+    fn nodes_come_and_go_where_nothing_is_in_the_way() {
+        let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
+        let judged = |seen: &Seen, change| {
+            let map = seen.judge(&change, &new(), false).unwrap()?;
+            assert!(map.version > seen.map.version);
+            assert!(
+                map.shards
+                    .iter()
+                    .all(|shard| shard.voters.len() == map.nodes.len())
+            );
+            Some(ids(&map))
+        };
+        assert_eq!(judged(&three, NodesChange::Add(at(4))), Some(vec![1, 2, 3, 4]));
+        assert_eq!(judged(&three, NodesChange::Add(at(3))), None, "it is there");
+        let one_dead = seen(&[1, 2, 3], &[1, 2, 3], &[3]);
+        let replace = |old, new| NodesChange::Replace {
+            old: NodeId(old),
+            new: at(new),
+        };
+        assert_eq!(judged(&one_dead, replace(3, 4)), Some(vec![1, 2, 4]));
+        let five = seen(&[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5], &[4, 5]);
+        assert_eq!(
+            judged(&five, NodesChange::Remove(NodeId(5))),
+            Some(vec![1, 2, 3, 4])
+        );
+        // Asked again, while the groups still know the old one.
+        let replaced = seen(&[1, 2, 4], &[1, 2, 3], &[3]);
+        assert_eq!(judged(&replaced, replace(3, 4)), None);
+        // Whoever was to come never does, and goes again.
+        let never = seen(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
+        assert_eq!(
+            judged(&never, NodesChange::Remove(NodeId(4))),
+            Some(vec![1, 2, 3])
+        );
+        // The same where it was to come in the place of another, which is dead.
+        let never = seen(&[1, 2, 4], &[1, 2, 3], &[3, 4]);
+        assert_eq!(judged(&never, replace(4, 5)), Some(vec![1, 2, 5]));
+    }
+
+    /// Expects that a change is refused, with these words in what is told and in what is to be done.
+    fn refused(seen: &Seen, change: &NodesChange, newcomer: &Newcomer, what: &str, next: &str) {
+        let hindrance = seen.judge(change, newcomer, false).expect_err(what);
+        assert!(
+            hindrance.what.contains(what) && hindrance.next.contains(next),
+            "{hindrance:?}"
+        );
+    }
+
+    #[test]
+    fn a_node_that_cannot_come_yet_is_refused_with_what_to_do_first() {
+        let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
+        let add = |id| NodesChange::Add(at(id));
+        let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[2]);
+        refused(&one_away, &add(4), &new(), "core-2 cannot decide", "replace");
+        let silent = Newcomer::Silent("no answer".to_owned());
+        refused(
+            &three,
+            &add(4),
+            &silent,
+            "does not answer at core-4:1",
+            "start it first",
+        );
+        let full = Newcomer::Answers(groups(&[1], false));
+        refused(&three, &add(4), &full, "has data already", "empty folder");
+        let comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[]);
+        refused(&comes, &add(5), &new(), "core-4 still comes", "node list");
+        let alone = seen(&[1], &[1], &[]);
+        let replace = NodesChange::Replace {
+            old: NodeId(1),
+            new: at(2),
+        };
+        refused(
+            &alone,
+            &replace,
+            &new(),
+            "has all the data",
+            "`throng ctl node add 2`",
+        );
+        let mut refills = three.clone();
+        let told = refills.nodes.get_mut(&NodeId(3)).and_then(Option::as_mut);
+        told.unwrap().takes_part = false;
+        refused(
+            &refills,
+            &add(4),
+            &new(),
+            "core-3 cannot decide",
+            "wait until they are ready",
+        );
+        let never_comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
+        refused(
+            &never_comes,
+            &add(5),
+            &new(),
+            "core-4 still comes",
+            "start core-4",
+        );
+        let goes = seen(&[1, 2, 3], &[1, 2, 3, 4], &[]);
+        refused(&goes, &add(5), &new(), "core-4 still goes", "node list");
+        let old = NodeId(1);
+        refused(
+            &three,
+            &NodesChange::Replace { old, new: at(2) },
+            &new(),
+            "already",
+            "remove",
+        );
+    }
+
+    #[test]
+    fn a_node_goes_only_if_the_others_can_decide() {
+        let remove = |id| NodesChange::Remove(NodeId(id));
+        let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
+        refused(
+            &three,
+            &remove(3),
+            &new(),
+            "bears the loss of none",
+            "add a node first",
+        );
+        let forced = three.judge(&remove(3), &new(), true).unwrap().unwrap();
+        assert_eq!(ids(&forced), [1, 2]);
+        refused(
+            &seen(&[1], &[1], &[]),
+            &remove(1),
+            &new(),
+            "only core node",
+            "add another",
+        );
+        // Of the two that stay only one would answer.
+        let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[3]);
+        refused(&one_away, &remove(2), &new(), "core-3 cannot decide", "replace");
+        let of_four = seen(&[1, 2, 3, 4], &[1, 2, 3, 4], &[4]);
+        assert!(of_four.judge(&remove(3), &new(), false).is_ok());
+        // Asked again after it has gone.
+        assert_eq!(three.judge(&remove(7), &new(), false), Ok(None));
+    }
+}

@@ -1,0 +1,169 @@
+//! Which core nodes are to lead shards, where the operator has a wish.
+//!
+//! Wherever a leader is, each message of its shard goes there first, and from there to a quorum: one in a far region costs
+//! everybody else two oceans for an ack. So a leader hands its shards to nodes that are preferred to its own, when these have
+//! been there for a while and have all of the log ([`balancer`]). Without a wish nothing moves.
+
+mod backoff;
+mod balancer;
+mod transfer;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::ids::{NodeId, Region};
+
+use crate::limits::LEADER_QUIET;
+
+pub(crate) use balancer::run;
+pub(crate) use transfer::hand_over;
+
+/// Which nodes are to lead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Leaders {
+    /// Regions and nodes, the first to lead first; nodes that are not named come last. If it is empty, leaders stay where they
+    /// are.
+    pub prefer: Vec<Preferred>,
+    /// The region of each core node that has one.
+    pub regions: BTreeMap<NodeId, Region>,
+    /// Milliseconds for which a shard and the node that gets it must have been quiet: half a minute, but in tests.
+    pub quiet_ms: u64,
+}
+
+/// A region whose nodes are to lead, or a single node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, expecting = "a region, as \"eu\", or the id of a core node, as 2")]
+pub enum Preferred {
+    /// A core node.
+    Node(NodeId),
+    /// All core nodes of a region.
+    Region(Region),
+}
+
+impl fmt::Display for Preferred {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(node) => write!(f, "core node {node}"),
+            Self::Region(region) => write!(f, "region {region}"),
+        }
+    }
+}
+
+impl Default for Leaders {
+    fn default() -> Self {
+        Self {
+            prefer: Vec::new(),
+            regions: BTreeMap::new(),
+            quiet_ms: u64::try_from(LEADER_QUIET.as_millis()).unwrap_or(u64::MAX),
+        }
+    }
+}
+
+impl Leaders {
+    /// How many others a node comes after: the place in `prefer` of what names it first.
+    pub(crate) fn rank(&self, node: NodeId) -> usize {
+        let region = self.regions.get(&node);
+        let names = |preferred: &Preferred| match preferred {
+            Preferred::Node(named) => *named == node,
+            Preferred::Region(named) => Some(named) == region,
+        };
+        self.prefer.iter().position(names).unwrap_or(self.prefer.len())
+    }
+
+    /// The voter that is to lead a shard rather than the one that does, among those that can. Of several that are liked alike
+    /// it is the first in the order of the shard's voters, which differs from shard to shard and so spreads them.
+    pub(crate) fn better(
+        &self,
+        leader: NodeId,
+        voters: &[NodeId],
+        can: impl Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
+        let others = voters.iter().copied().filter(|node| can(*node));
+        let best = others.min_by_key(|node| self.rank(*node))?;
+        (self.rank(best) < self.rank(leader)).then_some(best)
+    }
+
+    /// Refuses to prefer what is not there.
+    pub(crate) fn check(&self, nodes: &[NodeId]) -> Result<(), String> {
+        let is_there = |preferred: &&Preferred| match preferred {
+            Preferred::Node(node) => nodes.contains(node),
+            Preferred::Region(region) => nodes.iter().any(|node| self.regions.get(node) == Some(region)),
+        };
+        match self.prefer.iter().find(|preferred| !is_there(preferred)) {
+            Some(Preferred::Node(node)) => Err(format!(
+                "leaders.prefer names core node {node}, which `nodes` does not have"
+            )),
+            Some(Preferred::Region(region)) => Err(format!(
+                "leaders.prefer names the region {region:?}, and no core node has it: give it to entries of `nodes`",
+                region = region.as_str()
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn region(name: &str) -> Region {
+        Region::new(name).unwrap()
+    }
+
+    /// Nodes 1 and 2 in eu, 3 in us, 4 nowhere.
+    fn leaders(prefer: &[Preferred]) -> Leaders {
+        let regions = [(1, "eu"), (2, "eu"), (3, "us")];
+        Leaders {
+            prefer: prefer.to_vec(),
+            regions: regions
+                .into_iter()
+                .map(|(id, name)| (NodeId(id), region(name)))
+                .collect(),
+            ..Leaders::default()
+        }
+    }
+
+    #[test]
+    fn a_shard_goes_to_the_first_that_is_preferred_and_can() {
+        let voters = [4, 2, 1, 3].map(NodeId);
+        let better = |leaders: &Leaders, leader, away: &[u64]| {
+            let can = |node: NodeId| !away.contains(&node.0);
+            leaders.better(NodeId(leader), &voters, can).map(|node| node.0)
+        };
+        let eu_then_4 = leaders(&[Preferred::Region(region("eu")), Preferred::Node(NodeId(4))]);
+        assert_eq!(
+            better(&eu_then_4, 3, &[]),
+            Some(2),
+            "the first voter of two alike"
+        );
+        assert_eq!(better(&eu_then_4, 3, &[2]), Some(1));
+        assert_eq!(better(&eu_then_4, 3, &[1, 2]), Some(4));
+        assert_eq!(better(&eu_then_4, 3, &[1, 2, 4]), None);
+        assert_eq!(better(&eu_then_4, 4, &[]), Some(2));
+        assert_eq!(better(&eu_then_4, 4, &[1, 2]), None, "node 3 is named nowhere");
+        assert_eq!(better(&eu_then_4, 1, &[]), None, "node 2 is liked alike");
+        let node_1_first = leaders(&[Preferred::Node(NodeId(1)), Preferred::Region(region("eu"))]);
+        assert_eq!(better(&node_1_first, 2, &[]), Some(1));
+        assert_eq!(better(&leaders(&[]), 3, &[]), None, "nobody has a wish");
+    }
+
+    #[test]
+    fn what_is_preferred_has_to_be_there() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let check = |prefer| leaders(&[prefer]).check(&nodes);
+        assert_eq!(check(Preferred::Region(region("us"))), Ok(()));
+        assert_eq!(check(Preferred::Node(NodeId(3))), Ok(()));
+        let unknown = check(Preferred::Region(region("EU"))).unwrap_err();
+        assert!(
+            unknown.contains("the region \"EU\", and no core node has it"),
+            "{unknown}"
+        );
+        assert!(
+            check(Preferred::Node(NodeId(4)))
+                .unwrap_err()
+                .contains("core node 4")
+        );
+    }
+}

@@ -1,0 +1,180 @@
+//! Whether the timings of elections fit the distances between nodes.
+//!
+//! A round trip is a part of each of these times. Where too little is left, a leader loses its lease to a late packet, and
+//! its shard waits for an election though nothing is wrong. So a node looks at its round trips to the others for some minutes,
+//! and says which timings would fit if its own do not.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::TooFar;
+use throng_protocol::ids::NodeId;
+use throng_raft_store::ShardTiming;
+
+use crate::node::config::Timings;
+
+/// Round trips that are kept of each node: five minutes of one whenever clocks are compared.
+const KEPT_MAX: usize = 150;
+
+/// Fewer than these, three minutes, say nothing yet: a node that catches up keeps the ways to it busy.
+const KEPT_MIN: usize = 90;
+
+/// The round trips to the other nodes in the last minutes.
+#[derive(Debug)]
+pub(crate) struct Distances {
+    timing: ShardTiming,
+    seen: Mutex<Seen>,
+}
+
+#[derive(Debug, Default)]
+struct Seen {
+    round_trips: BTreeMap<NodeId, VecDeque<Duration>>,
+    too_far: Option<TooFar>,
+}
+
+impl Distances {
+    pub fn new(timing: ShardTiming) -> Self {
+        Self {
+            timing,
+            seen: Mutex::default(),
+        }
+    }
+
+    /// Takes the round trips of a moment, and writes down when the timings do not fit them any more, or do again.
+    pub fn note(&self, round_trips: impl Iterator<Item = (NodeId, Duration)>) {
+        let mut seen = self.seen.lock();
+        for (node, round_trip) in round_trips {
+            let kept = seen.round_trips.entry(node).or_default();
+            kept.push_back(round_trip);
+            if kept.len() > KEPT_MAX {
+                kept.pop_front();
+            }
+        }
+        let too_far = self.judge(&seen.round_trips);
+        match (seen.too_far, too_far) {
+            (None, Some(too_far)) => tracing::warn!("{too_far}"),
+            (Some(_), None) => tracing::info!("the timings of elections fit the ways to all core nodes"),
+            _ => {}
+        }
+        seen.too_far = too_far;
+    }
+
+    /// The node that is too far away for the timings, if one is.
+    pub fn too_far(&self) -> Option<TooFar> {
+        self.seen.lock().too_far
+    }
+
+    fn judge(&self, round_trips: &BTreeMap<NodeId, VecDeque<Duration>>) -> Option<TooFar> {
+        let most = round_trips.iter().filter(|(_, kept)| kept.len() >= KEPT_MIN);
+        let most = most.map(|(node, kept)| (nine_of_ten(kept), *node));
+        let (round_trip, node) = most.max()?;
+        let round_trip_max = self.timing.round_trip_max();
+        if round_trip <= round_trip_max {
+            return None;
+        }
+        let fit = Timings::for_round_trip(round_trip);
+        let ms = |ms: u64| u32::try_from(ms).unwrap_or(u32::MAX);
+        Some(TooFar {
+            node,
+            round_trip_ms: millis(round_trip),
+            round_trip_ms_max: millis(round_trip_max),
+            heartbeat_ms: ms(fit.heartbeat_ms),
+            election_min_ms: ms(fit.election_min_ms),
+            election_max_ms: ms(fit.election_max_ms),
+        })
+    }
+}
+
+/// Milliseconds of a round trip, for people.
+pub(crate) fn millis(time: Duration) -> u32 {
+    u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
+}
+
+/// How long nine of ten took at most.
+fn nine_of_ten(round_trips: &VecDeque<Duration>) -> Duration {
+    let mut sorted: Vec<Duration> = round_trips.iter().copied().collect();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() * 9 / 10).copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NEAR: NodeId = NodeId(2);
+    const FAR: NodeId = NodeId(3);
+
+    fn timing(timings: Timings) -> ShardTiming {
+        let ms = Duration::from_millis;
+        ShardTiming {
+            heartbeat: ms(timings.heartbeat_ms),
+            election_min: ms(timings.election_min_ms),
+            election_max: ms(timings.election_max_ms),
+            ..ShardTiming::default()
+        }
+    }
+
+    /// What a node says whose round trips to two others take so many milliseconds, and one in `late_every` a second.
+    fn told(timings: Timings, [near, far]: [u64; 2], late_every: usize) -> Option<TooFar> {
+        let distances = Distances::new(timing(timings));
+        for turn in 1..=KEPT_MIN {
+            let late = |ms| {
+                Duration::from_millis(if turn.is_multiple_of(late_every) {
+                    1_000
+                } else {
+                    ms
+                })
+            };
+            assert_eq!(distances.too_far(), None, "a moment says nothing");
+            distances.note([(NEAR, late(near)), (FAR, late(far))].into_iter());
+        }
+        distances.too_far()
+    }
+
+    #[test]
+    fn the_default_timings_bear_a_continent_and_no_ocean() {
+        let defaults = Timings::default();
+        assert_eq!(timing(defaults).round_trip_max(), Duration::from_millis(150));
+        assert_eq!(told(defaults, [1, 80], KEPT_MIN), None);
+        let too_far = told(defaults, [80, 250], KEPT_MIN).unwrap();
+        let text = too_far.to_string();
+        assert_eq!(
+            (too_far.node, too_far.round_trip_ms, too_far.round_trip_ms_max),
+            (FAR, 250, 150)
+        );
+        assert!(
+            text.contains("heartbeat_ms = 300, timings.election_min_ms = 800 and"),
+            "{text}"
+        );
+        assert_eq!(told(defaults, [80, 80], 20), None, "some packets are late");
+        assert_eq!(
+            told(defaults, [80, 80], 5).map(|far| far.round_trip_ms),
+            Some(1_000)
+        );
+    }
+
+    #[test]
+    fn the_timings_that_are_named_work_and_fit() {
+        for round_trip in (0..3_000).map(Duration::from_millis) {
+            let fit = Timings::for_round_trip(round_trip);
+            assert_eq!(fit.check(), Ok(()), "{round_trip:?}");
+            assert!(throng_raft_store::raft_config(timing(fit)).is_ok(), "{fit:?}");
+            assert!(
+                timing(fit).round_trip_max() >= round_trip,
+                "{round_trip:?}: {fit:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_was_minutes_ago_is_forgotten() {
+        let distances = Distances::new(timing(Timings::default()));
+        let note =
+            |ms| (0..KEPT_MAX).for_each(|_| distances.note([(FAR, Duration::from_millis(ms))].into_iter()));
+        note(250);
+        assert!(distances.too_far().is_some());
+        note(20);
+        assert_eq!(distances.too_far(), None);
+    }
+}

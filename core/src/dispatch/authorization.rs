@@ -1,0 +1,87 @@
+//! By what right a request is carried out: the claims of a grant, and what a shard says of them.
+
+use throng_protocol::cluster::{By, Grant, GrantClaims, Permissions, Refusal};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
+use throng_state::query::{self, Right};
+use throng_state::{ApplyError, View};
+
+use super::refused;
+use crate::core::Core;
+use crate::dispatch::grant;
+
+/// By which right something is written: a member's grant, or the app's own.
+pub(super) fn writer(core: &Core, by: By, now_ms: u64) -> Result<GrantClaims, Refusal> {
+    match by {
+        By::Member(grant) => claims(core, &grant, now_ms),
+        By::App { app, group } => of_app(app, group, now_ms),
+    }
+}
+
+/// What the app itself may do in a group: everything. It writes under its own name, and under the number
+/// that no user is given.
+fn of_app(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Refusal> {
+    let user = UserId::new(app.as_str()).map_err(|error| refused(Code::InvalidField, error.to_string()))?;
+    Ok(GrantClaims {
+        app,
+        group,
+        user,
+        number: UserNumber(0),
+        version: u64::MAX,
+        since: 0,
+        issued_ms,
+        muted_until: 0,
+        fenced: 0,
+        permissions: Permissions::ALL,
+        roles: Vec::new(),
+        user_groups: Vec::new(),
+        // What the protocol allows.
+        limits: None,
+    })
+}
+
+/// The claims of a grant whose seal and age are right.
+pub(super) fn claims(core: &Core, grant: &Grant, now_ms: u64) -> Result<GrantClaims, Refusal> {
+    let state = core.cluster()?;
+    grant::verify(&state.keys, grant, now_ms).map_err(|error| error.refusal())
+}
+
+/// Why the user of a grant may not read a channel.
+pub(super) fn unentitled(
+    view: &dyn View,
+    channel: ChannelNumber,
+    claims: &GrantClaims,
+) -> Result<Option<Refusal>, ApplyError> {
+    let of_group = query::channel(view, channel)?
+        .is_none_or(|info| info.app == claims.app && info.group == claims.group);
+    if !of_group {
+        let text = format!(
+            "the grant is for group {}, the channel is of another",
+            claims.group
+        );
+        return Ok(Some(refused(Code::Forbidden, text)));
+    }
+    let right = query::right_in(view, channel, claims)?;
+    Ok(refused_by(right.unwrap_or(Right::Held), claims))
+}
+
+/// Why a grant does not let its user read its group now.
+pub(super) fn outdated(view: &dyn View, claims: &GrantClaims) -> Result<Option<Refusal>, ApplyError> {
+    Ok(refused_by(query::right_to_read(view, claims)?, claims))
+}
+
+/// The refusal of whoever has a right, or none.
+fn refused_by(right: Right, claims: &GrantClaims) -> Option<Refusal> {
+    match right {
+        Right::Held => None,
+        Right::Stale => Some(Refusal::GrantStale),
+        Right::NoAccess => Some(Refusal::NoAccess),
+        Right::Early => {
+            let text = format!(
+                "fence {} of group {} has not arrived here yet",
+                claims.fenced, claims.group
+            );
+            Some(refused(Code::Unavailable, text))
+        }
+    }
+}

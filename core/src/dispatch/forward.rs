@@ -1,0 +1,203 @@
+//! Calling another shard's leader, wherever it is.
+//!
+//! The one place where a core node follows redirects; it does so for a bounded time. What it calls
+//! may be carried out more than once: only idempotent requests go through here.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use throng_protocol::cluster::{
+    Answer, MetaRequest, PeerId, Refusal, Reply, Request, ShardRequest, UserRequest,
+};
+use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{META_SHARD, PlacementKey};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::cluster::peers::PeerError;
+use crate::core::Core;
+use crate::dispatch;
+use crate::limits::{
+    BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_RETRY_PAUSE, CALL_TIMEOUT,
+};
+
+/// Whom a call is for.
+#[derive(Debug, Clone, Copy)]
+enum Caller {
+    /// A request of another node or an edge, which this node answers.
+    Node,
+    /// The back end of an app.
+    BackEnd,
+}
+
+impl Caller {
+    /// How long to look for the leader.
+    fn timeout(self, request: &Request) -> Duration {
+        let signals = matches!(
+            request,
+            Request::Shard {
+                request: ShardRequest::Signal(_),
+                ..
+            }
+        );
+        match self {
+            // Nobody wants to hear a signal later, and it would be taken for another one.
+            Self::BackEnd if !signals => BACK_END_TIMEOUT,
+            Self::Node | Self::BackEnd => CALL_TIMEOUT,
+        }
+    }
+
+    /// How long one attempt may take.
+    fn attempt_timeout(self) -> Duration {
+        match self {
+            Self::Node => CALL_ATTEMPT_TIMEOUT,
+            Self::BackEnd => BACK_END_ATTEMPT_TIMEOUT,
+        }
+    }
+}
+
+/// Carries a request out at the leader of `shard`, on this node or another.
+pub(crate) async fn call(core: &Core, shard: ShardId, request: &Request) -> Result<Reply, Refusal> {
+    call_as(core, Caller::Node, shard, request).await
+}
+
+/// Carries a request of an app's back end out, at the leader of the shard it is for.
+pub(crate) async fn ask(core: &Core, request: &Request) -> Answer {
+    let shard = shard_for(core, request)?;
+    call_as(core, Caller::BackEnd, shard, request).await
+}
+
+/// The shard whose leader carries a request of a back end out.
+fn shard_for(core: &Core, request: &Request) -> Result<ShardId, Refusal> {
+    match request {
+        Request::Group { app, group, .. } | Request::Fence { app, group, .. } => {
+            core.shard_of(PlacementKey::Group(app, group))
+        }
+        Request::Channel { shard, .. } | Request::Shard { shard, .. } => Ok(*shard),
+        Request::User(UserRequest::Number { app, user } | UserRequest::KnownNumber { app, user }) => {
+            core.shard_of(PlacementKey::Directory(app, user))
+        }
+        // Without session shards nobody keeps it, and any node says so.
+        Request::User(UserRequest::Reads { app, user, .. }) => {
+            core.shard_of(PlacementKey::Session(app, user)).or(Ok(META_SHARD))
+        }
+        Request::Meta(MetaRequest::Map | MetaRequest::App { .. } | MetaRequest::ApiKeys { .. }) => {
+            Ok(META_SHARD)
+        }
+        Request::Meta(_) | Request::User(_) | Request::Node(_) => {
+            let text = "not a request of an app's back end";
+            Err(dispatch::refused(Code::Forbidden, text))
+        }
+    }
+}
+
+async fn call_as(core: &Core, caller: Caller, shard: ShardId, request: &Request) -> Answer {
+    let deadline = Instant::now() + caller.timeout(request);
+    let mut hint = core.known_leader(shard);
+    let mut turn = 0;
+    let mut last = Refusal::NotLeader { leader: None };
+    while Instant::now() < deadline {
+        let Some(node) = hint.take().or_else(|| core.voter(shard, turn)) else {
+            return Err(last);
+        };
+        turn += 1;
+        let attempt = timeout_at(deadline, attempt(core, caller, node, request));
+        match attempt.await.unwrap_or_else(|_| Err(late(core, node))) {
+            Ok(reply) => return Ok(reply),
+            Err(Refusal::NotLeader { leader }) => {
+                // A node that knows the leader is followed at once, but not in circles.
+                hint = leader.filter(|leader| *leader != node);
+                if hint.is_none() || turn > 2 {
+                    sleep(CALL_RETRY_PAUSE).await;
+                }
+            }
+            Err(Refusal::Code { code, text }) => {
+                last = Refusal::Code { code, text };
+                if code.class() != Class::Retryable {
+                    return Err(last);
+                }
+                sleep(CALL_RETRY_PAUSE).await;
+            }
+            Err(of_grant @ (Refusal::GrantStale | Refusal::NoAccess)) => return Err(of_grant),
+        }
+    }
+    Err(last)
+}
+
+async fn attempt(core: &Core, caller: Caller, node: NodeId, request: &Request) -> Answer {
+    if node == core.id() {
+        return match caller {
+            // Boxed: else the futures of back ends' requests are nested too deeply for the compiler.
+            Caller::Node => dispatch::between_cores(core, request.clone()).boxed().await,
+            // Boxed: answering may call another shard.
+            Caller::BackEnd => {
+                let answer = dispatch::answer(core, PeerId::Core(core.id()), request.clone());
+                answer.boxed().await
+            }
+        };
+    }
+    match core.peers().ask(node, request, caller.attempt_timeout()).await {
+        Ok(answer) => answer,
+        Err(error @ PeerError::Older(_)) => Err(dispatch::refused(Code::Unavailable, error.to_string())),
+        Err(error) => Err(match caller {
+            Caller::Node => unreachable(node, &error.to_string()),
+            // Where nodes are is no business of an app.
+            Caller::BackEnd => unreachable(node, "no answer"),
+        }),
+    }
+}
+
+fn late(core: &Core, node: NodeId) -> Refusal {
+    if node != core.id() {
+        return unreachable(node, "no answer in time");
+    }
+    // The shard is here, and waits for the others that hold it.
+    Refusal::Code {
+        code: Code::Unavailable,
+        text: "most nodes that hold this did not answer in time".to_owned(),
+    }
+}
+
+fn unreachable(node: NodeId, why: &str) -> Refusal {
+    Refusal::Code {
+        code: Code::Unavailable,
+        text: format!("node {node} cannot be reached: {why}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::{By, Signal, SignalContent};
+    use throng_protocol::ids::{AppId, GroupId};
+
+    use super::*;
+    use crate::limits::SIGNAL_WAIT_MAX;
+
+    /// Milliseconds for which sessions know a signal that comes again: `SIGNAL_KNOWN_MS` of the edge.
+    const SIGNAL_KNOWN: Duration = Duration::from_secs(8);
+
+    #[test]
+    fn a_signal_is_not_asked_for_so_long_that_it_is_heard_twice() {
+        let signal = Signal {
+            id: 1,
+            channel: None,
+            by: By::App {
+                app: AppId::new("app").unwrap(),
+                group: GroupId::new("town").unwrap(),
+            },
+            content: SignalContent {
+                users: Vec::new(),
+                content_type: String::new(),
+                low: false,
+                body: bytes::Bytes::new(),
+            },
+        };
+        let shard = ShardId(101);
+        let asked = Caller::BackEnd.timeout(&ShardRequest::Signal(signal).to(shard));
+        assert!(asked + SIGNAL_WAIT_MAX < SIGNAL_KNOWN);
+        assert_eq!(
+            Caller::BackEnd.timeout(&MetaRequest::Map.into()),
+            BACK_END_TIMEOUT
+        );
+    }
+}

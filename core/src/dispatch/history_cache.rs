@@ -1,0 +1,140 @@
+//! What edges ask that keep parts of logs: where pages lie now, who may read them, and what has changed in them; and the entries, once.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use throng_planted::planted;
+use throng_protocol::cluster::{
+    Answer, Grant, PAGE_BLOCKS_MAX, PAGE_READERS_MAX, PageAnswer, PageQuestion, Refusal, Reply,
+    STRETCH_BYTES_MAX,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{Epoch, Seq, ShardId};
+use throng_protocol::limits::PAGE_ENTRIES_MAX;
+use throng_protocol::model::GrantClaims;
+use throng_protocol::placement::Plane;
+use throng_state::query::{self, PageWanted};
+use throng_state::{ApplyError, View, ViewError};
+
+use super::authorization::{claims, unentitled};
+use super::channel::{ShardChannel, of_another_epoch};
+use super::message::{self, channel_unknown};
+use super::refused;
+use crate::core::Core;
+
+/// Longer records are read anew: those are messages, of which hardly any is looked at twice.
+const REMEMBERED_BYTES_MAX: usize = 4 * 1024;
+
+/// Reads each record once, however many readers are judged by it.
+struct ReadOnce<'a> {
+    view: &'a dyn View,
+    known: RefCell<HashMap<Vec<u8>, Option<Bytes>>>,
+}
+
+impl<'a> ReadOnce<'a> {
+    fn new(view: &'a dyn View) -> Self {
+        Self {
+            view,
+            known: RefCell::default(),
+        }
+    }
+}
+
+impl View for ReadOnce<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        if let Some(value) = self.known.borrow().get(key) {
+            return Ok(value.clone());
+        }
+        let value = self.view.get(key)?;
+        if value
+            .as_ref()
+            .is_none_or(|value| value.len() <= REMEMBERED_BYTES_MAX)
+        {
+            self.known.borrow_mut().insert(key.to_vec(), value.clone());
+        }
+        Ok(value)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.view.scan(from, to, limit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.view.scan_back(from, to, limit)
+    }
+}
+
+/// Answers all questions by the state of one moment that lies after they came.
+pub(super) async fn places(core: &Core, shard: ShardId, questions: Vec<PageQuestion>) -> Answer {
+    let readers: usize = questions
+        .iter()
+        .map(|question| question.readers.len().max(1))
+        .sum();
+    if readers > PAGE_READERS_MAX
+        || questions
+            .iter()
+            .any(|question| question.beside.len() > PAGE_BLOCKS_MAX)
+    {
+        let text = format!(
+            "one request is about at most {PAGE_READERS_MAX} readers, with {PAGE_BLOCKS_MAX} blocks each"
+        );
+        return Err(refused(Code::InvalidField, text));
+    }
+    let replica = core.replica_of(shard, Plane::Message)?;
+    if !planted!("stale_read") {
+        replica.linearize().await?;
+    }
+    let now_ms = core.now_ms();
+    // Before the view is open, since the shard applies nothing meanwhile.
+    let verify = |grant: &Option<Grant>| grant.as_ref().map(|grant| claims(core, grant, now_ms));
+    let readers_of = |question: &PageQuestion| question.readers.iter().map(verify).collect();
+    let verified: Vec<Vec<Reader>> = questions.iter().map(readers_of).collect();
+    let answers = replica.read(|view| {
+        let view = ReadOnce::new(view);
+        let answers = questions.iter().zip(&verified);
+        answers
+            .map(|(question, readers)| answer(&view, question, readers))
+            .collect::<Result<_, _>>()
+    })?;
+    core.metrics().pages_confirmed.inc_by(readers as u64);
+    Ok(Reply::Pages(answers))
+}
+
+/// What the grant of a reader says, if it is valid; `None` for what the edge judges itself.
+type Reader = Option<Result<GrantClaims, Refusal>>;
+
+fn answer(
+    view: &dyn View,
+    question: &PageQuestion,
+    readers: &[Reader],
+) -> Result<Result<PageAnswer, Refusal>, ApplyError> {
+    let wanted = PageWanted {
+        anchor: question.anchor,
+        direction: question.direction,
+        limit: question.limit.clamp(1, PAGE_ENTRIES_MAX),
+        bytes_target: 0,
+        fences: false,
+        reader: None,
+    };
+    let Some(place) = query::page_place(view, question.channel, &wanted, &question.beside)? else {
+        return Ok(Err(channel_unknown(question.channel)));
+    };
+    let judge = |reader: &Reader| match reader {
+        Some(Ok(claims)) if !planted!("kept_page_for_all") => unentitled(view, question.channel, claims),
+        Some(Err(refusal)) => Ok(Some(refusal.clone())),
+        _ => Ok(None),
+    };
+    let refusals = readers.iter().map(judge).collect::<Result<_, _>>()?;
+    Ok(Ok(PageAnswer { place, refusals }))
+}
+
+/// Entries for an edge that keeps them.
+pub(super) async fn stretch(core: &Core, of: ShardChannel, epoch: Epoch, range: (Seq, Seq)) -> Answer {
+    let found = message::read(core, of, None, |view, _| {
+        query::stretch(view, of.channel, epoch, range, STRETCH_BYTES_MAX)
+    });
+    let stretch = found.await?.ok_or_else(|| of_another_epoch(of.channel))?;
+    core.metrics().read_page(&stretch.page);
+    Ok(Reply::Stretch(stretch))
+}

@@ -1,0 +1,73 @@
+//! Telling users' devices that other channels are in their lists now: since they became members of a group, or are none any more. The session
+//! shards of the users know where they are online. Nobody waits for it; devices whose shard has no leader ask when it has one again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use throng_protocol::cluster::ShardRequest;
+use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
+use tokio::sync::Notify;
+
+use crate::core::Core;
+use crate::dispatch::forward;
+use crate::limits::LISTED_WAITING_MAX;
+
+/// Users who are to be told, by their apps.
+#[derive(Debug, Default)]
+pub(crate) struct Listed {
+    waiting: Mutex<Waiting>,
+    came: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    apps: BTreeMap<AppId, Vec<(UserId, UserNumber)>>,
+    count: usize,
+}
+
+impl Listed {
+    /// Takes users over; those that there is no room for are not told.
+    pub fn push(&self, app: &AppId, users: impl IntoIterator<Item = (UserId, UserNumber)>) {
+        let mut waiting = self.waiting.lock();
+        let room = LISTED_WAITING_MAX.saturating_sub(waiting.count);
+        let users: Vec<_> = users.into_iter().take(room).collect();
+        if users.is_empty() {
+            return;
+        }
+        waiting.count += users.len();
+        waiting.apps.entry(app.clone()).or_default().extend(users);
+        drop(waiting);
+        self.came.notify_one();
+    }
+
+    fn take(&self) -> BTreeMap<AppId, Vec<(UserId, UserNumber)>> {
+        std::mem::take(&mut *self.waiting.lock()).apps
+    }
+}
+
+/// Tells them, for ever.
+pub(crate) async fn run(core: Arc<Core>) {
+    loop {
+        core.listed.came.notified().await;
+        let Ok(cluster) = core.cluster() else { continue };
+        let mut shards: BTreeMap<ShardId, Vec<UserNumber>> = BTreeMap::new();
+        for (app, users) in core.listed.take() {
+            let named = users.iter().map(|(user, number)| (user, *number));
+            for (shard, numbers) in cluster.map.session_shards(&app, named) {
+                shards.entry(shard).or_default().extend(numbers);
+            }
+        }
+        let told = shards.into_iter().map(|(shard, users)| {
+            let core = &core;
+            async move {
+                let request = ShardRequest::Listed { users }.to(shard);
+                if let Err(refusal) = forward::call(core, shard, &request).await {
+                    tracing::debug!(%shard, ?refusal, "devices are not told of other channels in their lists");
+                }
+            }
+        });
+        join_all(told).await;
+    }
+}

@@ -1,0 +1,127 @@
+//! A user comes to an edge that knows nothing of them: who it is, and what the edge will ask next, in one answer. Edges may be
+//! on another continent, while the shards of a cluster are near each other.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use throng_protocol::cluster::{Answer, Arrival, FoundChannel, GroupRequest, Reply, Request};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId, UserNumber};
+use throng_protocol::limits::INTENTS_MAX;
+use throng_protocol::placement::PlacementKey;
+use tokio::time::timeout;
+
+use super::user_numbers;
+use crate::core::Core;
+use crate::dispatch::forward;
+use crate::limits::ARRIVAL_WAIT;
+
+/// Says who a user is, and what the shards say of the places that the user is about to open.
+pub(super) async fn tell(
+    core: &Core,
+    app: AppId,
+    user: UserId,
+    registers: bool,
+    mut opens: Vec<(GroupId, Option<ChannelId>)>,
+) -> Answer {
+    opens.truncate(INTENTS_MAX);
+    let number = match registers {
+        true => Some(user_numbers::user(core, app.clone(), user.clone()).await?),
+        false => user_numbers::known(core, &app, &user).await?,
+    };
+    let mut arrival = Arrival {
+        number,
+        grants: Vec::new(),
+        channels: Vec::new(),
+    };
+    let Some(number) = number else {
+        return Ok(Reply::Arrived(arrival));
+    };
+    let requests = questions(&app, &user, number, &opens);
+    let asked = requests
+        .iter()
+        .map(|(group, request)| ask(core, &app, group, request));
+    for reply in join_all(asked).await.into_iter().flatten() {
+        match reply {
+            Reply::Grant(grant) => arrival.grants.push(grant),
+            Reply::Channel { info, private } => arrival.channels.push(FoundChannel { info, private }),
+            _ => {}
+        }
+    }
+    Ok(Reply::Arrived(arrival))
+}
+
+/// What is asked of management: a grant for each group, and each channel, both once.
+fn questions<'a>(
+    app: &AppId,
+    user: &UserId,
+    number: UserNumber,
+    opens: &'a [(GroupId, Option<ChannelId>)],
+) -> Vec<(&'a GroupId, Request)> {
+    let groups: BTreeSet<&GroupId> = opens.iter().map(|(group, _)| group).collect();
+    let channels: BTreeSet<(&GroupId, &ChannelId)> = opens
+        .iter()
+        .filter_map(|(group, channel)| Some((group, channel.as_ref()?)))
+        .collect();
+    let grant = |group: &'a GroupId| {
+        let request = GroupRequest::Grant {
+            user: user.clone(),
+            number,
+        }
+        .of(app, group);
+        (group, request)
+    };
+    let channel = |(group, channel): (&'a GroupId, &'a ChannelId)| {
+        let request = GroupRequest::Channel {
+            channel: channel.clone(),
+        }
+        .of(app, group);
+        (group, request)
+    };
+    let grants = groups.into_iter().map(grant);
+    grants.chain(channels.into_iter().map(channel)).collect()
+}
+
+/// Asks the management shard of a group; `None` if the answer takes too long for the distance to its leader. The edge asks
+/// again if it matters.
+async fn ask(core: &Core, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
+    let shard = core.shard_of(PlacementKey::Group(app, group)).ok()?;
+    let asked = forward::call(core, shard, request);
+    let patience = match core.known_leader(shard) {
+        Some(leader) => core.peers().within_reach(leader, ARRIVAL_WAIT),
+        None => ARRIVAL_WAIT,
+    };
+    timeout(patience, asked).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_group_and_each_channel_is_asked_for_once() {
+        let app = AppId::new("app").unwrap();
+        let user = UserId::new("ann").unwrap();
+        let town = GroupId::new("town").unwrap();
+        let hall = ChannelId::new("hall").unwrap();
+        let opens = [
+            (town.clone(), Some(hall.clone())),
+            (town.clone(), Some(hall)),
+            (town, None),
+        ];
+        let asked = questions(&app, &user, UserNumber(7), &opens);
+        let kinds: Vec<bool> = asked
+            .iter()
+            .map(|(_, request)| {
+                let Request::Group { request, .. } = request else {
+                    return false;
+                };
+                matches!(request, GroupRequest::Grant { number, .. } if *number == UserNumber(7))
+            })
+            .collect();
+        assert_eq!(kinds, [true, false]);
+        let hall = GroupRequest::Channel {
+            channel: ChannelId::new("hall").unwrap(),
+        };
+        assert_eq!(asked[1].1, hall.of(&app, asked[1].0));
+    }
+}

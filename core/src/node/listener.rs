@@ -1,0 +1,202 @@
+//! Taking connections and lanes of edges, operators and other core nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use throng_protocol::cluster::{
+    self, Answer, BACKUP_LANE, FEED_LANE, FIRST_VERSION, PRESENCE_LANE, PeerId, REQUEST_LANE, Reply, Request,
+};
+use throng_protocol::code::{CLOSE_NORMAL, Code};
+use throng_transport::cluster::{LaneReader, LaneWriter};
+use throng_transport::{AcceptError, ClusterConnection, ClusterEndpoint, LinkClosed, serve_rpc};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::cluster::heartbeats;
+use crate::core::Core;
+use crate::dispatch::{self, refused};
+use crate::feed;
+use crate::limits::{
+    BEATS_IN_FLIGHT_PER_LANE, CONNECTIONS_MAX, FEED_LANES_MAX, PRESENCE_LANES_MAX,
+    RAFT_REQUESTS_IN_FLIGHT_PER_LANE, REQUESTS_IN_FLIGHT_PER_LANE,
+};
+use crate::node::backup;
+use crate::presence;
+use crate::raft::{BEAT_LANE, RaftServer, is_raft_lane};
+
+/// How long another node may take over its handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a connection is served with.
+#[derive(Clone)]
+pub(crate) struct Listener {
+    pub core: Arc<Core>,
+    pub raft: Arc<RaftServer>,
+    /// All connections and lanes; waited for at the end.
+    pub tasks: TaskTracker,
+    /// Ends them all.
+    pub stop: CancellationToken,
+}
+
+impl Listener {
+    /// Takes connections until `stop`.
+    pub async fn run(self, endpoint: Arc<ClusterEndpoint>) {
+        loop {
+            let handshake = tokio::select! {
+                handshake = endpoint.accept() => handshake,
+                () = self.stop.cancelled() => return,
+            };
+            let Some(handshake) = handshake else { return };
+            if self.tasks.len() >= CONNECTIONS_MAX {
+                tracing::warn!("a connection was refused: {CONNECTIONS_MAX} tasks serve others");
+                continue;
+            }
+            let listener = self.clone();
+            self.spawn(async move {
+                match handshake.finish(HANDSHAKE_TIMEOUT).await {
+                    Ok(connection) => listener.connection(connection).await,
+                    Err(error) => listener.not_taken(&error),
+                }
+            });
+        }
+    }
+
+    /// Writes down why a node was not taken, where somebody has to know.
+    fn not_taken(&self, error: &AcceptError) {
+        match error {
+            // It tries again at once, and for as long as it runs.
+            AcceptError::Version { peer, .. } if self.core.levels.refuses(*peer) => {
+                tracing::warn!(%error, "a node was not taken");
+            }
+            AcceptError::Version { .. } => {}
+            // Nodes connect in several attempts side by side, and give up all but the first that gets through.
+            AcceptError::Closed(
+                LinkClosed::Lost(_)
+                | LinkClosed::Peer {
+                    code: CLOSE_NORMAL, ..
+                },
+            ) => {
+                tracing::debug!(%error, "an attempt to connect was given up");
+            }
+            _ => tracing::info!(%error, "a connection was not taken"),
+        }
+    }
+
+    /// Serves the lanes a peer opens.
+    async fn connection(self, connection: ClusterConnection) {
+        let (peer, address) = (connection.peer(), connection.remote_address());
+        tracing::debug!(?peer, %address, "connected");
+        if let PeerId::Core(node) = peer {
+            self.core.peers().connected(node, address);
+        }
+        let _counted = self.core.ways.count(&connection);
+        let _connected = self.core.levels.connected(&connection);
+        let version = connection.version();
+        while let Ok((kind, writer, reader)) = connection.accept_lane().await {
+            let listener = self.clone();
+            self.spawn(async move { listener.lane(peer, version, kind, writer, reader).await });
+        }
+        if let PeerId::Core(node) = peer {
+            self.core.peers().disconnected(node, address);
+        }
+        tracing::debug!(?peer, "disconnected");
+    }
+
+    /// Serves a lane of a peer that speaks a version of the wire.
+    async fn lane(
+        self,
+        peer: PeerId,
+        version: u16,
+        kind: u8,
+        mut writer: LaneWriter,
+        mut reader: LaneReader,
+    ) {
+        let ended = match (kind, peer) {
+            (REQUEST_LANE, _) => self.requests(peer, version, writer, reader).await,
+            (FEED_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_feed() => {
+                feed::serve(&self.core, version, writer, reader)
+                    .await
+                    .map_err(|error| error.to_string())
+            }
+            (PRESENCE_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_presence() => {
+                presence::serve(&self.core, peer, writer, reader)
+                    .await
+                    .map_err(|error| error.to_string())
+            }
+            (BACKUP_LANE, PeerId::Admin) => {
+                let served = backup::serve(self.core.levels.store(), writer).await;
+                served.map_err(|error| error.to_string())
+            }
+            (kind, PeerId::Core(from)) if is_raft_lane(kind) => {
+                let handler = |request: Bytes| Arc::clone(&self.raft).answer(from, version, request);
+                let served = serve_rpc(writer, reader, handler, RAFT_REQUESTS_IN_FLIGHT_PER_LANE).await;
+                served.map_err(|error| error.to_string())
+            }
+            (BEAT_LANE, PeerId::Core(from)) => {
+                let core = &self.core;
+                let handler = |beat: Bytes| std::future::ready(heartbeats::answer(core, from, &beat));
+                let served = serve_rpc(writer, reader, handler, BEATS_IN_FLIGHT_PER_LANE).await;
+                served.map_err(|error| error.to_string())
+            }
+            _ => {
+                let code = u32::from(Code::Forbidden.number());
+                writer.reset(code);
+                reader.stop(code);
+                Err("this peer may not open such a lane".to_owned())
+            }
+        };
+        if let Err(error) = ended {
+            tracing::debug!(?peer, kind, error, "a lane ended");
+        }
+    }
+
+    fn room_for_feed(&self) -> bool {
+        usize::try_from(self.core.metrics().feed_lanes.get()).is_ok_and(|lanes| lanes < FEED_LANES_MAX)
+    }
+
+    fn room_for_presence(&self) -> bool {
+        let lanes = self.core.metrics().presence_lanes.get();
+        usize::try_from(lanes).is_ok_and(|lanes| lanes < PRESENCE_LANES_MAX)
+    }
+
+    async fn requests(
+        &self,
+        peer: PeerId,
+        version: u16,
+        writer: LaneWriter,
+        reader: LaneReader,
+    ) -> Result<(), String> {
+        let handler = |request: Bytes| {
+            let core = Arc::clone(&self.core);
+            let under_way = core.requests.token();
+            async move {
+                let _under_way = under_way;
+                let mut answer: Answer = match Request::decode(&request, version) {
+                    Ok(request) => dispatch::answer(&core, peer, request).await,
+                    Err(error) => Err(refused(Code::MalformedFrame, error.to_string())),
+                };
+                if let Ok(Reply::Map(map)) = &mut answer
+                    && version == FIRST_VERSION
+                {
+                    // Edges of the first release take the first map for good, and where a node is found for now may be the
+                    // port of a connection.
+                    core.peers().settle(map);
+                }
+                cluster::encode_answer(&answer, version)
+            }
+        };
+        let served = serve_rpc(writer, reader, handler, REQUESTS_IN_FLIGHT_PER_LANE).await;
+        served.map_err(|error| error.to_string())
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let stop = self.stop.clone();
+        self.tasks.spawn(async move {
+            tokio::select! {
+                () = task => {}
+                () = stop.cancelled() => {}
+            }
+        });
+    }
+}

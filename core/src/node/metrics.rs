@@ -1,0 +1,477 @@
+//! What a node counts, for Prometheus. Names start with `throng_core_`, but for what all processes have.
+
+mod certificates;
+mod traffic;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use throng_protocol::cluster::{Answer, BUILD, Entry, NEWEST_VERSION, Page, PeerId, Refusal};
+use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::model::Level;
+use throng_raft_store::StoreMetrics;
+use throng_transport::{Lifetime, PathStats};
+
+use certificates::Certificates;
+use traffic::Ways;
+
+type Labels = Vec<(String, String)>;
+
+/// The counters of a node. Cheap to clone; clones count together.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Metrics {
+    /// Commands handed to Raft.
+    pub proposals: Counter,
+    /// Messages appended through this node as the leader; repeats not counted.
+    pub appended: Counter,
+    /// Bytes of bodies appended.
+    pub appended_bytes: Counter,
+    /// Changes to messages appended through this node as the leader; repeats not counted.
+    pub changed: Counter,
+    /// Commands applied by this node's replicas.
+    pub applied: Counter,
+    /// Fences applied by this node's replicas of message shards.
+    pub fences_applied: Counter,
+    /// Kicks and mutes answered before all shards had taken the fence.
+    pub fences_pending: Counter,
+    /// Outbox records delivered.
+    pub outbox_sent: Counter,
+    /// Pages and stretches of logs read for edges and back ends.
+    pages_read: Counter,
+    /// Bytes of their entries.
+    page_bytes: Counter,
+    /// Readers whose right to a page, and whose page's place, edges asked about without its entries.
+    pub pages_confirmed: Counter,
+    /// Sweeps committed for retention.
+    pub sweeps: Counter,
+    /// Snapshots installed from other nodes.
+    pub snapshots_installed: Counter,
+    /// Requests refused, by code.
+    refusals: Family<Labels, Counter>,
+    /// Requests of app back ends by what they came to: `ok` or a code.
+    back_end_requests: Family<Labels, Counter>,
+    /// Channels followed over feed lanes.
+    pub feed_followers: Gauge,
+    /// Open feed lanes.
+    pub feed_lanes: Gauge,
+    /// Users whom edges say to be online, counted at each edge they are at.
+    pub online: Gauge,
+    /// Open lanes over which edges say so.
+    pub presence_lanes: Gauge,
+    /// Bytes sent on feeds.
+    pub feed_bytes: Counter,
+    /// Entries sent on feeds.
+    pub feed_entries: Counter,
+    /// Fences sent on feeds at their places.
+    pub feed_fences: Counter,
+    /// Signals let through by this node as the leader.
+    pub signals: Counter,
+    /// Signals dropped before they reached an edge: too many waited for its lane, or for too long.
+    pub signals_dropped: Counter,
+    /// Steps that removed what was deleted.
+    pub purges: Counter,
+    /// One series that is 1, whose labels say what node this is.
+    info: Family<Labels, Gauge>,
+    /// The same with what it runs.
+    build: Family<Labels, Gauge>,
+    level: Gauge,
+    certificates: Certificates,
+    ways: Ways,
+    store: StoreCounts,
+    ready: Gauge,
+    leader_shards: Gauge,
+    failed_shards: Gauge,
+    applied_index: Family<Labels, Gauge>,
+    purged_index: Family<Labels, Gauge>,
+    clock_ahead: Gauge<f64, AtomicU64>,
+    clock_ahead_ms: Gauge,
+}
+
+/// What the store counts. The gauges are what these were called before they were counters, until the release after 0.1.
+#[derive(Debug, Clone, Default)]
+struct StoreCounts {
+    /// Write transactions synced to disk.
+    transactions: Counter,
+    /// Batches those transactions made durable.
+    batches: Counter,
+    /// Bytes of those batches.
+    bytes: Counter,
+    /// How long the transactions took together.
+    seconds: Counter<f64, AtomicU64>,
+    old_commits: Gauge,
+    old_batches: Gauge,
+    old_bytes: Gauge,
+}
+
+/// A replica as the metrics see it.
+pub(crate) struct ReplicaFigures {
+    pub shard: ShardId,
+    pub applied: u64,
+    pub purged: u64,
+    pub leads: bool,
+    pub failed: bool,
+}
+
+/// What a request came to.
+fn code(answer: &Answer) -> Labels {
+    let code = match answer {
+        Ok(_) => "ok",
+        Err(Refusal::NotLeader { .. }) => "not_leader",
+        Err(Refusal::Code { code, .. }) => code.name(),
+        Err(Refusal::GrantStale) => "grant_stale",
+        Err(Refusal::NoAccess) => "no_access",
+    };
+    vec![("code".to_owned(), code.to_owned())]
+}
+
+impl Metrics {
+    /// Counts a refused request.
+    pub fn answered(&self, answer: &Answer) {
+        if answer.is_err() {
+            self.refusals.get_or_create(&code(answer)).inc();
+        }
+    }
+
+    /// Counts a page that was read.
+    pub fn read_page(&self, page: &Page) {
+        self.pages_read.inc();
+        let bytes: usize = page.entries.iter().map(Entry::size).sum();
+        self.page_bytes.inc_by(bytes as u64);
+    }
+
+    /// Counts a request of an app's back end.
+    pub fn answered_back_end(&self, answer: &Answer) {
+        self.back_end_requests.get_or_create(&code(answer)).inc();
+    }
+
+    /// Sets the gauges that are read off the replicas.
+    pub fn observe(&self, replicas: &[ReplicaFigures]) {
+        let count = |of: fn(&ReplicaFigures) -> bool| {
+            i64::try_from(replicas.iter().filter(|replica| of(replica)).count()).unwrap_or(i64::MAX)
+        };
+        self.leader_shards.set(count(|replica| replica.leads));
+        self.failed_shards.set(count(|replica| replica.failed));
+        for replica in replicas {
+            let labels = vec![("shard".to_owned(), replica.shard.to_string())];
+            let gauge = |index: u64| i64::try_from(index).unwrap_or(i64::MAX);
+            self.applied_index
+                .get_or_create(&labels)
+                .set(gauge(replica.applied));
+            self.purged_index
+                .get_or_create(&labels)
+                .set(gauge(replica.purged));
+        }
+    }
+
+    /// Takes over what the store has counted.
+    pub fn observe_store(&self, counted: &StoreMetrics) {
+        let store = &self.store;
+        for (from, to, old) in [
+            (&counted.commits, &store.transactions, &store.old_commits),
+            (&counted.batches, &store.batches, &store.old_batches),
+            (&counted.bytes, &store.bytes, &store.old_bytes),
+        ] {
+            let count = from.load(Ordering::Relaxed);
+            to.inner().store(count, Ordering::Relaxed);
+            old.set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+        let took = Duration::from_micros(counted.commit_micros.load(Ordering::Relaxed));
+        let seconds = took.as_secs_f64().to_bits();
+        store.seconds.inner().store(seconds, Ordering::Relaxed);
+    }
+
+    /// Says what node this is.
+    pub fn identify(&self, node: NodeId, region: Option<&Region>) {
+        let labels = [
+            ("core", format!("core-{node}")),
+            ("region", region.map(ToString::to_string).unwrap_or_default()),
+            ("version", env!("CARGO_PKG_VERSION").to_owned()),
+        ];
+        let labels = labels.map(|(name, value)| (name.to_owned(), value)).to_vec();
+        self.info.get_or_create(&labels).set(1);
+        let labels = [
+            ("version", BUILD.to_owned()),
+            ("wire", NEWEST_VERSION.to_string()),
+        ];
+        let labels = labels.map(|(name, value)| (name.to_owned(), value)).to_vec();
+        self.build.get_or_create(&labels).set(1);
+    }
+
+    /// Takes over when certificates end.
+    pub fn observe_certificates(&self, lifetimes: &[Lifetime]) {
+        self.certificates.observe(lifetimes);
+    }
+
+    /// Takes over what has gone between this node and others.
+    pub fn observe_ways(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
+        self.ways.observe(paths);
+    }
+
+    /// Sets the level of the cluster.
+    pub fn observe_level(&self, level: Level) {
+        self.level.set(level.number().into());
+    }
+
+    /// Sets whether the node can serve.
+    pub fn observe_ready(&self, ready: bool) {
+        self.ready.set(ready.into());
+    }
+
+    /// Sets how far this node's clock is ahead of the majority's.
+    pub fn clock_ahead(&self, ms: i64) {
+        self.clock_ahead_ms.set(ms);
+        // Exact up to some hundred thousand years.
+        self.clock_ahead.set(ms as f64 / 1_000.0);
+    }
+
+    /// A registry with everything in it.
+    pub fn registry(&self) -> Registry {
+        let mut registry = Registry::default();
+        self.register_requests(&mut registry);
+        self.register_pages(&mut registry);
+        self.register_feeds(&mut registry);
+        self.register_store(&mut registry);
+        self.register_replicas(&mut registry);
+        self.ways.register(&mut registry);
+        self.certificates.register(&mut registry);
+        registry
+    }
+
+    fn register_requests(&self, r: &mut Registry) {
+        let m = self;
+        r.register(
+            "throng_core_proposals",
+            "Commands handed to Raft",
+            m.proposals.clone(),
+        );
+        r.register(
+            "throng_core_appended_messages",
+            "Messages appended as leader",
+            m.appended.clone(),
+        );
+        r.register(
+            "throng_core_appended_changes",
+            "Changes to messages appended as leader",
+            m.changed.clone(),
+        );
+        r.register(
+            "throng_core_appended_bytes",
+            "Bytes of bodies appended as leader",
+            m.appended_bytes.clone(),
+        );
+        r.register(
+            "throng_core_applied_commands",
+            "Commands applied by replicas",
+            m.applied.clone(),
+        );
+        r.register(
+            "throng_core_outbox_sent",
+            "Outbox records delivered",
+            m.outbox_sent.clone(),
+        );
+        r.register(
+            "throng_core_sweeps",
+            "Sweeps committed for retention",
+            m.sweeps.clone(),
+        );
+        r.register(
+            "throng_core_fences_applied",
+            "Fences applied by replicas",
+            m.fences_applied.clone(),
+        );
+        r.register(
+            "throng_core_fences_pending",
+            "Kicks and mutes answered before all shards had them",
+            m.fences_pending.clone(),
+        );
+        r.register(
+            "throng_core_refusals",
+            "Requests refused, by code",
+            m.refusals.clone(),
+        );
+        r.register(
+            "throng_core_back_end_requests",
+            "Requests of app back ends, by what they came to",
+            m.back_end_requests.clone(),
+        );
+    }
+
+    fn register_pages(&self, r: &mut Registry) {
+        r.register(
+            "throng_core_pages_read",
+            "Pages of logs read for edges and back ends",
+            self.pages_read.clone(),
+        );
+        r.register(
+            "throng_core_page_bytes",
+            "Bytes of the entries of these pages",
+            self.page_bytes.clone(),
+        );
+        r.register(
+            "throng_core_pages_confirmed",
+            "Pages that edges had and asked about: where they lie, who may read them, what has changed",
+            self.pages_confirmed.clone(),
+        );
+    }
+
+    fn register_feeds(&self, r: &mut Registry) {
+        let m = self;
+        r.register(
+            "throng_core_feed_followers",
+            "Channels followed over feed lanes",
+            m.feed_followers.clone(),
+        );
+        r.register("throng_core_feed_lanes", "Open feed lanes", m.feed_lanes.clone());
+        r.register(
+            "throng_core_feed_bytes",
+            "Bytes sent on feeds",
+            m.feed_bytes.clone(),
+        );
+        r.register(
+            "throng_core_feed_entries",
+            "Entries sent on feeds",
+            m.feed_entries.clone(),
+        );
+        r.register(
+            "throng_core_feed_fences",
+            "Fences sent on feeds",
+            m.feed_fences.clone(),
+        );
+        r.register(
+            "throng_core_online_users",
+            "Users online at edges, of the session shards this node leads",
+            m.online.clone(),
+        );
+        r.register(
+            "throng_core_presence_lanes",
+            "Open lanes over which edges say who is online",
+            m.presence_lanes.clone(),
+        );
+        r.register(
+            "throng_core_signals",
+            "Signals let through as leader",
+            m.signals.clone(),
+        );
+        r.register(
+            "throng_core_signals_dropped",
+            "Signals that waited too long for an edge's lane, or with too many others",
+            m.signals_dropped.clone(),
+        );
+        r.register(
+            "throng_core_purges",
+            "Steps that removed what was deleted",
+            m.purges.clone(),
+        );
+    }
+
+    fn register_store(&self, r: &mut Registry) {
+        let store = &self.store;
+        r.register(
+            "throng_core_store_synced_transactions",
+            "Transactions synced to disk",
+            store.transactions.clone(),
+        );
+        r.register(
+            "throng_core_store_synced_batches",
+            "Batches those transactions made durable",
+            store.batches.clone(),
+        );
+        r.register(
+            "throng_core_store_synced_bytes",
+            "Bytes of those batches",
+            store.bytes.clone(),
+        );
+        r.register(
+            "throng_core_store_synced_seconds",
+            "How long those transactions took together",
+            store.seconds.clone(),
+        );
+        r.register(
+            "throng_core_store_commits",
+            "Old name of throng_core_store_synced_transactions_total",
+            store.old_commits.clone(),
+        );
+        r.register(
+            "throng_core_store_batches",
+            "Old name of throng_core_store_synced_batches_total",
+            store.old_batches.clone(),
+        );
+        r.register(
+            "throng_core_store_bytes",
+            "Old name of throng_core_store_synced_bytes_total",
+            store.old_bytes.clone(),
+        );
+    }
+
+    fn register_replicas(&self, r: &mut Registry) {
+        let m = self;
+        r.register(
+            "throng_core_snapshots_installed",
+            "Snapshots installed from other nodes",
+            m.snapshots_installed.clone(),
+        );
+        r.register(
+            "throng_core_leader_shards",
+            "Shards this node leads",
+            m.leader_shards.clone(),
+        );
+        r.register(
+            "throng_core_failed_shards",
+            "Replicas that have stopped",
+            m.failed_shards.clone(),
+        );
+        r.register(
+            "throng_core_applied_index",
+            "Last applied log index, by shard",
+            m.applied_index.clone(),
+        );
+        r.register(
+            "throng_core_purged_index",
+            "Last log index that only a snapshot holds, by shard",
+            m.purged_index.clone(),
+        );
+        r.register(
+            "throng_core_info",
+            "Which core node this is, where it stands and what it runs; always 1",
+            m.info.clone(),
+        );
+        r.register(
+            "throng_build_info",
+            "What this process runs, and which wire it speaks with other nodes; always 1",
+            m.build.clone(),
+        );
+        r.register(
+            "throng_level",
+            "What all nodes of the cluster can do, as this one knows it",
+            m.level.clone(),
+        );
+        r.register(
+            "throng_core_ready",
+            "Whether the node can serve, as /readyz says: 1 or 0",
+            m.ready.clone(),
+        );
+        r.register(
+            "throng_core_clock_ahead_seconds",
+            "This clock minus the majority's",
+            m.clock_ahead.clone(),
+        );
+        r.register(
+            "throng_core_clock_ahead_ms",
+            "Old name of throng_core_clock_ahead_seconds, in milliseconds",
+            m.clock_ahead_ms.clone(),
+        );
+    }
+}
+
+/// The registry as Prometheus reads it.
+pub(crate) fn render(registry: &Registry) -> Result<String, std::fmt::Error> {
+    let mut text = String::new();
+    encode(&mut text, registry)?;
+    Ok(text)
+}

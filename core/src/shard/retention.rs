@@ -1,0 +1,112 @@
+//! Sweeps: the leader of a message shard has entries removed that retention no longer keeps, and tells the shard the time where
+//! nobody writes.
+//!
+//! What goes is judged when the command is applied; the leader only finds out that there is something to do. It reads
+//! nothing but the channels that have a retention, and proposes nothing while all they have is kept.
+
+use std::sync::Arc;
+
+use throng_protocol::ids::ChannelNumber;
+use throng_state::Reply;
+use throng_state::command::{Command, MessageCommand};
+use throng_state::limits::SWEPT_CHANNELS_MAX;
+use throng_state::query;
+use tokio::time::{Instant, sleep};
+
+use crate::core::Core;
+use crate::limits::{CLOCK_SET_MS, SWEEP_LOOKED_AT, SWEEP_ROUND_MAX};
+use crate::shard::replica::Replica;
+
+/// Sweeps a shard's channels whenever this node leads it. Ends when the replica stops.
+pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>) {
+    let mut leadership = replica.handle().watch_leadership();
+    loop {
+        if leadership.wait_for(|now| now.leads).await.is_err() {
+            return;
+        }
+        let term = leadership.borrow().term;
+        tokio::select! {
+            () = lead(&core, &replica) => {}
+            lost = leadership.wait_for(|now| !now.leads || now.term != term) => {
+                if lost.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// Sweeps while this node leads, always by the time of an interval ago.
+async fn lead(core: &Core, replica: &Replica) {
+    loop {
+        let began = Began {
+            unix_ms: core.now_ms(),
+            at: Instant::now(),
+        };
+        sleep(core.sweep_every).await;
+        // One time for the whole round: what comes of age meanwhile waits for the next, so that each comes to an end.
+        let now_ms = began.unix_ms;
+        // Each turn takes a part of what there is to do in each channel, so that none waits for a large one.
+        while began.is_recent(core) && sweep(core, replica, now_ms).await {}
+    }
+}
+
+/// When a round of sweeps began to wait.
+struct Began {
+    unix_ms: u64,
+    at: Instant,
+}
+
+impl Began {
+    /// Whether its time is good still: it is not long ago, and the clock was not set since.
+    fn is_recent(&self, core: &Core) -> bool {
+        let passed = self.at.elapsed();
+        let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
+        let was_set = core.now_ms().abs_diff(self.unix_ms.saturating_add(passed_ms)) > CLOCK_SET_MS;
+        passed < core.sweep_every + SWEEP_ROUND_MAX && !was_set
+    }
+}
+
+/// Goes through the channels once; whether there may be more to do.
+async fn sweep(core: &Core, replica: &Replica, proposed_ms: u64) -> bool {
+    let (mut after, mut more) = (ChannelNumber(0), false);
+    loop {
+        let found = replica.read(|view| query::sweeps_due(view, after, proposed_ms, SWEEP_LOOKED_AT));
+        let (due, last) = match found {
+            Ok(found) => found,
+            Err(refusal) => {
+                tracing::debug!(shard = %replica.shard(), ?refusal, "retention cannot be looked at");
+                return false;
+            }
+        };
+        for channels in due.chunks(SWEPT_CHANNELS_MAX) {
+            let command = MessageCommand::Sweep {
+                channels: channels.to_vec(),
+                proposed_ms,
+            };
+            match replica.propose(Command::Message(command)).await {
+                Ok(Reply::Done) => {
+                    core.metrics().sweeps.inc();
+                }
+                other => {
+                    tracing::debug!(shard = %replica.shard(), ?other, "a sweep was not committed");
+                    return false;
+                }
+            }
+            more = true;
+        }
+        match last {
+            Some(last) => after = last,
+            None => break,
+        }
+    }
+    if !more && let Ok(true) = replica.read(|view| query::is_to_be_told(view, proposed_ms)) {
+        let tell = MessageCommand::Sweep {
+            channels: Vec::new(),
+            proposed_ms,
+        };
+        let told = replica.propose(Command::Message(tell)).await;
+        tracing::debug!(shard = %replica.shard(), ?told, "the shard is told the time");
+    }
+    more
+}
