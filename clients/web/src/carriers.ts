@@ -1,18 +1,18 @@
-// Connections to an edge: WebTransport, and WebSocket where no UDP gets through. Both carry whole frames.
+// Transports to an edge: WebTransport, with WebSocket as the fallback where UDP is blocked. Both carry whole frames.
 import { codeNumber } from './errors.ts';
 import { FrameReader, Refused } from './wire/frames.ts';
 
-/** An edge, by its URL for WebTransport. */
+/** An edge's WebTransport endpoint. */
 export interface Edge {
   url: string;
-  /** The SHA-256 of its certificate, base16, for one that browsers do not trust by themselves. */
+  /** The certificate's SHA-256 in hex, to pin a certificate that browsers do not trust. */
   certificate?: string;
 }
 
-/** Where a client may connect. */
+/** The endpoints that a client may connect to. */
 export interface Addresses {
   edges: Edge[];
-  /** URLs for WebSocket. */
+  /** WebSocket URLs. */
   webSockets: string[];
 }
 
@@ -23,12 +23,12 @@ export interface Carrier {
   close(code: number, reason: string): void;
 }
 
-/** Who hears what comes. */
+/** Callbacks of a connection. */
 export interface Heard {
   frame(frame: Uint8Array): void;
   /** Part of a frame has arrived. WebSocket does not report that. */
   progress?(): void;
-  /** Once, when the connection is over; `code` is 0 where the edge has given none. */
+  /** Called once when the connection closes; `code` is 0 if the edge sent none. */
   closed(code: number, reason: string): void;
 }
 
@@ -42,7 +42,7 @@ const DATAGRAMS_WAITING = 64;
 
 const one = <T>(all: T[]): T | undefined => all[Math.floor(Math.random() * all.length)];
 
-/** Connects by whichever way is open first, and sends some frames at once. */
+/** Races the transports, keeps the first that opens, and sends the initial frames. */
 export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard): Promise<Carrier> {
   const edge = typeof WebTransport === 'undefined' ? undefined : one(addresses.edges);
   const socket = one(addresses.webSockets);
@@ -86,10 +86,10 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard)
     const fail = (): void => {
       clearTimeout(late);
       chosen ??= { kind: 'WebSocket', send() {}, close() {} };
-      reject(new Error(reasons.join('; ') || 'no address of an edge is known'));
+      reject(new Error(reasons.join('; ') || 'no edge address is known'));
     };
     const late = setTimeout(() => {
-      reasons.push('no edge has answered in time');
+      reasons.push('no edge responded in time');
       fail();
     }, OPEN_WITHIN_MS);
     let isTried = false;
@@ -147,7 +147,7 @@ async function webTransport({ url, certificate }: Edge, heard: Heard): Promise<C
         if (frames.isWithinFrame) heard.progress?.();
       }
       // To finish its control stream is how an edge ends a session.
-      if (!isLane) close(0, 'the edge has ended the session');
+      if (!isLane) close(0, 'the edge closed the session');
     } catch (error) {
       if (error instanceof Refused) close(codeNumber(error.code), error.message);
     }
@@ -176,7 +176,7 @@ function webSocket(url: string, heard: Heard): Promise<Carrier> {
     socket.binaryType = 'arraybuffer';
     socket.onmessage = ({ data }) => heard.frame(new Uint8Array(data as ArrayBuffer));
     socket.onclose = ({ code, reason }) => {
-      reject(new Error(reason || 'the connection does not open'));
+      reject(new Error(reason || 'the connection failed to open'));
       heard.closed(code >= CODES ? code - CODES : 0, reason);
     };
     socket.onopen = () => {

@@ -1,4 +1,4 @@
-// A channel for people: its newest messages, older ones as somebody scrolls to them, and what is on its way.
+// A live view of a channel: its newest messages, older ones loaded on demand, and pending sends.
 import type { Client } from './client.ts';
 import type { ThrongError } from './errors.ts';
 import { keep, keepOnly, kept, prune } from './kept.ts';
@@ -27,14 +27,14 @@ const TYPING_EVERY_MS = 3_000;
 /** A page that ends without a word loses so much of what it keeps; the next one asks the cluster for it. */
 const KEEP_EVERY_MS = 10_000;
 
-/** A channel that a person looks at. */
+/** A live view of a channel, for a UI. */
 export class Channel {
   readonly timeline: Timeline = new Timeline((epoch, seq) => this.removed.has(epoch, seq));
   /** Messages that are hidden, or removed by retention. */
   readonly removed: Removed;
-  /** The last entry of the log that is known. */
+  /** The sequence number of the last known entry. */
   head = 0;
-  /** Why it cannot be read, if it cannot. */
+  /** The reason why the channel cannot be read, if any. */
   closed: string | undefined;
   private readonly listeners = new Set<() => void>();
   private readonly quotes: Quotes;
@@ -67,13 +67,13 @@ export class Channel {
     return { group: this.group, channel: this.name };
   }
 
-  /** Calls a function when messages have changed; returns how to end that. */
+  /** Registers a listener for changes to the messages. Returns a function that removes it. */
   on(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
 
-  /** Follows the channel, and loads its newest messages. Those that the store has are there before. */
+  /** Subscribes and loads the newest messages. Messages from the store are shown first. */
   open(): void {
     if (this.stop) return;
     this.closed = undefined;
@@ -131,7 +131,7 @@ export class Channel {
     return this.stop !== undefined;
   }
 
-  /** Follows it no longer. What is loaded stays. */
+  /** Unsubscribes. Loaded messages are kept. */
   close(): void {
     this.stop?.();
     this.stop = undefined;
@@ -139,54 +139,54 @@ export class Channel {
     void this.keep();
   }
 
-  /** The message that another one quotes; `undefined` if it is not there for the user, or not yet. */
+  /** The message that `of` quotes; `undefined` if it is unavailable to the user or not loaded yet. */
   original(of: Entry): Entry | undefined {
     return this.quotes.of(of);
   }
 
-  /** Messages on their way in this channel. */
+  /** The pending messages of this channel. */
   get outgoing(): Outgoing[] {
     return this.client.outbox.all.filter((one) => one.group === this.group && one.channel === this.name);
   }
 
-  /** Loads messages before one, and fills what is missing there. Resolves when they are there. */
+  /** Loads the messages before a sequence number. Resolves when they are in the timeline. */
   older(before: number): Promise<void> {
     return this.load(before);
   }
 
-  /** Loads messages after one, which others follow that are loaded already. */
+  /** Loads the messages after a sequence number, to fill a gap before newer loaded messages. */
   newer(after: number): Promise<void> {
     return this.load(after, 'After');
   }
 
-  /** Entries that are not loaded, the oldest first. */
+  /** The unloaded ranges, oldest first. */
   get gaps(): Range[] {
     return this.timeline.gaps(this.head);
   }
 
-  /** Sends a text. What became of it is told when the cluster has stored it, however long that takes. */
+  /** Sends a message. Resolves with the outcome once the cluster has stored or refused it; there is no timeout. */
   send(text: string | Uint8Array, draft: Draft = {}): Promise<Fate> {
     return this.client.outbox.add(this.group, this.name, typeof text === 'string' ? bytes(text) : text, draft);
   }
 
-  /** Gives a message another text. */
+  /** Edits a message. */
   modify = (seq: number, text: string): Promise<void> => this.change(seq, 2, { body: bytes(text) });
-  /** Takes a message back. */
+  /** Recalls a message. */
   recall = (seq: number): Promise<void> => this.change(seq, 3, {});
 
-  /** Sets keys of a message's expansion; one without a value is removed. */
+  /** Sets key-value extensions of a message; an `undefined` value removes its key. */
   expand(seq: number, keys: Record<string, string | undefined>): Promise<void> {
     const set = Object.entries(keys).filter((one): one is [string, string] => one[1] !== undefined);
     const removed = Object.keys(keys).filter((key) => keys[key] === undefined);
     return this.change(seq, 5, { keys: set.map(([key]) => key), values: set.map(([, value]) => value), removed });
   }
 
-  /** Sets a reaction of the user to a message, or takes it back. */
+  /** Adds or removes the user's reaction to a message. */
   react(seq: number, reaction: string, isSet: boolean): Promise<void> {
     return this.expand(seq, { [reactionKey(reaction, this.client.user)]: isSet ? '' : undefined });
   }
 
-  /** Hides messages for this user, on all devices and for good. */
+  /** Hides messages for this user, permanently and on all devices. */
   async hide(...seqs: number[]): Promise<void> {
     const { epoch } = this.timeline;
     const sorted = [...new Set(seqs)].sort((one, other) => one - other);
@@ -197,24 +197,24 @@ export class Channel {
     }
   }
 
-  /** The user has seen everything up to an entry. */
+  /** Advances the user's read position to an entry. */
   read(seq: number): void {
     this.position.advance(this.timeline.epoch, seq);
   }
 
-  /** The user writes something: others are told, every few seconds at most. */
+  /** Sends a typing indicator, at most once every few seconds. */
   typing(): void {
     if (performance.now() - this.typed < TYPING_EVERY_MS) return;
     this.typed = performance.now();
     this.client.signal(this.group, this.name, 'typing').catch(() => {});
   }
 
-  /** What the user has begun to write, on whatever device. */
+  /** Returns the user's draft, saved on any device. */
   async draft(): Promise<string> {
     return (this.client.settings.pending(this.key('draft')) as string | undefined) ?? this.storedDraft();
   }
 
-  /** Keeps what the user has begun to write; an empty text for nothing. The last call wins. */
+  /** Saves the user's draft; an empty text clears it. The last call wins. */
   keepDraft(text: string): Promise<void> {
     const draft = bytes(text).slice(0, DRAFT_BYTES_MAX);
     const write = { value: new TextDecoder().decode(draft), fields: { ...this.place, change: 4, draft }, read: () => this.storedDraft() };
@@ -341,7 +341,7 @@ export class Channel {
     } else if ('reset' in told) this.begin(told.reset);
     else if ('gone' in told) this.timeline.keepFrom(told.gone + 1);
     else {
-      this.closed = told.message || 'the channel is closed to you';
+      this.closed = told.message || 'you have no access to this channel';
       this.stop?.();
       this.stop = undefined;
     }

@@ -1,4 +1,4 @@
-// The client: one connection at a time, made anew for as long as the client lives.
+// The client: one connection at a time, with automatic reconnects until it is closed.
 import type { Addresses } from './carriers.ts';
 import { Channel } from './channel.ts';
 import { Edges } from './edges.ts';
@@ -19,37 +19,37 @@ import type { Message } from './wire/frames.ts';
 import { unpackNews } from './wire/rows.ts';
 import type { Channels, Deliver, Groups, KeepChannel, List, ListNews, ListRead, Messages, Service, Signalled } from './wire/schema.ts';
 
-/** What a client needs to know. */
+/** Client configuration. */
 export interface Options {
-  /** Where edges are. Asked before each connection, since a certificate may have changed. */
+  /** The edge addresses. A function is called before each connection, since a certificate may have changed. */
   addresses: Addresses | (() => Addresses | Promise<Addresses>);
-  /** A fresh token of the app's back end. Asked before each connection. */
+  /** Fetches a fresh token from the app's back end. Called before each connection. */
   token: () => string | Promise<string>;
   /** The name of this installation. */
   device?: string;
-  /** Keeps messages on their way, and what was loaded. In memory unless given. */
+  /** Persists pending messages and loaded data. Defaults to an in-memory store. */
   store?: Store;
-  /** The name of that store: tabs with the same one share it. */
+  /** The name of the store; tabs that use the same name share it. */
   storeName?: string;
-  /** A worker with the script `worker.js` of this package, for pages. */
+  /** A worker running this package's `worker.js`, which keeps the connection alive in hidden pages. */
   worker?: Worker;
 }
 
-/** Whether the client is connected. */
+/** The connection state. */
 export type State =
-  /** `why` says what went wrong the last time, if anything did. */
+  /** `why` is the last error, if any. */
   | { is: 'connecting'; why?: string }
-  /** `why` says why the edge can carry out nothing now, if it cannot. */
+  /** `why` is set while the edge cannot serve requests. */
   | { is: 'open'; by: 'WebTransport' | 'WebSocket'; why?: string }
-  /** For good: `why` says what to do. */
+  /** Closed permanently; `why` gives the reason and the remedy. */
   | { is: 'closed'; why: string };
 
 interface Happenings {
   state: State;
-  /** The list of all channels has changed. */
+  /** The channel list has changed. */
   list: ChannelList;
   signal: Signalled;
-  /** Messages on their way have changed. */
+  /** The pending messages have changed. */
   outgoing: undefined;
   /** A problem with the setup that the client works around. Without a listener it goes to the console. */
   warning: string;
@@ -79,13 +79,13 @@ const OPENS_MAX = 16;
 /** A user's connection to a cluster. */
 export class Client {
   state: State = { is: 'connecting' };
-  /** Who the token is for; known once the client was connected. */
+  /** The token's user; known after the first connection. */
   user = '';
   userNumber = 0n;
-  /** All channels of the user, kept current. */
+  /** The user's channel list, updated live. */
   readonly list = new ChannelList();
   readonly outbox: Outbox;
-  /** Pins, hidden channels and drafts that are being written. The list shows the first two at once. */
+  /** Pending writes of pins, hidden channels and drafts. The list reflects the first two immediately. */
   readonly settings: Settings = new Settings(this, ANSWER_WITHIN_MS, ({ value }) => typeof value === 'boolean' && this.refresh());
   readonly host: Host;
   readonly store: Store;
@@ -128,7 +128,7 @@ export class Client {
     this.tell('list', this.list);
   }
 
-  /** Calls a function whenever something happens; returns how to end that. */
+  /** Registers an event listener. Returns a function that removes it. */
   on<What extends keyof Happenings>(what: What, listener: (happened: Happenings[What]) => void): () => void {
     const all = this.listeners.get(what) ?? new Set();
     this.listeners.set(what, all.add(listener));
@@ -140,7 +140,7 @@ export class Client {
     return Date.now() + this.ahead;
   }
 
-  /** A channel, whose messages are loaded once it is opened. */
+  /** Returns the view of a channel. Its messages are loaded once it is opened. */
   channel(group: string, channel: string): Channel {
     const key = `${group}\n${channel}`;
     const known = this.channels.get(key) ?? new Channel(this, group, channel);
@@ -148,7 +148,7 @@ export class Client {
     return known;
   }
 
-  /** Every entry of a channel after a position, each once and in order; without a position those that come from now on. */
+  /** Yields a channel's entries after a position, in order and without duplicates. Without a position, yields new entries only. */
   async *follow(group: string, channel: string, from?: Position): AsyncGenerator<Told, void> {
     const all: Told[] = [];
     let wake = (): void => {};
@@ -174,7 +174,7 @@ export class Client {
     }
   }
 
-  /** Follows a channel; returns how to end that. */
+  /** Subscribes to a channel. Returns a function that unsubscribes. */
   subscribe(group: string, channel: string, from: Position | undefined, skips: number, follower: Follower): () => void {
     const follow = new Follow(this.host, group, channel, from, skips, follower);
     this.follows.add(follow);
@@ -197,7 +197,7 @@ export class Client {
   join = (group: string): Promise<void> => this.askInOrder(group, 'Join', { group }).then(() => this.refresh());
   leave = (group: string): Promise<void> => this.askInOrder(group, 'Leave', { group }).then(() => this.refresh());
 
-  /** The groups that the user is in. */
+  /** Lists the user's groups. */
   async groups(): Promise<string[]> {
     const all: string[] = [];
     for (let more = true; more; ) {
@@ -208,7 +208,7 @@ export class Client {
     return all;
   }
 
-  /** The channels of a group that the user is in. */
+  /** Lists the channels of a group that the user can access. */
   async channelsOf(group: string): Promise<string[]> {
     const all: string[] = [];
     for (let more = true; more; ) {
@@ -219,18 +219,18 @@ export class Client {
     return all;
   }
 
-  /** Tells whoever is online now; nobody gets it later. */
+  /** Sends a signal: an ephemeral event that only online users receive. */
   async signal(group: string, channel: string, contentType: string, body: Uint8Array = new Uint8Array()): Promise<void> {
     // A second one would be another signal.
     await this.session?.ask('Signal', { group, channel, users: [], content_type: contentType, body });
   }
 
-  /** Marks everything as read that the list shows. */
+  /** Marks all channels in the list as read. */
   async markAllRead(): Promise<void> {
     await this.done('MarkAllRead', { version: this.list.version, news: this.list.news });
   }
 
-  /** Pins a channel in the list, or takes that back. The last call wins. */
+  /** Pins or unpins a channel in the list. The last call wins. */
   pin = (group: string, channel: string, pinned: boolean): Promise<void> => this.setFlag('pinned', pinned, { group, channel, change: pinned ? 1 : 2 });
 
   /** Hides a channel from the list until its next message, or shows it again. The last call wins. */
@@ -245,7 +245,7 @@ export class Client {
     return this.settings.set(`${group}\n${channel}\n${flag}`, { value, fields, read: async () => this.list.get(group, channel)?.[flag] });
   }
 
-  /** Asks, and repeats the question until there is an answer; at most for a time. */
+  /** Sends a request and retries it until it is answered or the deadline passes. */
   ask<Answer>(name: keyof Messages, fields: object, withinMs = ANSWER_WITHIN_MS): Promise<Answer> {
     return this.retry(async (session) => {
       const answer = await session.ask(name, fields as Partial<Messages[typeof name]>);
@@ -276,12 +276,12 @@ export class Client {
     }
   }
 
-  /** Waits until there is a connection. */
+  /** Waits until the client is connected. */
   async opened(): Promise<void> {
     await this.connected(Number.POSITIVE_INFINITY);
   }
 
-  /** Ends the client. What waits to be sent is sent by the next one. */
+  /** Closes the client. The next client with the same store sends the pending messages. */
   close(): void {
     if (this.state.is === 'closed') return;
     this.end('the client was closed');
@@ -291,7 +291,7 @@ export class Client {
     return this.state.is === 'closed';
   }
 
-  /** The user has read a channel here: the list need not wait to be told. */
+  /** Applies a local read position to the list without waiting for the server's update. */
   hasRead(read: ListRead): void {
     this.list.hasRead(read);
     this.tell('list', this.list);
@@ -325,7 +325,7 @@ export class Client {
   private end(why: string): void {
     const { session } = this;
     this.become({ is: 'closed', why });
-    session?.close(new ThrongError('closed', 'the client has ended'));
+    session?.close(new ThrongError('closed', 'the client was closed'));
     this.nudge();
     for (const call of [...this.waiters, ...this.cleanups]) call();
     this.outbox.close();
@@ -409,11 +409,11 @@ export class Client {
     });
     await this.restored;
     if (this.user && this.user !== session.welcome.user) {
-      const why = `what this client has kept is that of ${this.user}, and the token is for ${session.welcome.user}: give each user a client and a store`;
+      const why = `the store belongs to ${this.user}, but the token is for ${session.welcome.user}: use one client and one store per user`;
       session.close(new ThrongError('closed', why));
       throw new ThrongError('other_user', why);
     }
-    if (this.state.is === 'closed') return session.close(new ThrongError('closed', 'the client has ended'));
+    if (this.state.is === 'closed') return session.close(new ThrongError('closed', 'the client was closed'));
     this.session = session;
     this.ahead = session.now - Date.now();
     this.user = session.welcome.user;
@@ -469,7 +469,7 @@ export class Client {
       if (ask === 'now') this.refresh();
       if (ask === 'soon') this.host.after(SOON_MS * Math.random(), () => this.refresh());
       this.tell('list', this.list);
-    } else if (name === 'Drain') this.moveOn(new ThrongError('draining', 'the edge stops', true));
+    } else if (name === 'Drain') this.moveOn(new ThrongError('draining', 'the edge is draining', true));
     else if (name === 'Service') this.served(fields);
   }
 

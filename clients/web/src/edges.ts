@@ -1,4 +1,4 @@
-// Which edge a client connects to: any that it knows, but rather none that could not serve lately.
+// Edge selection: any known edge, avoiding those that recently failed to serve.
 import type { Addresses, Carrier } from './carriers.ts';
 
 /** How long an edge is avoided that has stopped or lost the cluster. */

@@ -1,4 +1,4 @@
-// Why something was refused, and what to do about it.
+// Error codes and the SDK's error type.
 import type { Error as WireError } from './wire/schema.ts';
 
 const NAMES: Record<number, string> = Object.fromEntries(
@@ -13,13 +13,13 @@ const NAMES: Record<number, string> = Object.fromEntries(
     .map((one) => one.split(' ') as [string, string]),
 );
 
-/** The name of a code, as SPEC.md section 8 has it. */
+/** The name of an error code (SPEC.md section 8). */
 export const codeName = (code: number): string => NAMES[code] ?? `code_${code}`;
 
-/** The number of a code. */
+/** The number of an error code. */
 export const codeNumber = (name: string): number => Number(Object.entries(NAMES).find(([, known]) => known === name)?.[0] ?? 0);
 
-/** The cluster or this client has refused something. `message` says why, for people. */
+/** An error from the cluster or from this client. `message` is human-readable. */
 export class ThrongError extends Error {
   override readonly name = 'ThrongError';
 
@@ -27,14 +27,14 @@ export class ThrongError extends Error {
     /** The name of the code (SPEC.md section 8), or `closed`, `no_connection` or `no_answer`. */
     readonly code: string,
     message: string,
-    /** Whether the same may succeed later. */
+    /** Whether a retry may succeed. */
     readonly isTemporary = false,
   ) {
     super(message);
   }
 }
 
-/** What an answer says. */
+/** Converts an error frame. */
 export function refusal(said: Pick<WireError, 'code' | 'class' | 'message'>): ThrongError {
   return new ThrongError(codeName(said.code), said.message, said.class === 'Retryable' || said.class === 'Redirect');
 }

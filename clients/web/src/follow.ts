@@ -1,4 +1,4 @@
-// A subscription over all connections: each entry once and in order, whatever happens to the network.
+// A subscription that survives reconnects and delivers each entry once and in order.
 import { codeName, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import type { Position } from './model.ts';
@@ -6,15 +6,15 @@ import { Receiver, type Told } from './receiving.ts';
 import { FRAME_TRANSFER_MS, type Session } from './session.ts';
 import type { Deliver, Ended, Page, Subscribed } from './wire/schema.ts';
 
-/** Who is told. */
+/** Callbacks of a subscription. */
 export interface Follower {
   /** Called before each `Subscribe`: at the start, and on every new connection. */
   subscribing?(): void;
-  /** It begins after this place, which is the head of the channel unless a position was given. */
+  /** The subscription starts after this position: the channel's head, unless a position was given. */
   begun?(at: Position): void;
-  /** `epoch` is that of the log that entries are from. */
+  /** `epoch` is the epoch of the log that the entries belong to. */
   told(told: Told, epoch: number): void;
-  /** It has begun anew at the head, since more than `skips` entries were missing. */
+  /** The subscription restarted at the head, because more than `skips` entries were missing. */
   skipped(): void;
 }
 
@@ -31,9 +31,9 @@ function placeAfter(told: Told, epoch: number): Position | undefined {
   return last && { epoch, seq: last.seq };
 }
 
-/** A channel that is followed. */
+/** A subscription to one channel. */
 export class Follow {
-  /** The channel's number, by which deliveries name it; 0 while it is not subscribed. */
+  /** The channel number used in deliveries; 0 while not subscribed. */
   number = 0n;
   isOver = false;
   private receiver: Receiver;
@@ -61,7 +61,7 @@ export class Follow {
     this.receiver = new Receiver(from);
   }
 
-  /** Subscribes on a new connection. Resolves when that is answered. */
+  /** Subscribes on a new connection. Resolves on the response. */
   async begin(session: Session): Promise<void> {
     if (this.isOver) return;
     this.session = session;
@@ -130,14 +130,14 @@ export class Follow {
     this.after();
   }
 
-  /** The connection is gone. */
+  /** Handles the loss of the connection. */
   lost(): void {
     this.session = undefined;
     this.number = 0n;
     this.receiver.lost();
   }
 
-  /** Tells nobody of anything any more. */
+  /** Stops all callbacks. */
   stop(): void {
     this.isOver = true;
   }

@@ -1,4 +1,5 @@
-// Where connections and timers run. Browsers wake a hidden page once a minute, and an edge waits as long for a sign: a worker is woken in time.
+// Runs connections and timers in a Web Worker or in the page. Browsers throttle a hidden page's timers to once a minute, which is also the edge's
+// idle timeout; a worker is not throttled.
 import { type Addresses, type Carrier, connect, type Heard } from './carriers.ts';
 
 /** A worker that has not answered by then is taken for missing: its `error` event may have fired before the client was made. */
@@ -121,7 +122,7 @@ export function inWorker(worker: Worker, failed: (why: string) => void): Host {
     worker.terminate();
     ask = serve(page, take);
     for (const asked of requests) ask(asked);
-    failed('the worker does not start: serve worker.js of @throng/client at the URL given to `new Worker`. Until then a hidden page may lose its connection');
+    failed('the worker failed to start: serve worker.js of @throng/client at the URL given to `new Worker`. Until then a hidden page may lose its connection');
   };
   page.after(WORKER_STARTS_WITHIN_MS, takeOver);
   worker.onerror = takeOver;

@@ -1,4 +1,4 @@
-// The client of throng for browsers.
+// The browser SDK of throng.
 export type { Addresses, Edge } from './carriers.ts';
 export { Channel } from './channel.ts';
 export { Client, type Options, type State } from './client.ts';

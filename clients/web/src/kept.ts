@@ -1,4 +1,4 @@
-// Messages that a store keeps, so that the next page shows something at once, and without a connection.
+// The offline message cache: stored messages let the next page render at once, even without a connection.
 import type { Entry } from './model.ts';
 import { Queues } from './queues.ts';
 import type { Removed } from './removed.ts';

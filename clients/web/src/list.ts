@@ -1,9 +1,9 @@
-// The list of all channels: one answer, and what changes afterwards (SPEC.md section 5.10).
+// The user's channel list (conversation list): a snapshot plus incremental updates (SPEC.md section 5.10).
 
 import { type LastMessage, type NewsRow, type Row, unpack, unpackNews } from './wire/rows.ts';
 import type { List, ListNews, ListRead, NewsIndex } from './wire/schema.ts';
 
-/** A channel in the list. */
+/** A row of the channel list. */
 export interface Listed extends Omit<Row, 'last'> {
   group: string;
   last: LastMessage | undefined;
@@ -21,23 +21,23 @@ const REPLAY_MAX = 64;
 /** A channel that has left the list. A late `ListNews` must not create its row again. */
 type Tombstone = Pick<Listed, 'group' | 'channel' | 'epoch'>;
 
-/** When a client asks again: not, within a minute, or at once. */
+/** When to refetch the list: not at all, within a minute, or immediately. */
 export type Ask = 'no' | 'soon' | 'now';
 const ASKS: Ask[] = ['no', 'soon', 'now'];
 const later = (one: Ask, other: Ask): Ask => (ASKS.indexOf(one) > ASKS.indexOf(other) ? one : other);
 
-/** A list as a store keeps it. */
+/** The persisted form of the list. */
 export interface Kept {
   version: Uint8Array;
   groups: Map<string, Map<string, Listed>>;
 }
 
-/** All channels of a user. */
+/** The user's channel list. */
 export class ChannelList {
   version: Uint8Array = new Uint8Array();
-  /** Whether the cluster has said what has changed since the list was kept. */
+  /** Whether the list has been synced with the cluster since it was restored. */
   isCurrent = false;
-  /** Whether a channel has gone out of it since this was set to `false`. */
+  /** Whether a channel was removed since this flag was last cleared. */
   hasLost = false;
   private groups = new Map<string, Map<string, Listed>>();
   private heard = new Map<number, bigint>();
@@ -45,12 +45,12 @@ export class ChannelList {
   /** Updates received since `question()`; `undefined` while no request is in flight. */
   private replay: (() => Ask)[] | undefined;
 
-  /** The list of the last answer, for a store. */
+  /** The list as of the last response, for persistence. */
   get kept(): Kept {
     return { version: this.version, groups: this.groups };
   }
 
-  /** Begins with a list that was kept. */
+  /** Restores a persisted list. */
   restore(kept: Kept): void {
     this.version = kept.version;
     this.groups = kept.groups;
@@ -62,7 +62,7 @@ export class ChannelList {
     return { version: this.version, live: true };
   }
 
-  /** Takes an answer; whether to ask again at once. */
+  /** Applies a response. Returns whether to refetch immediately. */
   apply(said: List): boolean {
     const before = this.all;
     if (said.others) for (const group of this.groups.keys()) if (!said.all.includes(group)) this.groups.delete(group);
@@ -85,7 +85,7 @@ export class ChannelList {
     return said.more || asks.includes('now') || replay.length > REPLAY_MAX;
   }
 
-  /** Takes news in, as the user of a number. */
+  /** Applies list updates for the user with the given number. */
   take(said: ListNews, user: bigint): Ask {
     if (this.replay && this.replay.length <= REPLAY_MAX) this.replay.push(() => this.take(said, user));
     const rows = this.groups.get(said.group);
@@ -125,7 +125,7 @@ export class ChannelList {
     if (this.tombstones.push({ group, channel, epoch }) > TOMBSTONES_MAX) this.tombstones.shift();
   }
 
-  /** Another device has read a channel up to a place. */
+  /** Applies a read position from another device. */
   hasRead({ group, channel, epoch, seq, generation }: ListRead): void {
     const row = this.groups.get(group)?.get(channel);
     if (!row || epoch !== row.epoch || Number(seq) < row.head) return;
@@ -133,7 +133,7 @@ export class ChannelList {
     if (isLater) Object.assign(row, { read: Number(seq), generation, unread: 0, mentions: 0 });
   }
 
-  /** Up to where news were taken in, for `MarkAllRead`. */
+  /** The positions up to which updates were applied, for `MarkAllRead`. */
   get news(): NewsIndex[] {
     return [...this.heard].map(([shard, index]) => ({ shard, index }));
   }
@@ -142,12 +142,12 @@ export class ChannelList {
     return this.groups.get(group)?.get(channel);
   }
 
-  /** All channels, in no order. */
+  /** All channels, unordered. */
   get all(): Listed[] {
     return [...this.groups.values()].flatMap((rows) => [...rows.values()]);
   }
 
-  /** The channels as people want to see them: pinned ones first, then the newest. */
+  /** The channels in display order: pinned first, then by newest message. */
   get shown(): Listed[] {
     const rank = (row: Listed): number => (row.pinned ? 1e12 : 0) + (row.last?.atS ?? 0);
     return this.all.filter((row) => !row.hidden).sort((one, other) => rank(other) - rank(one) || (one.channel < other.channel ? -1 : 1));

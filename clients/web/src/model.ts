@@ -1,20 +1,20 @@
-// What a client holds: places, entries and messages, with numbers that programs can reckon with.
+// The client's domain types: positions, entries and messages, with plain numbers instead of bigints where they fit.
 import type { Qualities, Entry as WireEntry } from './wire/schema.ts';
 
-/** A place in a channel's log. */
+/** A position in a channel's log. */
 export interface Position {
   /** The incarnation of the log. */
   epoch: number;
-  /** The entry; 0 stands before the first. */
+  /** The sequence number; 0 is before the first entry. */
   seq: number;
 }
 
-/** Why a message shows nothing. */
+/** The reason why a message has no content. */
 export type Hole = 'none' | 'recalled' | 'deleted' | 'retention' | 'no_permission' | 'targeted' | 'unknown';
 
 const HOLES: Hole[] = ['none', 'recalled', 'deleted', 'retention', 'no_permission', 'targeted'];
 
-/** What an entry of a log is. */
+/** The type of an entry. */
 export type Kind = 'message' | 'modification' | 'recall' | 'deletion' | 'expansion' | 'quoted' | 'unknown';
 
 const KINDS: Kind[] = ['unknown', 'message', 'modification', 'recall', 'deletion', 'expansion', 'quoted'];
@@ -22,31 +22,31 @@ const KINDS: Kind[] = ['unknown', 'message', 'modification', 'recall', 'deletion
 /** An entry of a log: a message, or a change to one. */
 export interface Entry {
   seq: number;
-  /** When it was stored, Unix milliseconds. */
+  /** The server's timestamp, in Unix milliseconds. */
   at: number;
   kind: Kind;
   sender: string;
   /** The sender's number; 0 for the app itself. */
   senderNumber: bigint;
-  /** The key under which it was sent. */
+  /** The sender's idempotency key. */
   key: bigint;
   body: Uint8Array;
-  /** Of a change: the message that it changes; 0 for a message. */
+  /** For a change, the seq of the changed message; 0 for a message. */
   target: number;
-  /** Its last change; of a change: the one before it. */
+  /** The seq of the message's last change; for a change, that of the previous one. */
   version: number;
   hole: Hole;
-  /** Keys with values that members have set, as reactions. */
+  /** Key-value extensions that members have set, such as reactions. */
   expansion: Map<string, string>;
-  /** Of a change to these: keys that are not there any more. */
+  /** For a change to the extensions, the keys that no longer exist. */
   removed: string[];
-  /** Its expansion is too long to come with it. */
+  /** Whether the extensions are too large to be included. */
   expansionElsewhere: boolean;
-  /** What it is beside its body; `null` for an ordinary message. */
+  /** Message options; `null` for a plain message. */
   qualities: Qualities | null;
 }
 
-/** An entry as programs use it. */
+/** Converts an entry from its wire form. */
 export function entry(wire: WireEntry): Entry {
   return {
     seq: Number(wire.seq),
@@ -68,7 +68,7 @@ export function entry(wire: WireEntry): Entry {
 
 const utf8 = new TextDecoder();
 
-/** A body as text. Bytes that are none show as a mark in their place. */
+/** Decodes a body as UTF-8. Invalid bytes become replacement characters. */
 export function text(body: Uint8Array): string {
   return utf8.decode(body);
 }

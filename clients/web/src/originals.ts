@@ -1,17 +1,17 @@
-// Originals of quotes from other channels: which are to be read, and what is known of each (SPEC.md section 5.5).
+// Tracks quoted messages (originals) in other channels: their cached state, and which must be fetched (SPEC.md section 5.5).
 import type { Entry } from './model.ts';
 
-/** Messages of a channel that are to be read by their places. */
+/** Messages of one channel to fetch by position. */
 export interface Wanted {
   channel: string;
   number: bigint;
   epoch: number;
   seqs: number[];
-  /** The last change that was told of each. */
+  /** The last announced version of each. */
   versions: number[];
 }
 
-/** What is known of an original. */
+/** The cached state of a quoted message. */
 export interface Original {
   channel: string;
   number: bigint;
@@ -25,11 +25,11 @@ export interface Original {
 
 const PLACES_MAX = 300;
 
-/** The originals that one channel quotes from others. */
+/** The messages that one channel quotes from other channels. */
 export class Originals {
   private all = new Map<string, Original>();
 
-  /** Takes note of what entries of a channel quote. */
+  /** Records the quotes in a channel's entries. */
   follow(channel: bigint, entries: Entry[]): void {
     for (const one of entries) {
       const quote = one.qualities?.quote;
@@ -39,7 +39,7 @@ export class Originals {
     }
   }
 
-  /** Takes note of an original, and of its last change as far as that was told. */
+  /** Records an original and its last announced version. */
   note(place: Pick<Original, 'channel' | 'number' | 'epoch' | 'seq'>, told: number): void {
     const key = `${place.number} ${place.epoch} ${place.seq}`;
     const original = this.all.get(key) ?? { ...place, state: 'not_read' as const, told: 0, asked: 0 };
@@ -47,12 +47,12 @@ export class Originals {
     this.all.set(key, original);
   }
 
-  /** Changes may have gone untold: everything is to be read again. Until then what is known stays. */
+  /** Marks all originals as stale, since changes may have been missed. Cached content stays until it is refetched. */
   doubt(): void {
     for (const original of this.all.values()) original.state = 'not_read';
   }
 
-  /** What is to be read, a channel and epoch at a time. */
+  /** The originals to fetch, grouped by channel and epoch. */
   get wanted(): Wanted[] {
     const found: Wanted[] = [];
     for (const original of this.known) {
@@ -69,7 +69,7 @@ export class Originals {
     return found;
   }
 
-  /** Takes the page that answers one of these. */
+  /** Applies the page fetched for an item of `wanted`. */
   read(of: Wanted, entries: Entry[]): void {
     const found = new Map(entries.map((one) => [one.seq, one]));
     const last = Math.max(0, ...found.keys());
@@ -100,7 +100,7 @@ export class Originals {
     return isChanged;
   }
 
-  /** All of them, by channel and place. */
+  /** All originals, by channel and position. */
   get known(): Original[] {
     const order = (one: Original, other: Original): number => Number(one.number - other.number) || one.epoch - other.epoch || one.seq - other.seq;
     return [...this.all.values()].sort(order);

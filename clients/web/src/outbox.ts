@@ -1,4 +1,4 @@
-// Messages on their way. Each is kept before it is sent, and until the cluster has stored it: a page that is closed loses none.
+// The persistent send queue. A message is saved before it is sent and until it is acknowledged, so closing the page loses none.
 import type { Client } from './client.ts';
 import { ThrongError } from './errors.ts';
 import type { Position } from './model.ts';
@@ -10,15 +10,15 @@ import type { Ack, Page } from './wire/schema.ts';
 const ANSWER_WITHIN_MS = 10_000;
 const PAGE_MAX = 300;
 
-/** What became of a message. */
+/** The outcome of a send. */
 export type Fate = { stored: Position } | { refused: string; isTooOld: boolean };
 
-/** What a message is beside its text. */
+/** Message options. */
 export interface Draft {
   contentType?: string;
-  /** The message that it refers to, of the same channel unless another one of the group is named. */
+  /** The quoted message; in the same channel unless `channel` names another one of the group. */
   quote?: Position & { channel?: string };
-  /** Users whom it mentions. */
+  /** Mentioned users. */
   mentions?: string[];
 }
 
@@ -33,9 +33,9 @@ async function alone(name: string, work: () => Promise<void>, withoutLocks = wor
 /** Orders appends to a store where there are no Web Locks. */
 const appends = new Queues<Store>();
 
-/** The messages of all channels. */
+/** The pending messages of all channels. */
 export class Outbox {
-  /** Those that are to be seen, the oldest first. */
+  /** The pending messages to display, oldest first. */
   all: Outgoing[] = [];
   /** Channels in which messages are sent, and whether to look for more once that is done. */
   private sending = new Map<string, boolean>();
@@ -59,7 +59,7 @@ export class Outbox {
     };
   }
 
-  /** Goes on with what an earlier page has left. */
+  /** Resumes the sends of an earlier page. */
   async begin(): Promise<void> {
     const left = await this.store.outgoing();
     const known = new Set(this.all.map((one) => one.key));
@@ -68,7 +68,7 @@ export class Outbox {
     for (const one of left) void this.send(one);
   }
 
-  /** Takes a message over. */
+  /** Queues a message. */
   async add(group: string, channel: string, body: Uint8Array, draft: Draft): Promise<Fate> {
     const key = crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
     const { contentType = '', quote, mentions = [] } = draft;
@@ -105,7 +105,7 @@ export class Outbox {
     return this.batch.stored;
   }
 
-  /** Sends a message again that was refused. */
+  /** Retries a refused message. */
   async again(key: bigint): Promise<void> {
     // As it was sent, with the time of its first attempt.
     const old = (await this.store.outgoing()).find((one) => one.key === key);
@@ -133,14 +133,14 @@ export class Outbox {
     }
   }
 
-  /** Gives a message up that was refused. */
+  /** Discards a refused message. */
   async discard(key: bigint): Promise<void> {
     this.all = this.all.filter((one) => one.key !== key);
     await this.store.remove(key);
     this.changed();
   }
 
-  /** A message is among the delivered ones: it is to be seen there. */
+  /** Stops displaying pending messages that have been delivered to the timeline. */
   delivered(keys: bigint[]): void {
     const left = this.all.filter((one) => !keys.includes(one.key));
     if (left.length === this.all.length) return;

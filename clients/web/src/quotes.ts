@@ -1,4 +1,4 @@
-// What the messages of a channel quote: messages that are loaded anyway, and others that are read alone (SPEC.md section 5.5).
+// Resolves a channel's quotes, from the timeline if the message is loaded and by a separate fetch otherwise (SPEC.md section 5.5).
 import { ThrongError } from './errors.ts';
 import { type Entry, entry } from './model.ts';
 import { type Original, Originals, type Wanted } from './originals.ts';

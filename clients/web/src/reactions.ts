@@ -1,4 +1,4 @@
-// Reactions: keys of a message's expansion, in the form that all clients of throng use.
+// Reactions, encoded as key-value extensions (`expansion`) in the format that all throng clients share.
 import { bytes } from './wire/flat.ts';
 
 const KEY_BYTES_MAX = 32;
@@ -12,14 +12,14 @@ function digest(name: string, chars: number): string {
   return Array.from({ length: chars }, (_, place) => ALPHABET[Number((hash >> BigInt(place * 6)) & 63n)]).join('');
 }
 
-/** The key of a member's reaction; the reaction is short, as an emoji is. */
+/** The extension key of a member's reaction. The reaction must be short, such as an emoji. */
 export function reactionKey(reaction: string, member: string): string {
   const plain = `${reaction}/${member}`;
   if (bytes(plain).length <= KEY_BYTES_MAX && !member.startsWith('~')) return plain;
   return `${reaction}/~${digest(member, Math.min(DIGEST_CHARS, KEY_BYTES_MAX - bytes(reaction).length - 2))}`;
 }
 
-/** How often each reaction was set, and whether a member has. */
+/** Counts each reaction, and reports whether the given member has set it. */
 export function reactions(expansion: Map<string, string>, member: string): { reaction: string; count: number; isOwn: boolean }[] {
   const found = new Map<string, { reaction: string; count: number; isOwn: boolean }>();
   for (const key of expansion.keys()) {

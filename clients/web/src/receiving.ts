@@ -1,22 +1,22 @@
-// Takes the entries of a subscription, each once and in order, whatever comes twice, early or not at all (SPEC.md section 6.2).
+// The reorder buffer of a subscription: delivers each entry once and in order despite duplicates, reordering and loss (SPEC.md section 6.2).
 import { type Entry, entry, type Position } from './model.ts';
 import type { Deliver, Ended, Page, Subscribed } from './wire/schema.ts';
 
-/** What the application is told, in order. */
+/** An event of a subscription, delivered in order. */
 export type Told =
   | { entries: Entry[] }
-  /** The log was rebuilt, or the user was away from the group: it goes on after this place. */
+  /** The log was rebuilt, or the user was out of the group: delivery continues after this position. */
   | { reset: Position }
-  /** Entries up to this one are kept no longer. */
+  /** Entries up to this one are no longer retained. */
   | { gone: number }
   | { ended: number; message: string };
 
 const GAP_WAIT_MS = 500;
 const HELD_MAX = 512;
 
-/** One subscription. Times are milliseconds of any clock that goes forward. */
+/** The receive state of one subscription. Times are milliseconds of any monotonic clock. */
 export class Receiver {
-  /** What was not taken by the application yet. */
+  /** Events that the application has not consumed yet. */
   told: Told[] = [];
   private isActive = false;
   private early: Deliver[] = [];
@@ -30,10 +30,10 @@ export class Receiver {
   private since: number | undefined;
   private now = 0;
 
-  /** `position` is what is held from an earlier connection. */
+  /** `position` is the resume position from an earlier connection. */
   constructor(public position: Position | undefined) {}
 
-  /** A connection is over: it is subscribed again on the next one. */
+  /** Handles the loss of the connection; the next one resubscribes. */
   lost(): void {
     this.isActive = false;
     this.isAsking = false;
@@ -65,7 +65,7 @@ export class Receiver {
     this.watch();
   }
 
-  /** The answer to a `Sync`; without one it failed, and is asked for again. */
+  /** Applies the response to a `Sync`; `undefined` means that it failed and must be retried. */
   page(said: Page | undefined, now: number): void {
     this.now = now;
     this.since = now;
@@ -85,7 +85,7 @@ export class Receiver {
     this.watch();
   }
 
-  /** The place after which to ask with `Sync`, once each time that it is to be asked. */
+  /** The position for the next `Sync` request, returned once each time that one is due. */
   sync(now: number): Position | undefined {
     this.now = now;
     this.watch();
@@ -96,7 +96,7 @@ export class Receiver {
     return this.position;
   }
 
-  /** Whether something is missing. */
+  /** Whether entries are missing. */
   get hasGap(): boolean {
     return this.held.size > 0 || this.mustReach > (this.position?.seq ?? 0);
   }

@@ -1,4 +1,4 @@
-// One connection with an open session: requests and their answers, and whether the edge is still there (SPEC.md sections 3, 4 and 7).
+// One connection with an open session: request-response matching and liveness detection (SPEC.md sections 3, 4 and 7).
 import type { Addresses, Carrier } from './carriers.ts';
 import { codeName, codeNumber, refusal, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
@@ -101,7 +101,7 @@ export class Session {
     } catch (error) {
       throw new ThrongError('no_connection', `no connection: ${(error as Error).message}`, true);
     }
-    const giveUp = (): void => session.close(new ThrongError('no_answer', 'the edge does not open the session', true));
+    const giveUp = (): void => session.close(new ThrongError('no_answer', 'timed out opening the session', true));
     const timers = [host.after(WELCOME_WITHIN_MS, giveUp)];
     const hasFallback = session.kind === 'WebTransport' && addresses.webSockets.length > 0;
     if (hasFallback) timers.push(host.after(FIRST_FRAME_WITHIN_MS, () => session.firstHeardAt ?? giveUp()));
@@ -127,7 +127,7 @@ export class Session {
   /** Sends a request and waits for its answer. */
   ask<Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>): Promise<Message> {
     return new Promise((resolve, reject) => {
-      if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection has ended', true));
+      if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection was closed', true));
       const transferMs = LARGE_RESPONSES.test(name) ? FRAME_TRANSFER_MS : 0;
       this.queue.push({ transferMs, isInTransit: false, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
       this.fill();
@@ -235,7 +235,7 @@ export class Session {
       if (message) this.hear(message);
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
-      this.close(new ThrongError(error.code, `the edge breaks the protocol: ${error.message}`, true));
+      this.close(new ThrongError(error.code, `protocol violation by the edge: ${error.message}`, true));
     }
   }
 
@@ -264,7 +264,7 @@ export class Session {
     if (this.said) return refusal(this.said);
     // Of these the same client may try again; the others say that it is not served as it is.
     const isFatal = /^(version_unsupported|forbidden|token_invalid|app_unknown)$/.test(codeName(code));
-    return code ? new ThrongError(codeName(code), reason, !isFatal) : new ThrongError('closed', reason || 'the connection has ended', true);
+    return code ? new ThrongError(codeName(code), reason, !isFatal) : new ThrongError('closed', reason || 'the connection was closed', true);
   }
 
   private over(why: ThrongError): void {
@@ -275,7 +275,7 @@ export class Session {
     const isSilent = firstHeardAt === undefined || (why.code === 'no_answer' && this.heardAt - firstHeardAt < WELCOME_WITHIN_MS);
     // There is no carrier yet if it closes while it is being handed over.
     if (isSilent && this.carrier) this.events.silent(this.kind);
-    const ended = new ThrongError('closed', 'the connection has ended', true);
+    const ended = new ThrongError('closed', 'the connection was closed', true);
     for (const one of [...this.waiting.values(), ...this.queue]) one.reject(ended);
     this.waiting.clear();
     this.queue = [];

@@ -1,25 +1,25 @@
-// What outlives a page: messages on their way, and what was loaded. Tabs of one user share it.
+// Local persistence of pending messages and loaded data, shared by the tabs of one user.
 
-/** A message that waits to be stored by the cluster. */
+/** A pending message: not yet acknowledged by the cluster. */
 export interface Outgoing {
   group: string;
   channel: string;
-  /** Its place among those of the channel. */
+  /** The position in the channel's send order. */
   order: number;
   key: bigint;
-  /** When it was sent first; 0 if it never was. */
+  /** The time of the first attempt; 0 if there was none. */
   firstAttemptMs: number;
   body: Uint8Array;
   contentType: string;
   quote?: { channel?: string; epoch: number; seq: number };
   mentions: string[];
-  /** Why it was refused; it is sent no more until the user wants it again. */
+  /** The reason for a refusal. A refused message is not resent until the user retries it. */
   refused?: string;
-  /** It may have been stored long ago, with an answer that never came. */
+  /** The message is too old to retry safely: an earlier attempt may have been stored without an ack. */
   isTooOld?: boolean;
 }
 
-/** Keeps things by name, and outgoing messages. */
+/** A key-value store plus the queue of pending messages. */
 export interface Store {
   get(name: string): Promise<unknown>;
   set(name: string, value: unknown): Promise<void>;
@@ -28,7 +28,7 @@ export interface Store {
   remove(key: bigint): Promise<void>;
 }
 
-/** Keeps nothing beyond the page. */
+/** An in-memory store, lost when the page closes. */
 export function memoryStore(): Store {
   const kept = new Map<string, unknown>();
   const all = new Map<bigint, Outgoing>();
@@ -71,8 +71,8 @@ function transact<T>(database: IDBDatabase, table: Table, use: (store: IDBObject
 }
 
 /**
- * Keeps things in IndexedDB, in a database of this name, and reopens it when the browser has closed it.
- * While that fails, as on a full disk, `failed` is called and things are kept in memory.
+ * A store in the IndexedDB database `name`, which is reopened if the browser closes it. While the database fails, as on a full disk, `failed` is
+ * called and data is kept in memory.
  */
 export function indexedStore(name: string, failed: (why: string) => void = () => {}): Store {
   /** Writes that are not committed, by key; the value `undefined` deletes. Reads see them. */
@@ -125,7 +125,7 @@ export function indexedStore(name: string, failed: (why: string) => void = () =>
         database?.close();
       }
       if (!isFull && !isRetry) return attempt(operation, true);
-      failed(`the browser does not keep it: ${(error as Error).message}`);
+      failed(`browser storage failed: ${(error as Error).message}`);
       return undefined;
     }
   };

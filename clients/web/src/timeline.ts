@@ -1,15 +1,15 @@
-// What a client holds of a channel: messages as they are now, what is not loaded, and what may be stale (SPEC.md sections 5.2 and 5.3).
+// The client's copy of a channel: current messages, unloaded ranges and possibly stale ranges (SPEC.md sections 5.2 and 5.3).
 import type { KeptMessages } from './kept.ts';
 import { type Entry, entry } from './model.ts';
 import type { Deliver, Page, Qualities, Versions } from './wire/schema.ts';
 
-/** Entries from one to another. */
+/** An inclusive range of sequence numbers. */
 export interface Range {
   from: number;
   to: number;
 }
 
-/** Entries whose messages may have changed after an entry. */
+/** A range whose messages may have changed after the entry `since`. */
 export interface Stretch extends Range {
   since: number;
 }
@@ -22,7 +22,7 @@ const KEPT_BYTES_MAX = 300_000;
 /** The messages of one channel. */
 export class Timeline {
   epoch = 1;
-  /** Entries before it are kept no longer. */
+  /** The oldest retained sequence number. */
   oldest = 1;
   private stretches: Stretch[] = [];
   private held = new Map<number, Entry>();
@@ -40,7 +40,7 @@ export class Timeline {
     return this.held.size < before;
   }
 
-  /** Entries as they came. */
+  /** Applies a delivery. */
   deliver(said: Pick<Deliver, 'epoch' | 'prev' | 'entries' | 'oldest'>): void {
     this.enter(said.epoch);
     const all = this.take(said.entries.map(entry));
@@ -49,14 +49,14 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
-  /** Entries that a subscription has told, which follow one another. */
+  /** Applies consecutive entries from a subscription. */
   follow(epoch: number, prev: number, entries: Entry[]): void {
     this.enter(epoch);
     const last = this.take(entries).at(-1)?.seq ?? prev;
     if (last > prev) this.hold({ from: prev + 1, to: last, since: last });
   }
 
-  /** A page of history. */
+  /** Applies a page of history. */
   page(said: Page): void {
     this.enter(said.epoch);
     const last = this.take(said.entries.map(entry)).at(-1);
@@ -64,7 +64,7 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
-  /** All changes of a stretch after its `since`. */
+  /** Applies all changes to a range after its `since`. */
   changes(of: Stretch, said: Pick<Page, 'epoch' | 'entries' | 'head' | 'oldest'>): void {
     if (said.epoch !== this.epoch) return;
     this.take(said.entries.map(entry));
@@ -72,7 +72,7 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
-  /** In which blocks of a stretch something has changed after its `since`. */
+  /** Applies block versions, which show where a range has changed after its `since`. */
   versions(of: Stretch, said: Versions): void {
     if (said.epoch !== this.epoch) return;
     const changed = new Map(said.blocks.map((block, place) => [Number(block), Number(said.versions[place])]));
@@ -89,23 +89,23 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
-  /** Messages that are loaded, the oldest first. */
+  /** The loaded messages, oldest first. */
   get messages(): Entry[] {
     this.sorted ??= [...this.held.values()].sort((one, other) => one.seq - other.seq);
     return this.sorted;
   }
 
-  /** A message that is loaded. */
+  /** The message at a sequence number, if it is loaded. */
   get(seq: number): Entry | undefined {
     return this.held.get(seq);
   }
 
-  /** Whether an entry is loaded, also one that is no message. */
+  /** Whether an entry of any type is loaded. */
   isLoaded(seq: number): boolean {
     return this.stretches.some((one) => one.from <= seq && seq <= one.to);
   }
 
-  /** What is not loaded of a log that ends at `head`. */
+  /** The unloaded ranges of a log that ends at `head`. */
   gaps(head: number): Range[] {
     const gaps: Range[] = [];
     let from = this.oldest;
@@ -117,7 +117,7 @@ export class Timeline {
     return gaps;
   }
 
-  /** What may have changed since, in a log that ends at `head`. */
+  /** The possibly stale ranges of a log that ends at `head`. */
   stale(head: number): Stretch[] {
     const stale: Stretch[] = [];
     for (const one of this.stretches) {
@@ -130,7 +130,7 @@ export class Timeline {
     return stale;
   }
 
-  /** The newest messages of a log that ends at `head`, for a store; `undefined` while something is missing there. */
+  /** The newest messages of a log that ends at `head`, for persistence; `undefined` while they have a gap. */
   kept(head: number): KeptMessages | undefined {
     const last = this.stretches.at(-1);
     if (!last || last.to < head || this.known(last) < head) return undefined;
@@ -147,7 +147,7 @@ export class Timeline {
     return { epoch: this.epoch, oldest: this.oldest, from: from === 0 ? last.from : first.seq, to: last.to, messages };
   }
 
-  /** Begins with what a store has kept. */
+  /** Restores persisted messages. */
   restore({ epoch, oldest, from, to, messages }: KeptMessages): void {
     this.enter(epoch);
     this.keepFrom(oldest);
@@ -155,7 +155,7 @@ export class Timeline {
     this.hold({ from, to, since: to });
   }
 
-  /** Entries before one are kept no longer. */
+  /** Applies retention: drops the entries before `oldest`. */
   keepFrom(oldest: number): void {
     if (oldest <= this.oldest) return;
     this.oldest = oldest;

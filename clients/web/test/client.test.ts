@@ -129,7 +129,7 @@ test("what was kept goes with the channel, and is nobody else's", async () => {
     (listener) => other.on('state', listener),
     () => other.state.is === 'closed',
   );
-  assert.match(JSON.stringify(other.state), /that of ann.*for bob/);
+  assert.match(JSON.stringify(other.state), /belongs to ann.*for bob/);
 
   // The user is in no group any more.
   const whenGone = when(BOOKS, (value) => value === undefined);

@@ -44,7 +44,7 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   await bob.until('nothing that is unread', () => document.title === 'throng');
 
   // An answer, a reaction, a change.
-  await bob.presses('Answer', 'coffee');
+  await bob.presses('Reply', 'coffee');
   await bob.writes('gladly');
   await ann.sees('gladly');
   await ann.until('the quote', (name) => document.querySelector('.message:last-child blockquote')?.textContent?.startsWith(`${name}: coffee`), names[0]);
@@ -154,7 +154,7 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   const cid = await Person.at(browser, link, 'cid', {}, { quota: 1 });
   await cid.sees('left behind');
   await cid.writes('there is no room');
-  await cid.until('what the browser does not do', () => document.querySelector('.banner')?.textContent?.includes('does not keep'));
+  await cid.until('what the browser does not do', () => document.querySelector('.banner')?.textContent?.includes('browser storage failed'));
   await bob.sees('there is no room');
   await cid.sees('there is no room');
   network.close();

@@ -151,7 +151,7 @@ async function survivesClosedDatabase(): Promise<void> {
   });
   await close();
   await enqueue(page, ['3'], 4);
-  assert.match(await page.evaluate(() => sdk.warnings.join()), /does not keep it: the connection to the database server is lost/);
+  assert.match(await page.evaluate(() => sdk.warnings.join()), /browser storage failed: the connection to the database server is lost/);
   await page.evaluate(async () => {
     Reflect.deleteProperty(indexedDB, 'open');
     await sdk.client.store.outgoing();
@@ -178,7 +178,7 @@ async function keepsOwner(first: 'previous' | 'next'): Promise<void> {
     await enqueue(page, ['later'], 2);
     await start(other, next);
     await until(other, () => sdk.client.state.is !== 'connecting');
-    assert.match(await other.evaluate(() => sdk.client.state.why ?? ''), /has kept is that of/);
+    assert.match(await other.evaluate(() => sdk.client.state.why ?? ''), /the store belongs to/);
   } else {
     await start(other, next);
     await other.evaluate(() => sdk.client.join(sdk.channel.group).then(() => sdk.client.store.outgoing()));

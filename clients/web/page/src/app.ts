@@ -1,4 +1,4 @@
-// The page: choose a name, and chat.
+// The demo chat page: sign-in by name, the channel list and the open channel.
 import { Client, indexedStore, type Listed, type State } from '../../src/index.ts';
 import { Conversation } from './conversation.ts';
 import { gathered, h } from './dom.ts';
@@ -101,8 +101,8 @@ class App {
     document.body.dataset['state'] = state.is;
     if (state.is === 'open') {
       document.body.dataset['by'] = state.by;
-      this.say(state.why ? `What you write waits: ${state.why}` : '');
-    } else if (state.is === 'closed') this.say(`${state.why} Reload the page to go on.`);
+      this.say(state.why ? `Messages are queued: ${state.why}` : '');
+    } else if (state.is === 'closed') this.say(`${state.why} Reload the page to continue.`);
     else if (state.why) this.say(`Connecting … ${state.why}`);
   }
 
@@ -133,7 +133,7 @@ class App {
 
   private quiet(row: { group: string; channel: string }): HTMLElement {
     const choices = spans().map(([label, until]) => h('option', { value: until }, `Quiet ${label}`));
-    const select = h('select', { ariaLabel: 'Notifications' }, h('option', { value: 0 }, 'Tell me'), ...choices);
+    const select = h('select', { ariaLabel: 'Notifications' }, h('option', { value: 0 }, 'Notifications'), ...choices);
     if (isQuiet(row)) select.selectedIndex = choices.length;
     select.onchange = () => {
       silence(row as Listed, Number(select.value));
@@ -152,7 +152,7 @@ class App {
   }
 
   private add(): void {
-    const name = prompt('What is the new channel called?')?.trim();
+    const name = prompt('Name of the new channel:')?.trim();
     if (!name) return;
     this.client.createChannel(LOBBY.group, name).then(
       () => this.open({ group: LOBBY.group, channel: name }),

@@ -1,4 +1,4 @@
-// One channel: its messages, and what the user writes.
+// The view of one channel: its messages and the composer.
 import { type Channel, type Client, type Entry, type Outgoing, type Range, reactions, type ThrongError, text } from '../../src/index.ts';
 import { dayOf, gathered, h, hue, type Item, show, timeOf } from './dom.ts';
 import { scaled } from './picture.ts';
@@ -13,7 +13,7 @@ const TYPING_FOR_MS = 6_000;
 const REACTIONS = ['👍', '❤️', '😂', '🎉', '😮'];
 
 const GONE: Record<string, string> = {
-  recalled: 'This message was taken back.',
+  recalled: 'This message was deleted.',
   deleted: 'This message was deleted.',
   targeted: 'This message is for others.',
 };
@@ -200,7 +200,7 @@ export class Conversation {
   private refer(one: Entry, what: string): void {
     this.about.replaceChildren(
       h('span', {}, `${what} ${one.sender}: ${text(one.body).slice(0, 80)}`),
-      h('button', { ariaLabel: 'Give it up', onclick: () => this.drop() }, '✕'),
+      h('button', { ariaLabel: 'Cancel', onclick: () => this.drop() }, '✕'),
     );
     this.about.hidden = false;
     this.focus();
@@ -209,7 +209,7 @@ export class Conversation {
   private edit(one: Entry): void {
     this.edited = one;
     this.box.value = text(one.body);
-    this.refer(one, 'Changing');
+    this.refer(one, 'Editing');
     this.box.setSelectionRange(this.box.value.length, this.box.value.length);
     this.fit();
   }
@@ -224,7 +224,7 @@ export class Conversation {
     // Whose message has come writes no more.
     const hasSaid = (user: string, at: number): boolean => this.channel.timeline.messages.slice(-20).some((one) => one.sender === user && one.at >= at - 500);
     const now = [...this.typists].filter(([user, at]) => Date.now() - at < TYPING_FOR_MS && !hasSaid(user, at)).map(([user]) => user);
-    this.typing.textContent = now.length > 0 ? `${now.slice(0, 3).join(', ')} ${now.length > 1 ? 'write' : 'writes'} …` : '';
+    this.typing.textContent = now.length > 0 ? `${now.slice(0, 3).join(', ')} ${now.length > 1 ? 'are typing' : 'is typing'} …` : '';
   }
 
   // ---- what is shown ------------------------------------------------------------------------
@@ -361,15 +361,15 @@ export class Conversation {
     const tool = (label: string, sign: string, onclick: () => void): HTMLElement => h('button', { ariaLabel: label, title: label, onclick }, sign);
     const quote = (): void => {
       this.quote = one;
-      this.refer(one, 'To');
+      this.refer(one, 'Replying to');
     };
     return h(
       'div',
       { className: 'tools' },
       ...REACTIONS.map((reaction) => tool(`React with ${reaction}`, reaction, () => this.done(this.channel.react(one.seq, reaction, true)))),
-      tool('Answer', '↩', quote),
-      isOwn && isText && tool('Change', '✎', () => this.edit(one)),
-      isOwn && tool('Take back', '✕', () => this.done(this.channel.recall(one.seq))),
+      tool('Reply', '↩', quote),
+      isOwn && isText && tool('Edit', '✎', () => this.edit(one)),
+      isOwn && tool('Delete', '✕', () => this.done(this.channel.recall(one.seq))),
     );
   }
 

@@ -1,4 +1,4 @@
-// Elements. Texts of users become text nodes, and never markup.
+// DOM helpers. User content always becomes text nodes, never markup.
 
 type Props = Record<string, unknown>;
 type Child = Node | string | undefined | false;

@@ -1,4 +1,4 @@
-// Pictures are scaled until they fit into a message.
+// Downscales images until they fit into a message.
 
 const BYTES_MAX = 100_000;
 const SIDE_MAX = 1_280;
@@ -13,5 +13,5 @@ export async function scaled(file: Blob): Promise<Uint8Array> {
     const blob = await canvas.convertToBlob({ type: 'image/jpeg', quality: Math.max(0.5, quality) });
     if (blob.size <= BYTES_MAX) return new Uint8Array(await blob.arrayBuffer());
   }
-  throw new Error('this picture does not get small enough to be sent');
+  throw new Error('this picture is too large to send, even when scaled down');
 }

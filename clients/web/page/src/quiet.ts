@@ -1,4 +1,4 @@
-// Channels that do not call for attention, for an hour, until tomorrow or for ever: kept by this browser.
+// Muted notifications per channel (for an hour, until tomorrow or indefinitely), stored in this browser.
 import type { Listed } from '../../src/index.ts';
 
 const KEY = 'throng quiet';

@@ -1,4 +1,4 @@
-// The list of all channels. Only the rows in sight are elements, so that thousands cost no more than a screen.
+// The channel list as a virtual list: only visible rows are DOM elements, so thousands of channels cost no more than one screen.
 import { type Client, type Listed, text } from '../../src/index.ts';
 import { h, hue, show, timeOf } from './dom.ts';
 import { isQuiet } from './quiet.ts';
@@ -15,8 +15,8 @@ export function titleOf(client: Client, { group, channel }: { group: string; cha
 /** What the last message of a channel says, in a line. */
 function lastOf(row: Listed): string {
   const { last } = row;
-  if (!last) return 'nothing was said yet';
-  if (last.gone) return 'taken back';
+  if (!last) return 'no messages yet';
+  if (last.gone) return 'deleted';
   if (!last.content) return '…';
   const { sender, contentType, body } = last.content;
   return `${sender}: ${contentType.startsWith('image/') ? 'a picture' : text(body)}`;

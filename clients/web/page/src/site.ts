@@ -1,4 +1,4 @@
-// What `throng up` tells this page: where edges are, and tokens for whoever has the link.
+// Fetches edge addresses and tokens from `throng up`, authorized by the key in the page's link.
 import type { Addresses } from '../../src/index.ts';
 
 const KEY = 'throng key';

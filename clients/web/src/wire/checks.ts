@@ -1,4 +1,4 @@
-// What the fields of messages may hold (SPEC.md, sections 2 to 6 and Appendix C).
+// Validation of message fields (SPEC.md, sections 2 to 6 and Appendix C).
 import { bytes } from './flat.ts';
 import { unpack, unpackNews } from './rows.ts';
 

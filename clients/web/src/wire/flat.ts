@@ -1,4 +1,4 @@
-// Tables of FlatBuffers, read and written by the schema. Nothing is read that was not checked before: a payload may come from anybody.
+// A schema-driven FlatBuffers reader and writer. Payloads are untrusted, so every read is verified first.
 import { ENUMS, TABLES } from './schema.ts';
 
 /** A payload is not the table that it should be. */
@@ -52,7 +52,7 @@ class Reader {
 
   /** Makes sure that something lies in the payload, where it may. */
   private check(at: number, size: number, align: number): number {
-    if (at % align !== 0 || at < 0 || at + size > this.payload.length) throw new Malformed('an offset leads out of the payload');
+    if (at % align !== 0 || at < 0 || at + size > this.payload.length) throw new Malformed('an offset is out of bounds');
     return at;
   }
 
@@ -84,11 +84,11 @@ class Reader {
     const start = at + this.u32(at);
     const length = this.u32(start);
     this.check(start + 4, length + 1, 1);
-    if (this.payload[start + 4 + length] !== 0) throw new Malformed('a text does not end');
+    if (this.payload[start + 4 + length] !== 0) throw new Malformed('a string is not terminated');
     try {
       return utf8.decode(this.payload.subarray(start + 4, start + 4 + length));
     } catch {
-      throw new Malformed('a text is not UTF-8');
+      throw new Malformed('a string is not UTF-8');
     }
   }
 
@@ -113,7 +113,7 @@ class Reader {
     const layout = this.check(at - this.view.getInt32(this.check(at, 4, 4), true), 4, 2);
     const length = this.u16(layout);
     this.check(layout, length, 2);
-    if (length < 4 || length % 2 !== 0) throw new Malformed('a table has no layout');
+    if (length < 4 || length % 2 !== 0) throw new Malformed('a table has an invalid vtable');
     this.check(at, this.u16(layout + 2), 4);
     const found: Fields = {};
     (tables.get(name) as Field[]).forEach((field, slot) => {

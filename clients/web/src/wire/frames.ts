@@ -1,4 +1,4 @@
-// Frames: the length of a payload, the type, and the payload.
+// Framing: payload length, frame type, payload.
 import { check, type Fields } from './checks.ts';
 import { decode, encode, kinds, Malformed, names } from './flat.ts';
 import type { Messages } from './schema.ts';
@@ -22,7 +22,7 @@ export type Message = { [Name in keyof Messages]: { name: Name; fields: Messages
 /** A whole frame. Fields that are left out have their defaults. */
 export function encodeFrame<Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>): Uint8Array {
   const payload = encode(name, fields);
-  if (payload.length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', `${payload.length} bytes are over the limit of a frame`);
+  if (payload.length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', `${payload.length} bytes exceed the frame size limit`);
   const header = [];
   let rest = payload.length;
   for (; rest >= 0x80; rest >>= 7) header.push((rest & 0x7f) | 0x80);
@@ -66,8 +66,8 @@ function frameLength(data: Uint8Array, at: number): number | undefined {
     if (byte === undefined) return undefined;
     length |= (byte & 0x7f) << (7 * place);
     if (byte < 0x80) {
-      if (place > 0 && byte === 0) throw new Refused('malformed_frame', 'the length has a shorter form');
-      if (length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', `${length} bytes are over the limit of a frame`);
+      if (place > 0 && byte === 0) throw new Refused('malformed_frame', 'the length is not minimally encoded');
+      if (length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', `${length} bytes exceed the frame size limit`);
       return place + 2 + length;
     }
   }

@@ -1,4 +1,4 @@
-// Rows of the list of all channels, and of its news, as SPEC.md section 5.10 packs them.
+// Decodes the packed rows of the channel list and of its updates (SPEC.md section 5.10).
 
 const ROWS_MAX = 10_000;
 const ITEMS_MAX = 1_000;
@@ -9,15 +9,15 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** The last message of a channel. */
 export interface LastMessage {
   seq: number;
-  /** When it was stored, Unix seconds. */
+  /** The server's timestamp, in Unix seconds. */
   atS: number;
-  /** It was recalled or deleted. */
+  /** Whether the message was recalled or deleted. */
   gone: boolean;
-  /** What it says, if that was told. */
+  /** The content, if the row includes it. */
   content?: { sender: string; contentType: string; body: Uint8Array };
 }
 
-/** A channel as an answer has it. */
+/** A row of a list response. */
 export interface Row {
   channel: string;
   private: boolean;
@@ -29,13 +29,13 @@ export interface Row {
   oldest: number;
   unread: number;
   mentions: number;
-  /** The last entry that the user has read; 0 for none. */
+  /** The user's read position; 0 for none. */
   read: number;
   generation: number;
   last: LastMessage | undefined;
 }
 
-/** What has come to a channel. */
+/** A list update for one channel. */
 export interface NewsRow {
   channel: string;
   epoch: number;
@@ -61,7 +61,7 @@ class Packed {
     let number = 0n;
     for (let place = 0n; place < 10n; place += 1n) {
       const byte = this.data[this.at];
-      if (byte === undefined) throw new Error('the rows end within one');
+      if (byte === undefined) throw new Error('a row is truncated');
       this.at += 1;
       number |= BigInt(byte & 0x7f) << (7n * place);
       if (byte < 0x80) {
@@ -78,7 +78,7 @@ class Packed {
 
   slice(most: number): Uint8Array {
     const length = this.number();
-    if (length > most || this.at + length > this.data.length) throw new Error('a text is too long');
+    if (length > most || this.at + length > this.data.length) throw new Error('a string is too long');
     this.at += length;
     return this.data.slice(this.at - length, this.at);
   }
@@ -90,20 +90,20 @@ class Packed {
   /** A name, which leaves out what it begins with like the one before it. */
   name(before: Uint8Array): Uint8Array {
     const shared = this.number();
-    if (shared > before.length) throw new Error('a name shares more than there is');
+    if (shared > before.length) throw new Error('a shared prefix is longer than the previous name');
     const rest = this.slice(NAME_BYTES_MAX);
     const name = new Uint8Array(shared + rest.length);
     name.set(before.subarray(0, shared));
     name.set(rest, shared);
     const place = name.findIndex((byte, at) => byte !== before[at]);
-    if (place < 0 || (name[place] as number) < (before[place] ?? -1)) throw new Error('the names do not ascend');
+    if (place < 0 || (name[place] as number) < (before[place] ?? -1)) throw new Error('the names are not sorted');
     return name;
   }
 
   last(head: number, nowS: number, gone: boolean, hasContent: boolean): LastMessage {
     const last: LastMessage = { seq: head - this.number(), atS: nowS - this.number(), gone };
     if (hasContent) last.content = { sender: this.text(), contentType: this.text(), body: this.slice(BODY_BYTES_MAX) };
-    if (last.seq < 0) throw new Error('a place lies before the log');
+    if (last.seq < 0) throw new Error('a position precedes the log');
     return last;
   }
 }
@@ -121,7 +121,7 @@ function all<T>(data: Uint8Array, one: (packed: Packed, before: Uint8Array) => [
   return rows;
 }
 
-/** The rows of a group. */
+/** Decodes the rows of a group. */
 export function unpack(data: Uint8Array, nowS: number): Row[] {
   return all(data, (packed, before) => {
     const flags = packed.number();
@@ -138,13 +138,13 @@ export function unpack(data: Uint8Array, nowS: number): Row[] {
     ];
     const read = behind > 0 ? head - behind + 1 : 0;
     const last = is(4) ? packed.last(head, nowS, is(5), is(6)) : undefined;
-    if (read < 0) throw new Error('a place lies before the log');
+    if (read < 0) throw new Error('a position precedes the log');
     const kept = { private: is(0), pinned: is(1), hidden: is(2), draft: is(3) };
     return [name, { channel: utf8.decode(name), ...kept, epoch, head, oldest, unread, mentions, read, generation, last }];
   });
 }
 
-/** What has come to channels of a group. */
+/** Decodes the updates for the channels of a group. */
 export function unpackNews(data: Uint8Array, nowS: number): NewsRow[] {
   return all(data, (packed, before) => {
     const name = packed.name(before);
@@ -158,7 +158,7 @@ export function unpackNews(data: Uint8Array, nowS: number): NewsRow[] {
       const said = packed.big();
       seq += step;
       const removes = said & 1n ? seq - packed.number() : 0;
-      if (step === 0 || seq > head || removes < 0) throw new Error('an item is out of place');
+      if (step === 0 || seq > head || removes < 0) throw new Error('an item is out of range');
       items.push({ seq, removes, sender: said >> 3n, mentionsAll: (said & 2n) !== 0n, uncounted: (said & 4n) !== 0n });
     }
     const flags = packed.number();
