@@ -1,7 +1,7 @@
-"""throng for Python: chat without a member limit, with asyncio.
+"""The asyncio SDK of throng: group chat without a member limit.
 
-A `Client` is one user's session. It connects by itself, moves to another edge when one is lost, and repeats what has no
-answer yet. `docs/clients/python.md` has a first program.
+A `Client` is one user's session. It connects automatically, fails over between edges and retries unacknowledged
+requests. See `docs/clients/python.md` for a first program.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ Listed = _native.Listed
 Page = _native.Page
 Place = _native.Place
 
-#: A token, or a function that gets one, which may be `async`. It is called for each connection.
+#: A token, or a function (optionally `async`) that returns one. The function is called for each connection.
 Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
 
 _Answer = TypeVar("_Answer")
@@ -54,22 +54,22 @@ _calls: Any = _native
 
 
 class Error(Exception):
-    """Something was not done. The text says why."""
+    """A failed operation. The message gives the reason."""
 
     def __init__(
         self, text: str, code: str | None = None, *, temporary: bool = False, outcome_unknown: bool = False
     ) -> None:
         super().__init__(text)
-        #: The protocol's name of the reason, such as `not_member`.
+        #: The protocol's error code, such as `not_member`.
         self.code = code
-        #: Whether the same may succeed later.
+        #: Whether a retry may succeed.
         self.temporary = temporary
-        #: Whether it may have been done all the same.
+        #: Whether the operation may have taken effect despite the error.
         self.outcome_unknown = outcome_unknown
 
 
 class Missing:
-    """Entries that do not come: `Client.history` has them, unless they are gone for good."""
+    """A gap in a subscription. `Client.history` returns the skipped entries, unless `for_good` is set."""
 
     def __init__(self, after: Place, up_to: Place, *, for_good: bool) -> None:
         self.after = after
@@ -81,7 +81,7 @@ Event: TypeAlias = Entry | Missing
 
 
 class NotLoaded:
-    """There may be messages here, after the entry `after` and before the entry `before`: `Chat.load` brings them."""
+    """An unloaded range between the sequence numbers `after` and `before`. `Chat.load` fetches its messages."""
 
     def __init__(self, after: int, before: int) -> None:
         self.after = after
@@ -176,9 +176,9 @@ class _Tokens(_native.Tokens):
 
 
 class Entries:
-    """What comes to a channel, in order, without a gap and each once. Iterate over it with `async for`.
+    """A subscription: a channel's entries in order, without gaps or duplicates. Iterate with `async for`.
 
-    The loop ends when the user is no longer in the channel. Then `ended` says why.
+    Iteration ends when the user loses access to the channel; `ended` then returns the reason.
     """
 
     def __init__(self, entries: Any, note_given: Callable[[Place], None]) -> None:
@@ -186,7 +186,7 @@ class Entries:
         self._note_given = note_given
         #: The number of the last event that was handed over.
         self._received = 0
-        #: Every entry after this place comes.
+        #: The start position: every later entry is delivered.
         self.start: Place = entries.start()
 
     def __aiter__(self) -> AsyncIterator[Entry]:
@@ -198,7 +198,7 @@ class Entries:
                 yield event
 
     async def events(self) -> AsyncIterator[Event]:
-        """The same with a `Missing` wherever entries do not go on where they should."""
+        """Yields the entries, and a `Missing` for each gap."""
         while (found := await self._entries.next(self._received)) is not None:
             self._received = found.number
             event = found.event
@@ -210,15 +210,14 @@ class Entries:
                 yield Missing(event.after, event.up_to, for_good=event.for_good)
 
     async def ended(self) -> str | None:
-        """Why the cluster has ended the subscription."""
+        """Returns the reason why the cluster ended the subscription."""
         return cast("str | None", await self._entries.ended())
 
 
 class Chat:
-    """A channel on a screen. `async for rows in chat` gives what the screen shows.
+    """A live view of a channel, for a UI. `async for rows in chat` yields the rows to display.
 
-    At first it is what the device has, and then everything anew whenever something has changed. An `Error` says that
-    nothing comes any more.
+    The first value comes from the local store, and each change yields a full snapshot. An `Error` ends the updates.
     """
 
     def __init__(self, chat: Any) -> None:
@@ -228,15 +227,15 @@ class Chat:
         return _Rows(self._chat)
 
     def close(self) -> None:
-        """Takes it off the screen, and ends its loops."""
+        """Closes the view and ends its iterators."""
         self._chat.end()
 
     async def load(self, missing: NotLoaded) -> None:
-        """Loads messages that are missing, the newest of them first."""
+        """Loads the messages of an unloaded range, newest first."""
         await _result(self._chat.load(missing.before, False))
 
     async def hide(self, message: Place) -> None:
-        """Hides a message from this user, on all devices and for good."""
+        """Hides a message for this user, permanently and on all devices."""
         await _result(self._chat.hide(message))
 
 
@@ -270,7 +269,7 @@ def _row(row: Any) -> Row:
 
 
 class Unsent:
-    """A message that an earlier run has left without an answer. The client sends it by itself."""
+    """An unacknowledged message from an earlier run. The client resends it automatically."""
 
     def __init__(self, unsent: Any) -> None:
         self._unsent = _owned(unsent)
@@ -279,16 +278,16 @@ class Unsent:
         self.body: bytes = unsent.body()
 
     async def stored(self) -> Ack:
-        """Waits until it is stored."""
+        """Waits for the ack."""
         return cast(Ack, await _result(self._unsent.stored()))
 
 
 class Client:
-    """One user's session. Use it with `async with`, which waits until it is open and closes it at the end.
+    """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
 
-    `store` is a file on this device, one for each `user`. It keeps messages without an answer over restarts, how far
-    the channels were read, the list of channels and the newest messages. `start` does not wait for a network.
-    `send_for` says for how many seconds a message in the store is tried, in place of two minutes.
+    `store` is a local database file, one per `user`. It persists unacknowledged messages, subscription positions, the
+    channel list and the newest messages. `send_for` is how many seconds a stored message is retried; the default is two
+    minutes.
     """
 
     def __init__(
@@ -318,12 +317,12 @@ class Client:
         self._client: Any = None
 
     async def connect(self) -> None:
-        """Opens the session, and waits for it."""
+        """Connects and waits until the session is open."""
         await self.start()
         await _result(self._client.opened())
 
     async def start(self) -> None:
-        """Begins to connect, and does not wait for it: what is asked for does."""
+        """Starts connecting in the background. Requests wait for the connection."""
         if self._client is None:
             tokens = _Tokens(self._token, asyncio.get_running_loop())
             try:
@@ -332,7 +331,7 @@ class Client:
                 raise _error(failure) from None
 
     async def close(self) -> None:
-        """Ends the session. The program has done with all entries that it was given."""
+        """Closes the session and marks all delivered entries as processed."""
         if self._client not in _objects:
             return
         try:
@@ -370,42 +369,43 @@ class Client:
         return await _result(self._started().request(request))
 
     async def create_group(self, group: str) -> None:
-        """Makes a group; succeeds again for whoever made it."""
+        """Creates a group. Idempotent for its creator."""
         await self._ask(_calls.Request.CREATE_GROUP(group))
 
     async def create_channel(self, group: str, channel: str) -> None:
-        """Makes a channel of a group."""
+        """Creates a channel in a group."""
         await self._ask(_calls.Request.CREATE_CHANNEL(group, channel))
 
     async def join(self, group: str) -> None:
-        """Becomes a member of a group."""
+        """Joins a group."""
         await self._ask(_calls.Request.JOIN(group))
 
     async def leave(self, group: str) -> None:
-        """Is a member of a group no more."""
+        """Leaves a group."""
         await self._ask(_calls.Request.LEAVE(group))
 
     async def send(self, group: str, channel: str, body: str | bytes, *, id: int | None = None) -> Ack:
-        """Sends a message. When this returns, a majority of the cluster's nodes has it on disk.
+        """Sends a message. Returns once a quorum of replicas has it on disk.
 
-        Messages of one channel are stored in the order in which the calls start to run: that of the arguments of
-        `asyncio.gather`, or in which their tasks were created. The same `id` and body again are stored once.
+        Messages to one channel are stored in the order in which the calls start to run: the argument order of
+        `asyncio.gather`, or the creation order of tasks. `id` is an idempotency key: the same `id` and body are stored
+        once.
         """
         answer = await self._ask(_calls.Request.SEND(group, channel, _bytes(body), id))
         return cast(Ack, answer.ack)
 
     async def modify(self, group: str, channel: str, target: Place, body: str | bytes) -> Ack:
-        """Gives a message another body."""
+        """Edits a message."""
         answer = await self._ask(_calls.Request.MODIFY(group, channel, target, _bytes(body)))
         return cast(Ack, answer.ack)
 
     async def recall(self, group: str, channel: str, target: Place) -> Ack:
-        """Takes a message back."""
+        """Recalls a message."""
         answer = await self._ask(_calls.Request.RECALL(group, channel, target))
         return cast(Ack, answer.ack)
 
     async def delete(self, group: str, channel: str, target: Place) -> Ack:
-        """Takes somebody else's message away, for all."""
+        """Deletes another member's message for everyone."""
         answer = await self._ask(_calls.Request.DELETE(group, channel, target))
         return cast(Ack, answer.ack)
 
@@ -417,15 +417,18 @@ class Client:
         set: Mapping[str, str] | None = None,
         remove: Sequence[str] = (),
     ) -> Ack:
-        """Sets and removes keys of a message, for reactions or pins."""
+        """Sets and removes key-value extensions of a message, such as reactions or pins."""
         request = _calls.Request.EXPAND(group, channel, target, dict(set or {}), list(remove))
         return cast(Ack, (await self._ask(request)).ack)
 
     async def subscribe(
         self, group: str, channel: str, *, after: Place | None = None, first: bool = False, stored: bool = False
     ) -> Entries:
-        """Receives a channel: what comes from now on, or after a place, or from the `first` entry, or from where an
-        earlier run with the same `store` has stopped."""
+        """Subscribes to a channel, by default from its head.
+
+        `after` resumes after a position, `first` starts at the first entry, and `stored` resumes where an earlier run
+        with the same `store` stopped.
+        """
         start = _calls.Start.HEAD()
         if after is not None:
             start = _calls.Start.AFTER(after)
@@ -438,16 +441,16 @@ class Client:
         return Entries(entries, partial(self._given.__setitem__, (group, channel)))
 
     def chat(self, group: str, channel: str) -> Chat:
-        """Opens a channel for a screen. What the `store` has of it is there at once, also without a network."""
+        """Opens a live view of a channel. Messages in the `store` are available at once, even offline."""
         try:
             return Chat(self._started().chat(group, channel))
         except _native.Failure as failure:
             raise _error(failure) from None
 
     async def listed(self) -> AsyncIterator[list[Listed]]:
-        """All channels of the user with what is unread: pinned ones first, and then those with the newest messages.
+        """Yields the user's channel list with unread counts: pinned channels first, then by newest message.
 
-        At first they are as the `store` has them, and then they come anew whenever something has changed.
+        The first value comes from the `store`, and each change yields a full snapshot.
         """
         channels = _owned(self._started().channels())
         while True:
@@ -455,51 +458,51 @@ class Client:
             await _result(channels.changed())
 
     async def current_channels(self) -> list[Listed]:
-        """The same as it is now at the cluster."""
+        """Fetches the current channel list from the cluster."""
         channels = _owned(self._started().channels())
         await _result(channels.refresh())
         return cast("list[Listed]", channels.rows())
 
     def has_read(self, group: str, channel: str, place: Place) -> None:
-        """Takes note that the user has read a channel up to a place; all devices learn of it. Returns at once."""
+        """Advances the user's read position in a channel and syncs it to all devices. Does not block."""
         try:
             self._started().has_read(group, channel, place)
         except _native.Failure as failure:
             raise _error(failure) from None
 
     def unsent(self) -> list[Unsent]:
-        """Messages that an earlier run has left in the `store`, which the client sends by itself.
+        """Returns the unacknowledged messages of an earlier run, which the client resends from the `store`.
 
-        The first call gets them all.
+        The first call returns all of them.
         """
         return [Unsent(unsent) for unsent in self._started().unsent()]
 
     async def network_changed(self) -> None:
-        """Call it when the system says that there is another network: messages flow again within a second."""
+        """Call when the OS reports a network change. Delivery resumes within a second."""
         await _result(self._started().network_changed())
 
     async def background(self) -> None:
-        """Tells the edge that the client goes, and sends nothing until `foreground`."""
+        """Notifies the edge and suspends all traffic until `foreground`."""
         await self._started().background()
 
     async def foreground(self) -> None:
-        """Connects at once, and goes on where everything was."""
+        """Reconnects immediately and resumes all subscriptions and sends."""
         await _result(self._started().foreground())
 
     async def history(
         self, group: str, channel: str, *, before: int | None = None, after: int | None = None, limit: int = 0
     ) -> Page:
-        """Reads entries before or after the number of one; without either, the last ones."""
+        """Reads a page of entries before or after a sequence number; by default, the newest."""
         anchor = after if after is not None else before or 0
         request = _calls.Request.HISTORY(group, channel, anchor, after is not None, limit)
         return cast(Page, (await self._ask(request)).page)
 
     async def groups(self) -> list[str]:
-        """The groups that the user is in."""
+        """Lists the user's groups."""
         return await self._names(lambda after: _calls.Request.GROUPS(after))
 
     async def channels(self, group: str) -> list[str]:
-        """The channels of a group that the user is in."""
+        """Lists the channels of a group that the user can access."""
         return await self._names(lambda after: _calls.Request.CHANNELS(group, after))
 
     async def _names(self, request: Callable[[str | None], Any]) -> list[str]:
@@ -511,7 +514,7 @@ class Client:
                 return names
 
     async def unread(self, group: str) -> dict[str, int]:
-        """How many messages of each channel of a group the user has not read."""
+        """Returns the unread count of each channel in a group."""
         counts: dict[str, int] = {}
         after: str | None = None
         while True:
@@ -522,11 +525,11 @@ class Client:
             after = answer.channels[-1].channel
 
     async def kick(self, group: str, user: str) -> None:
-        """Takes a user out of a group."""
+        """Removes a user from a group."""
         await self._ask(_calls.Request.KICK(group, user))
 
     async def mute(self, group: str, user: str, seconds: int) -> None:
-        """Lets a user write nothing for a while; 0 ends it."""
+        """Mutes a user for a number of seconds; 0 unmutes."""
         await self._ask(_calls.Request.MUTE(group, user, seconds))
 
 

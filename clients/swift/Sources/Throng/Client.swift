@@ -1,20 +1,20 @@
 import Foundation
 import ThrongFFI
 
-/// One user's session. It begins to connect at once, moves to another edge when one is lost, and repeats what has no answer yet.
+/// One user's session. It starts connecting at once, fails over between edges and retries unacknowledged requests.
 public final class Client: Sendable {
     private let native: ThrongFFI.Client
     private let given = Given()
 
     /// - Parameters:
-    ///   - edges: all edges, `HOST:PORT`
-    ///   - ca: the file of the CA that signed the edges' certificates
-    ///   - device: this installation
-    ///   - store: a file on this device, one for each user: it keeps messages without an answer, the list of channels and the newest messages
-    ///   - user: who the tokens are for; needed for `store`
-    ///   - serverName: the name on the edges' certificates, if it is none of `edges`
-    ///   - sendFor: for how many seconds a message in the store is tried, also without a network: 30 days
-    ///   - token: gets a token; called for each connection
+    ///   - edges: the addresses of all edges, as `HOST:PORT`
+    ///   - ca: the certificate file of the CA that signed the edges' certificates
+    ///   - device: the name of this installation
+    ///   - store: a local database file, one per user, which persists unacknowledged messages, the channel list and the newest messages
+    ///   - user: the user that the tokens are issued to; required with `store`
+    ///   - serverName: the name on the edges' certificates, if it differs from the hosts in `edges`
+    ///   - sendFor: how many seconds a stored message is retried, including time offline; 30 days by default
+    ///   - token: fetches a token; called for each connection
     public init(
         edges: [String],
         ca: URL,
@@ -31,78 +31,78 @@ public final class Client: Sendable {
         native = try translated { try ThrongFFI.Client.start(config: config, tokens: Source(token)) }
     }
 
-    /// How the session stands, and every change of it. It ends after `closed`.
+    /// The session state and its changes. Ends after `closed`.
     public var state: States { States(native: native) }
 
-    /// All channels of the user, as people want to see them: at first as the store has them, and then whenever something has changed.
+    /// The user's channel list in display order: first from the store, then a full snapshot after each change.
     public var channels: ChannelLists { ChannelLists(native: native.channels()) }
 
-    /// The same as it is now at the cluster: for a push that has woken the app.
+    /// Fetches the current channel list from the cluster, for example after a push notification has woken the app.
     public func currentChannels() async throws -> [ListedChannel] {
         let list = native.channels()
         try await translated { try await list.refresh() }
         return list.rows()
     }
 
-    /// Waits until the session is open. Fails if it never will be.
+    /// Waits until the session is open. Throws if it is closed permanently.
     public func opened() async throws {
         try await translated { try await native.opened() }
     }
 
-    /// Makes a group. Succeeds again for whoever made it.
+    /// Creates a group. Idempotent for its creator.
     public func createGroup(_ group: String) async throws {
         _ = try await answer(.createGroup(group: group))
     }
 
-    /// Makes a channel of a group.
+    /// Creates a channel in a group.
     public func createChannel(_ group: String, _ channel: String) async throws {
         _ = try await answer(.createChannel(group: group, channel: channel))
     }
 
-    /// Becomes a member of a group.
+    /// Joins a group.
     public func join(_ group: String) async throws {
         _ = try await answer(.join(group: group))
     }
 
-    /// Is a member of a group no more.
+    /// Leaves a group.
     public func leave(_ group: String) async throws {
         _ = try await answer(.leave(group: group))
     }
 
-    /// Sends a message. When this returns, a majority of the cluster's nodes has it on disk.
+    /// Sends a message. Returns once a quorum of replicas has it on disk.
     ///
-    /// Messages of one channel are stored in the order of the calls. With a store a message is sent also if nobody waits any more. The same id
-    /// and body again are stored once.
+    /// Messages to one channel are stored in call order. With a store, a message is sent even if the caller stops waiting. `id` is an
+    /// idempotency key: the same `id` and body are stored once.
     @discardableResult
     public func send(_ group: String, _ channel: String, _ body: Data, id: UInt64? = nil) async throws -> Ack {
         try await stored(.send(group: group, channel: channel, body: body, id: id))
     }
 
-    /// Sends a text.
+    /// Sends a text message.
     @discardableResult
     public func send(_ group: String, _ channel: String, _ text: String, id: UInt64? = nil) async throws -> Ack {
         try await send(group, channel, Data(text.utf8), id: id)
     }
 
-    /// Gives a message another text.
+    /// Edits a text message.
     @discardableResult
     public func modify(_ group: String, _ channel: String, _ target: Place, to text: String) async throws -> Ack {
         try await stored(.modify(group: group, channel: channel, target: target, body: Data(text.utf8)))
     }
 
-    /// Takes a message back.
+    /// Recalls a message.
     @discardableResult
     public func recall(_ group: String, _ channel: String, _ target: Place) async throws -> Ack {
         try await stored(.recall(group: group, channel: channel, target: target))
     }
 
-    /// Takes somebody else's message away, for all.
+    /// Deletes another member's message for everyone.
     @discardableResult
     public func delete(_ group: String, _ channel: String, _ target: Place) async throws -> Ack {
         try await stored(.delete(group: group, channel: channel, target: target))
     }
 
-    /// Sets and removes keys of a message, for reactions or pins.
+    /// Sets and removes key-value extensions of a message, such as reactions or pins.
     @discardableResult
     public func expand(
         _ group: String, _ channel: String, _ target: Place, set: [String: String] = [:], remove: [String] = []
@@ -110,18 +110,18 @@ public final class Client: Sendable {
         try await stored(.expand(group: group, channel: channel, target: target, set: set, remove: remove))
     }
 
-    /// Opens a channel for a screen. What the store has of it is there at once, also without a network.
+    /// Opens a live view of a channel. Messages in the store are available at once, even offline.
     public func chat(_ group: String, _ channel: String) throws -> Chat {
         Chat(native: try translated { try native.chat(group: group, channel: channel) })
     }
 
-    /// Receives a channel entry by entry, as bots do. When this returns, nothing that comes from then on is missed.
+    /// Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed.
     public func subscribe(_ group: String, _ channel: String, from: Start = .head) async throws -> Entries {
         let entries = try await translated { try await native.subscribe(group: group, channel: channel, start: from) }
         return Entries(native: entries) { [given] place in given.note(group, channel, place) }
     }
 
-    /// Reads entries before or after the number of one; without either, the last ones. A limit of 0 leaves their number to the cluster.
+    /// Reads entries before or after a sequence number; by default, the newest. A limit of 0 uses the cluster's default.
     public func history(
         _ group: String, _ channel: String, before: UInt64? = nil, after: UInt64? = nil, limit: UInt32 = 0
     ) async throws -> Page {
@@ -131,7 +131,7 @@ public final class Client: Sendable {
         return page
     }
 
-    /// The groups that the user is in.
+    /// Lists the user's groups.
     public func groups() async throws -> [String] {
         var all: [String] = []
         while true {
@@ -141,22 +141,22 @@ public final class Client: Sendable {
         }
     }
 
-    /// Takes note that the user has read a channel up to a place; all devices learn of it. Returns at once.
+    /// Advances the user's read position in a channel and syncs it to all devices. Does not block.
     public func hasRead(_ group: String, _ channel: String, _ place: Place) throws {
         try translated { try native.hasRead(group: group, channel: channel, place: place) }
     }
 
-    /// Puts a channel before others in `channels`, or takes that back.
+    /// Pins a channel to the top of `channels`, or unpins it.
     public func pin(_ group: String, _ channel: String, _ pinned: Bool = true) async throws {
         _ = try await answer(.pin(group: group, channel: channel, pinned: pinned))
     }
 
-    /// Keeps what the user has begun to write, for all devices; nothing for no draft. Call it when the user pauses.
+    /// Saves a draft for all devices; an empty text clears it. Call it when the user pauses typing.
     public func keepDraft(_ group: String, _ channel: String, _ text: String) async throws {
         _ = try await answer(.keepDraft(group: group, channel: channel, body: Data(text.utf8)))
     }
 
-    /// What the user has begun to write; nothing for no draft.
+    /// Returns the saved draft; empty if there is none.
     public func draft(_ group: String, _ channel: String) async throws -> String {
         guard case let .draft(body) = try await answer(.readDraft(group: group, channel: channel)) else {
             throw ThrongError.unexpected
@@ -164,37 +164,37 @@ public final class Client: Sendable {
         return String(decoding: body, as: UTF8.self)
     }
 
-    /// Takes a user out of a group.
+    /// Removes a user from a group.
     public func kick(_ group: String, _ user: String) async throws {
         _ = try await answer(.kick(group: group, user: user))
     }
 
-    /// Lets a user write nothing for so many seconds; 0 ends it.
+    /// Mutes a user for a number of seconds; 0 unmutes.
     public func mute(_ group: String, _ user: String, seconds: UInt64) async throws {
         _ = try await answer(.mute(group: group, user: user, seconds: seconds))
     }
 
-    /// Messages that an earlier run has left in the store; the client sends them by itself. The first call gets them all.
+    /// The unacknowledged messages of an earlier run, which the client resends from the store. The first call returns all of them.
     public func unsent() -> [UnsentMessage] {
         native.unsent().map(UnsentMessage.init)
     }
 
-    /// Call it when the system says that there is another network: messages flow again within a second.
+    /// Call when the OS reports a network change. Delivery resumes within a second.
     public func networkChanged() async throws {
         try await translated { try await native.networkChanged() }
     }
 
-    /// Call it when the app leaves the screen. The edge is told, and the client sends nothing until `foreground`.
+    /// Call when the app enters the background. Notifies the edge and suspends all traffic until `foreground`.
     public func background() async {
         await native.background()
     }
 
-    /// Call it when the app is on the screen again, or when a push has come: the client connects at once.
+    /// Call when the app returns to the foreground or receives a push notification. Reconnects immediately.
     public func foreground() async throws {
         try await translated { try await native.foreground() }
     }
 
-    /// Ends the session and tells the edge, for half a second at most. The app has done with all entries that it was given.
+    /// Closes the session, waiting at most half a second to notify the edge. Marks all delivered entries as processed.
     public func close() async {
         for (group, channel, place) in given.all() { try? native.hasDone(group: group, channel: channel, place: place) }
         await native.disconnect()

@@ -1,8 +1,8 @@
 import Foundation
 import ThrongFFI
 
-/// A channel's entries as they come: in order, without a gap, each once. The loop ends when the user is no longer in the channel; then `ended` says
-/// why. For one loop at a time.
+/// A subscription: a channel's entries in order, without gaps or duplicates, for one consumer at a time. Iteration ends when the user loses
+/// access to the channel; `ended` then returns the reason.
 public final class Entries: AsyncSequence, @unchecked Sendable {
     public typealias Element = Entry
 
@@ -17,13 +17,13 @@ public final class Entries: AsyncSequence, @unchecked Sendable {
         self.given = given
     }
 
-    /// Every entry after this place comes.
+    /// The start position: every later entry is delivered.
     public var start: Place { native.start() }
 
-    /// Why the cluster has ended the subscription.
+    /// The reason why the cluster ended the subscription.
     public func ended() async -> String? { await native.ended() }
 
-    /// Ends the subscription, and the loop.
+    /// Unsubscribes and ends the iteration.
     public func end() async { await native.end() }
 
     public func makeAsyncIterator() -> Iterator { Iterator(entries: self) }
@@ -46,7 +46,7 @@ public final class Entries: AsyncSequence, @unchecked Sendable {
     }
 }
 
-/// A channel on a screen.
+/// A live view of a channel, for a UI.
 public final class Chat: Sendable {
     private let native: ThrongFFI.Chat
 
@@ -54,22 +54,22 @@ public final class Chat: Sendable {
         self.native = native
     }
 
-    /// What the screen shows: at first what the device has, and then everything anew whenever something has changed. The loop ends with its task, and
-    /// takes the chat off the screen. It fails when nothing comes any more, for example because the user was kicked.
+    /// The rows to display: first from the local store, then a full snapshot after each change. Cancelling the iterating task closes the
+    /// view. Throws when updates end for another reason, such as a kick.
     public var rows: Rows { Rows(native: native) }
 
-    /// Loads messages that are missing before an entry, the newest of them first: call it when the user scrolls to a `notLoaded`.
+    /// Loads the messages before a sequence number, newest first. Call it when the user scrolls to a `notLoaded` row.
     public func load(before: UInt64) async throws {
         try await translated { try await native.load(anchor: before, after: false) }
     }
 
-    /// Hides a message from this user, on all devices and for good.
+    /// Hides a message for this user, permanently and on all devices.
     public func hide(_ message: Place) async throws {
         try await translated { try await native.hide(target: message) }
     }
 }
 
-/// What a screen shows of a channel, again and again.
+/// Successive snapshots of a chat view.
 public struct Rows: AsyncSequence, Sendable {
     public typealias Element = [Row]
 
@@ -104,7 +104,7 @@ public struct Rows: AsyncSequence, Sendable {
     }
 }
 
-/// The list of all channels, again and again.
+/// Successive snapshots of the user's channel list.
 public struct ChannelLists: AsyncSequence, Sendable {
     public typealias Element = [ListedChannel]
 
@@ -138,7 +138,7 @@ public struct ChannelLists: AsyncSequence, Sendable {
     }
 }
 
-/// How a session stands, again and again.
+/// Successive states of a session.
 public struct States: AsyncSequence, Sendable {
     public typealias Element = SessionState
 

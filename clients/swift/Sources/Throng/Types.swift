@@ -1,32 +1,32 @@
 import Foundation
 import ThrongFFI
 
-/// A message is stored.
+/// Confirms that a message is durably stored.
 public typealias Ack = ThrongFFI.Ack
 /// An entry of a channel: a message, or a change to one.
 public typealias Entry = ThrongFFI.Entry
-/// A channel in the list of all channels.
+/// A row of the user's channel list.
 public typealias ListedChannel = ThrongFFI.Listed
-/// Entries of a channel, ascending.
+/// A page of a channel's entries, in ascending order.
 public typealias Page = ThrongFFI.Page
-/// A place in a channel's log: it names an entry.
+/// A position in a channel's log, which identifies an entry.
 public typealias Place = ThrongFFI.Place
-/// What a screen shows, one below the other.
+/// One row of a chat view.
 public typealias Row = ThrongFFI.Row
-/// How a session stands.
+/// The state of a session.
 public typealias SessionState = ThrongFFI.SessionState
-/// Where a subscription begins.
+/// The start position of a subscription.
 public typealias Start = ThrongFFI.Start
 
 extension ThrongFFI.Entry {
-    /// The body as a text.
+    /// The body decoded as UTF-8.
     public var text: String { String(decoding: body, as: UTF8.self) }
 
-    /// When it was stored.
+    /// The server's timestamp of the entry.
     public var storedAt: Date { Date(timeIntervalSince1970: Double(tsMs) / 1000) }
 }
 
-/// A message that an earlier run has left without an answer.
+/// An unacknowledged message from an earlier run.
 public struct UnsentMessage: Sendable {
     private let native: ThrongFFI.Unsent
 
@@ -38,27 +38,27 @@ public struct UnsentMessage: Sendable {
     public var channel: String { native.channel() }
     public var body: Data { native.body() }
 
-    /// Waits until it is stored.
+    /// Waits for the ack.
     public func stored() async throws -> Ack {
         try await translated { try await native.stored() }
     }
 }
 
-/// Something was not done.
+/// A failed operation.
 public struct ThrongError: LocalizedError, Sendable {
-    /// What happened, for people.
+    /// A human-readable description.
     public let message: String
-    /// The protocol's name of the reason, such as `not_member`.
+    /// The protocol's error code, such as `not_member`.
     public let code: String?
-    /// Whether the same may succeed later.
+    /// Whether a retry may succeed.
     public let isTemporary: Bool
-    /// Whether it may have been done all the same.
+    /// Whether the operation may have taken effect despite the error.
     public let outcomeUnknown: Bool
 
     public var errorDescription: String? { message }
 
     static let unexpected = ThrongError(
-        message: "an answer of another kind", code: nil, isTemporary: false, outcomeUnknown: false)
+        message: "unexpected response type", code: nil, isTemporary: false, outcomeUnknown: false)
 
     init(message: String, code: String?, isTemporary: Bool, outcomeUnknown: Bool) {
         self.message = message

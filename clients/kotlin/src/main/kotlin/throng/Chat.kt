@@ -8,7 +8,7 @@ import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.isActive
 import kotlinx.coroutines.runBlocking
 
-/** A channel on a screen. Close it when the screen is gone: until then the app receives the channel. */
+/** A live view of a channel, for a UI. It stays subscribed until it is closed. */
 class Chat internal constructor(
     private val native: throng.ffi.Chat,
     private val untilClosed: suspend (suspend () -> Unit) -> Boolean,
@@ -17,8 +17,8 @@ class Chat internal constructor(
     private var isClosed = false
 
     /**
-     * What the screen shows: at first what the device has, and then everything anew whenever something has changed. It ends when the chat or the
-     * client is closed, and fails with a [ThrongException] when nothing comes any more for another reason, for example because the user was kicked.
+     * The rows to display: first from the local store, then a full snapshot after each change. Completes when the chat or the
+     * client is closed. Fails with a [ThrongException] when updates end for another reason, such as a kick.
      */
     val rows: Flow<List<Row>> =
         flow {
@@ -42,10 +42,10 @@ class Chat internal constructor(
             false
         }
 
-    /** Loads messages that are missing, the newest of them first: call it when the user scrolls there. [rows] has them after that. */
+    /** Loads an unloaded range into [rows], newest first. Call it when the user scrolls to the range. */
     suspend fun load(missing: Row.NotLoaded) = awaited { native.load(missing.before.toULong(), false) }
 
-    /** Hides a message from this user, on all devices and for good. */
+    /** Hides a message for this user, permanently and on all devices. */
     suspend fun hide(message: Place) = awaited { native.hide(message.native()) }
 
     override fun close() {
@@ -54,14 +54,14 @@ class Chat internal constructor(
     }
 }
 
-/** What a screen shows, one below the other. */
+/** One row of a chat view. */
 sealed interface Row {
-    /** A message, as it is now. */
+    /** A message in its current state. */
     data class Message(
         val entry: Entry,
     ) : Row
 
-    /** There may be messages here, after the entry [after] and before the entry [before]: [Chat.load] brings them. */
+    /** An unloaded range between the sequence numbers [after] and [before]. [Chat.load] fetches its messages. */
     data class NotLoaded(
         val after: Long,
         val before: Long,
@@ -74,19 +74,20 @@ private fun throng.ffi.Row.translated(): Row =
         is throng.ffi.Row.NotLoaded -> Row.NotLoaded(after.toLong(), before.toLong())
     }
 
-/** A channel's entries as they come: in order, without a gap, each once. Close it to end the subscription. */
+/** A channel's entries in order, without gaps or duplicates. Close it to unsubscribe. */
 class Subscription internal constructor(
     private val native: throng.ffi.Entries,
 ) : AutoCloseable {
-    /** Every entry after this place comes. */
+    /** The start position: every later entry is delivered. */
     val start: Place = native.start().translated()
 
     /** The number of the last event that was handed over. */
     private var received = 0UL
 
     /**
-     * What comes next. It ends when the user is no longer in the channel; then [ended] says why. Whoever stops collecting misses nothing, and an
-     * event whose handling fails comes again: to the next collector, and with [From.Stored] to the next run. For one collector at a time.
+     * The events of the subscription, for one collector at a time. Completes when the user loses access to the channel; [ended]
+     * then returns the reason. No event is lost between collectors. An event whose handler fails is redelivered to the next
+     * collector and, with [From.Stored], to the next run.
      */
     val events: Flow<Event> =
         flow {
@@ -107,10 +108,10 @@ class Subscription internal constructor(
         native.done(number)
     }
 
-    /** The same without what is [Missing]. */
+    /** [events] without the [Missing] ones. */
     val entries: Flow<Entry> = events.filterIsInstance<Entry>()
 
-    /** Why the cluster has ended the subscription. */
+    /** The reason why the cluster ended the subscription. */
     suspend fun ended(): String? = awaited { native.ended() }
 
     override fun close() = runBlocking { native.end() }

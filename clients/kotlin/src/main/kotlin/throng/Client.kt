@@ -16,16 +16,16 @@ import kotlin.time.Duration
 import kotlin.time.Duration.Companion.days
 
 /**
- * One user's session. It begins to connect at once, moves to another edge when one is lost, and repeats what has no answer yet.
+ * One user's session. It starts connecting at once, fails over between edges and retries unacknowledged requests.
  *
- * @param edges all edges, `HOST:PORT`
- * @param ca the file of the CA that signed the edges' certificates
- * @param device this installation
- * @param store a file on this device, one for each user: it keeps messages without an answer, the list of channels and the newest messages
- * @param user who the tokens are for; needed for [store]
- * @param serverName the name on the edges' certificates, if it is none of [edges]
- * @param sendFor for how long a message in the [store] is tried, also without a network
- * @param token gets a token; called for each connection
+ * @param edges the addresses of all edges, as `HOST:PORT`
+ * @param ca the certificate file of the CA that signed the edges' certificates
+ * @param device the name of this installation
+ * @param store a local database file, one per user, which persists unacknowledged messages, the channel list and the newest messages
+ * @param user the user that the tokens are issued to; required with [store]
+ * @param serverName the name on the edges' certificates, if it differs from the hosts in [edges]
+ * @param sendFor how long a message in the [store] is retried, including time offline
+ * @param token fetches a token; called for each connection
  */
 class Client(
     edges: List<String>,
@@ -46,7 +46,7 @@ class Client(
     @Volatile
     private var isClosed = false
 
-    /** How the session stands, and every change of it. It ends with [State.Closed]. */
+    /** The session state and its changes. Completes after [State.Closed]. */
     val state: Flow<State> =
         flow {
             var last: throng.ffi.SessionState? = null
@@ -58,8 +58,8 @@ class Client(
         }
 
     /**
-     * All channels of the user, as people want to see them: at first as the [store] has them, and then whenever something has changed. It ends
-     * when the client is closed.
+     * The user's channel list in display order: first from the [store], then a full snapshot after each change. Completes when
+     * the client is closed.
      */
     val channels: Flow<List<ListedChannel>> =
         flow {
@@ -70,36 +70,37 @@ class Client(
             }
         }
 
-    /** The same as it is now at the cluster: for a push that has woken the app. */
+    /** Fetches the current channel list from the cluster, for example after a push notification has woken the app. */
     suspend fun currentChannels(): List<ListedChannel> =
         native.channels().use { list ->
             awaited { list.refresh() }
             list.rows().map { it.translated() }
         }
 
-    /** Waits until the session is open. Fails if it never will be. */
+    /** Waits until the session is open. Fails if it is closed permanently. */
     suspend fun opened() = awaited { native.opened() }
 
-    /** Makes a group. Succeeds again for whoever made it. */
+    /** Creates a group. Idempotent for its creator. */
     suspend fun createGroup(group: String) = ask(Request.CreateGroup(group))
 
-    /** Makes a channel of a group. */
+    /** Creates a channel in a group. */
     suspend fun createChannel(
         group: String,
         channel: String,
     ) = ask(Request.CreateChannel(group, channel))
 
-    /** Becomes a member of a group. */
+    /** Joins a group. */
     suspend fun join(group: String) = ask(Request.Join(group))
 
-    /** Is a member of a group no more. */
+    /** Leaves a group. */
     suspend fun leave(group: String) = ask(Request.Leave(group))
 
     /**
-     * Sends a message. When this returns, a majority of the cluster's nodes has it on disk.
+     * Sends a message. Returns once a quorum of replicas has it on disk.
      *
-     * Messages of one channel are stored in the order of the calls: the message is queued before this function first suspends. With a
-     * [store][Client] a message is sent also if nobody waits any more. The same [id] and body again are stored once.
+     * Messages to one channel are stored in call order: the message is queued before this function first suspends. With a
+     * [store][Client], it is sent even if the caller is cancelled. [id] is an idempotency key: the same [id] and body are stored
+     * once.
      */
     suspend fun send(
         group: String,
@@ -108,7 +109,7 @@ class Client(
         id: Long? = null,
     ): Ack = stored(Request.Send(group, channel, body, id?.toULong()))
 
-    /** Sends a text. */
+    /** Sends a text message. */
     suspend fun send(
         group: String,
         channel: String,
@@ -116,7 +117,7 @@ class Client(
         id: Long? = null,
     ): Ack = send(group, channel, text.toByteArray(), id)
 
-    /** Gives a message another body. */
+    /** Edits a message. */
     suspend fun modify(
         group: String,
         channel: String,
@@ -124,7 +125,7 @@ class Client(
         body: ByteArray,
     ): Ack = stored(Request.Modify(group, channel, target.native(), body))
 
-    /** Gives a message another text. */
+    /** Edits a text message. */
     suspend fun modify(
         group: String,
         channel: String,
@@ -132,21 +133,21 @@ class Client(
         text: String,
     ): Ack = modify(group, channel, target, text.toByteArray())
 
-    /** Takes a message back. */
+    /** Recalls a message. */
     suspend fun recall(
         group: String,
         channel: String,
         target: Place,
     ): Ack = stored(Request.Recall(group, channel, target.native()))
 
-    /** Takes somebody else's message away, for all. */
+    /** Deletes another member's message for everyone. */
     suspend fun delete(
         group: String,
         channel: String,
         target: Place,
     ): Ack = stored(Request.Delete(group, channel, target.native()))
 
-    /** Sets and removes keys of a message, for reactions or pins. */
+    /** Sets and removes key-value extensions of a message, such as reactions or pins. */
     suspend fun expand(
         group: String,
         channel: String,
@@ -155,20 +156,20 @@ class Client(
         remove: List<String> = emptyList(),
     ): Ack = stored(Request.Expand(group, channel, target.native(), set, remove))
 
-    /** Opens a channel for a screen. What the [store][Client] has of it is there at once, also without a network. */
+    /** Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. */
     fun chat(
         group: String,
         channel: String,
     ): Chat = Chat(translated { native.chat(group, channel) }, ::untilClosed)
 
-    /** Receives a channel entry by entry, as bots do. When this returns, nothing that comes from then on is missed. */
+    /** Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed. */
     suspend fun subscribe(
         group: String,
         channel: String,
         from: From = From.Now,
     ): Subscription = Subscription(awaited { native.subscribe(group, channel, from.native()) })
 
-    /** Reads entries before or after the number of one; without either, the last ones. A [limit] of 0 leaves their number to the cluster. */
+    /** Reads entries before or after a sequence number; by default, the newest. A [limit] of 0 uses the cluster's default. */
     suspend fun history(
         group: String,
         channel: String,
@@ -181,7 +182,7 @@ class Client(
         return (answer as Answer.Read).page.translated()
     }
 
-    /** The groups that the user is in. */
+    /** Lists the user's groups. */
     suspend fun groups(): List<String> =
         buildList {
             do {
@@ -190,59 +191,62 @@ class Client(
             } while (answer.more && answer.names.isNotEmpty())
         }
 
-    /** Takes note that the user has read a channel up to a place; all devices learn of it. Returns at once. */
+    /** Advances the user's read position in a channel and syncs it to all devices. Does not block. */
     fun hasRead(
         group: String,
         channel: String,
         place: Place,
     ) = translated { native.hasRead(group, channel, place.native()) }
 
-    /** Puts a channel before others in [channels], or takes that back. */
+    /** Pins a channel to the top of [channels], or unpins it. */
     suspend fun pin(
         group: String,
         channel: String,
         pinned: Boolean = true,
     ) = ask(Request.Pin(group, channel, pinned))
 
-    /** Keeps what the user has begun to write, for all devices; nothing for no draft. Call it when the user pauses. */
+    /** Saves a draft for all devices; an empty text clears it. Call it when the user pauses typing. */
     suspend fun keepDraft(
         group: String,
         channel: String,
         text: String,
     ) = ask(Request.KeepDraft(group, channel, text.toByteArray()))
 
-    /** What the user has begun to write; nothing for no draft. */
+    /** Returns the saved draft; empty if there is none. */
     suspend fun draft(
         group: String,
         channel: String,
     ): String = (answer(Request.ReadDraft(group, channel)) as Answer.Draft).body.decodeToString()
 
-    /** Takes a user out of a group. */
+    /** Removes a user from a group. */
     suspend fun kick(
         group: String,
         user: String,
     ) = ask(Request.Kick(group, user))
 
-    /** Lets a user write nothing for a while; [Duration.ZERO] ends it. */
+    /** Mutes a user for a duration; [Duration.ZERO] unmutes. */
     suspend fun mute(
         group: String,
         user: String,
         time: Duration,
     ) = ask(Request.Mute(group, user, time.inWholeSeconds.toULong()))
 
-    /** Messages that an earlier run has left in the [store][Client]; the client sends them by itself. The first call gets them all. */
+    /**
+     * The unacknowledged messages of an earlier run, which the client resends from the [store][Client]. The first call returns
+     * all of them.
+     */
     fun unsent(): List<UnsentMessage> = native.unsent().map(::UnsentMessage)
 
-    /** Call it when the system says that there is another network: messages flow again within a second. */
+    /** Call when the OS reports a network change. Delivery resumes within a second. */
     suspend fun networkChanged() = awaited { native.networkChanged() }
 
-    /** Call it when the app leaves the screen. The edge is told, and the client sends nothing until [foreground]. */
+    /** Call when the app enters the background. Notifies the edge and suspends all traffic until [foreground]. */
     suspend fun background() = awaited { native.background() }
 
-    /** Call it when the app is on the screen again, or when a push has come: the client connects at once. */
+    /** Call when the app returns to the foreground or receives a push notification. Reconnects immediately. */
     suspend fun foreground() = awaited { native.foreground() }
 
-    /** Ends the session and tells the edge, for half a second at most. Whatever is asked for after that fails. */
+    /** Closes the session, waiting at most half a second to notify the edge. Later requests fail. */
     override fun close() {
         isClosed = true
         runBlocking { native.disconnect() }
@@ -271,20 +275,20 @@ class Client(
     private suspend fun stored(request: Request): Ack = (answer(request) as Answer.Stored).ack.translated()
 }
 
-/** Where a subscription begins. */
+/** The start position of a subscription. */
 sealed interface From {
-    /** With what comes from now on. */
+    /** At the head of the channel: new entries only. */
     data object Now : From
 
-    /** With the first entry. */
+    /** At the first entry. */
     data object First : From
 
-    /** After a place held from earlier. */
+    /** After a saved position. */
     data class After(
         val place: Place,
     ) : From
 
-    /** After what the app has done with in an earlier run with the same store. After a crash, the last second comes again. */
+    /** After the last entry processed in an earlier run with the same store. After a crash, the last second is redelivered. */
     data object Stored : From
 }
 

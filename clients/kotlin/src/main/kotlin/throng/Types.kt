@@ -4,23 +4,23 @@ import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.withContext
 import java.time.Instant
 
-/** A place in a channel's log: it names an entry. */
+/** A position in a channel's log, which identifies an entry. */
 data class Place(
-    /** Which log: it grows when the log was rebuilt. */
+    /** The incarnation of the log; it increases when the log is rebuilt. */
     val epoch: Int,
-    /** The entry's number. */
+    /** The entry's sequence number. */
     val seq: Long,
 )
 
-/** A message is stored. */
+/** Confirms that a message is durably stored. */
 data class Ack(
     val place: Place,
     val storedAt: Instant,
-    /** Whether an earlier attempt had stored it. */
+    /** Whether an earlier attempt had already stored it. */
     val isRepeat: Boolean,
 )
 
-/** What comes to a subscription. */
+/** An event of a subscription. */
 sealed interface Event
 
 /** An entry of a channel: a message, or a change to one. */
@@ -28,32 +28,32 @@ class Entry internal constructor(
     val place: Place,
     val storedAt: Instant,
     val kind: Kind,
-    /** The id it was sent under. */
+    /** The sender's idempotency key. */
     val id: Long,
     val sender: String,
-    /** What it says. Of a change: what its message says now. */
+    /** The message body. For a change, the current body of its message. */
     val body: ByteArray,
-    /** Of a change: the number of the message that it changes. */
+    /** For a change, the sequence number of the changed message. */
     val target: Long?,
-    /** Whether its content is gone: recalled, deleted, or not for this user. */
+    /** Whether the content is unavailable: recalled, deleted, or targeted at other users. */
     val isGone: Boolean,
-    /** What members have set on it. */
+    /** The key-value extensions that members have set. */
     val expansion: Map<String, String>,
 ) : Event {
-    /** The body as a text. */
+    /** The body decoded as UTF-8. */
     val text: String get() = body.decodeToString()
 
     override fun toString() = "Entry($place, $kind, $sender, ${if (isGone) "gone" else text})"
 }
 
-/** Entries that do not come: [Client.history] has them, unless they are gone [forGood]. */
+/** A gap in a subscription. [Client.history] returns the skipped entries, unless [forGood] is set. */
 data class Missing(
     val after: Place,
     val upTo: Place,
     val forGood: Boolean,
 ) : Event
 
-/** What an entry is. */
+/** The type of an entry. */
 enum class Kind {
     MESSAGE,
     MODIFIED,
@@ -61,29 +61,29 @@ enum class Kind {
     DELETED,
     EXPANDED,
 
-    /** A message of another channel has changed that messages of this one quote. */
+    /** A quoted message in another channel has changed. */
     QUOTED,
 
-    /** Something that a later version knows. */
+    /** A type that this version of the SDK does not know. */
     OTHER,
 }
 
-/** Entries of a channel, ascending. */
+/** A page of a channel's entries, in ascending order. */
 class Page internal constructor(
     val entries: List<Entry>,
     /** The last entry of the channel. */
     val head: Place,
-    /** The number of the oldest one that is kept. */
+    /** The sequence number of the oldest retained entry. */
     val oldest: Long,
 )
 
-/** A channel in the list of all channels. */
+/** A row of the user's channel list. */
 data class ListedChannel(
     val group: String,
     val channel: String,
-    /** How many messages the user has not read. */
+    /** The number of unread messages. */
     val unread: Long,
-    /** How many of them mention the user. */
+    /** The number of unread messages that mention the user. */
     val mentions: Long,
     val isPrivate: Boolean,
     val isPinned: Boolean,
@@ -91,7 +91,7 @@ data class ListedChannel(
     val last: LastMessage?,
 )
 
-/** The last message of a channel. Of long ones the list has neither [sender] nor [text]. */
+/** The last message of a channel. For a long message, the list omits [sender] and [text]. */
 data class LastMessage(
     val seq: Long,
     val storedAt: Instant,
@@ -100,24 +100,24 @@ data class LastMessage(
     val text: String?,
 )
 
-/** How a session stands. */
+/** The state of a session. */
 sealed interface State {
-    /** Requests wait, and the client goes on trying. [why] is for people; nothing before the first attempt has failed. */
+    /** Requests are queued while the client retries. [why] is human-readable, and null until an attempt has failed. */
     data class Waiting(
         val why: String?,
     ) : State
 
-    /** All is well. */
+    /** Connected and serving requests. */
     data object Open : State
 
-    /** Over for good. [code] is the protocol's name of the reason, if it has one. */
+    /** Closed permanently. [code] is the protocol's error code, if any. */
     data class Closed(
         val code: String?,
         val why: String,
     ) : State
 }
 
-/** A message that an earlier run has left without an answer. */
+/** An unacknowledged message from an earlier run. */
 class UnsentMessage internal constructor(
     private val native: throng.ffi.Unsent,
 ) {
@@ -125,18 +125,18 @@ class UnsentMessage internal constructor(
     val channel: String = native.channel()
     val body: ByteArray = native.body()
 
-    /** Waits until it is stored. */
+    /** Waits for the ack. */
     suspend fun stored(): Ack = awaited { native.stored().translated() }
 }
 
-/** Something was not done. The message says why. */
+/** A failed operation. The message gives the reason. */
 class ThrongException internal constructor(
     message: String,
-    /** The protocol's name of the reason, such as `not_member`. */
+    /** The protocol's error code, such as `not_member`. */
     val code: String?,
-    /** Whether the same may succeed later. */
+    /** Whether a retry may succeed. */
     val isTemporary: Boolean,
-    /** Whether it may have been done all the same. */
+    /** Whether the operation may have taken effect despite the error. */
     val outcomeUnknown: Boolean,
 ) : Exception(message)
 
