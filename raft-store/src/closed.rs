@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::folder::{self, OpenError};
@@ -79,7 +78,7 @@ fn check(dir: &Path) -> Result<Option<Damage>, OpenError> {
             Ok(damaged.or(folder::noted_damage(dir)?).map(Damage::Records))
         }
         // The system refuses, and the disk may have everything.
-        Err(Flaw::Unread { error, .. }) if !is_damage(&error) => Err(OpenError::io(&data, error)),
+        Err(Flaw::Unread { error, .. }) if !folder::is_damage(&error) => Err(OpenError::io(&data, error)),
         Err(flaw) => pages(flaw.to_string()),
     }
 }
@@ -89,33 +88,5 @@ pub(crate) fn refuse_damaged(dir: &Path) -> Result<(), OpenError> {
     match check(dir)? {
         None => Ok(()),
         Some(damage) => Err(OpenError::damaged(dir, damage.to_string())),
-    }
-}
-
-/// Whether a file cannot be read because it is not what was written.
-pub(crate) fn is_damage(error: &io::Error) -> bool {
-    let from_disk = rustix::io::Errno::IO.raw_os_error();
-    matches!(
-        error.kind(),
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::NotFound
-    ) || error.raw_os_error() == Some(from_disk)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_the_system_refuses_is_no_damage() {
-        for (errno, damage) in [
-            (rustix::io::Errno::IO, true),
-            (rustix::io::Errno::NOENT, true),
-            (rustix::io::Errno::ACCESS, false),
-            (rustix::io::Errno::MFILE, false),
-            (rustix::io::Errno::NOMEM, false),
-            (rustix::io::Errno::STALE, false),
-        ] {
-            assert_eq!(is_damage(&io::Error::from(errno)), damage, "{errno}");
-        }
     }
 }

@@ -259,3 +259,31 @@ fn create_dir_durably(dir: &Path) -> io::Result<()> {
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
+
+/// Whether a file cannot be read because it is not what was written.
+pub(crate) fn is_damage(error: &io::Error) -> bool {
+    let from_disk = rustix::io::Errno::IO.raw_os_error();
+    matches!(
+        error.kind(),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::NotFound
+    ) || error.raw_os_error() == Some(from_disk)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_system_refuses_is_no_damage() {
+        for (errno, damage) in [
+            (rustix::io::Errno::IO, true),
+            (rustix::io::Errno::NOENT, true),
+            (rustix::io::Errno::ACCESS, false),
+            (rustix::io::Errno::MFILE, false),
+            (rustix::io::Errno::NOMEM, false),
+            (rustix::io::Errno::STALE, false),
+        ] {
+            assert_eq!(is_damage(&io::Error::from(errno)), damage, "{errno}");
+        }
+    }
+}

@@ -17,9 +17,8 @@ use crate::keys::{self, Meta};
 use crate::log_store::{decode_meta, put_meta};
 use crate::member::Member;
 use crate::shape::Shaped;
-use crate::shard_state::Applied;
 use crate::store::{Op, submit_and_wait};
-use crate::types::{CommandBytes, Entry, StoredMembership, Vote, log_id};
+use crate::types::{Applied, CommandBytes, Entry, StoredMembership, Vote, log_id};
 use crate::{Batch, NodeStore, Notice, Observer, SimDisk, Table, entry, record};
 
 /// What version 1 writes to disk: a name and its bytes on each line.

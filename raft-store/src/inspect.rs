@@ -16,9 +16,8 @@ use crate::keys::{self, Meta};
 use crate::log_store::decode_meta;
 use crate::record::{self, RecordError};
 use crate::shape::Shaped;
-use crate::shard_state::Applied;
 use crate::store::{Limit, Reads, Records, Store, StoreFailure, Table};
-use crate::types::{LogId, Vote};
+use crate::types::{Applied, LogId, Vote};
 
 /// Records read at once.
 const PAGE: Limit = Limit {

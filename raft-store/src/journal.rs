@@ -20,7 +20,6 @@ use std::path::Path;
 use bytes::Bytes;
 
 use self::file::JournalFile;
-use crate::closed;
 use crate::folder::{self, OpenError};
 use crate::store::Op;
 
@@ -116,7 +115,7 @@ pub(crate) fn left(dir: &Path, mark: &Mark, written: u64) -> Result<Left, OpenEr
         let file = match fs::read(&path) {
             Ok(bytes) => Bytes::from(bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) if closed::is_damage(&error) => {
+            Err(error) if folder::is_damage(&error) => {
                 left.damage = Some(format!("{name} cannot be read: {error}"));
                 continue;
             }
@@ -155,7 +154,7 @@ fn synced(dir: &Path) -> Result<u64, OpenError> {
     let path = dir.join(LAST);
     let found = match fs::read(&path) {
         Ok(found) => found,
-        Err(error) if error.kind() == io::ErrorKind::NotFound || closed::is_damage(&error) => return Ok(0),
+        Err(error) if error.kind() == io::ErrorKind::NotFound || folder::is_damage(&error) => return Ok(0),
         Err(error) => return Err(OpenError::io(&path, error)),
     };
     let number = found.first_chunk().map(|number| u64::from_be_bytes(*number));

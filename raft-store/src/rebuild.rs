@@ -27,10 +27,9 @@ use crate::log_store::{decode_meta, load_meta, put_meta};
 use crate::member::Member;
 use crate::node::NodeStore;
 use crate::record;
-use crate::shard_state::Applied;
 use crate::state_machine::{Notice, Observer};
 use crate::store::{Batch, Limit, Table, submit_and_wait};
-use crate::types::{LogId, StoredMembership, Vote, log_id};
+use crate::types::{Applied, LogId, StoredMembership, Vote, log_id};
 
 /// How far the new logs begin after the old ones: more than was ever in them.
 const ENTRIES: u64 = 1 << 32;

@@ -13,8 +13,7 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::compact;
 
 use crate::member::Member;
-use crate::shard_state::Applied;
-use crate::types::{LogId, SnapshotMeta, StoredMembership, Vote, log_id};
+use crate::types::{Applied, LogId, SnapshotMeta, StoredMembership, Vote, log_id};
 
 /// Bytes are not of the shape that was expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

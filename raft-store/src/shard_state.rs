@@ -31,7 +31,7 @@ use crate::overlay::{Overlay, Records};
 use crate::record::{self, RECORD_HEAD};
 use crate::spool::Spool;
 use crate::store::{Batch, LateChanges, Limit, Store, StoreFailure, Table, submit_and_wait};
-use crate::types::{LogId, StoredMembership};
+use crate::types::{Applied, LogId};
 
 /// Bytes applied and not durable before `apply` waits for the disk. Enough for seconds of a full-speed
 /// shard, so that it bounds memory (per shard), and a leader whose own disk hangs goes on as long as a
@@ -53,17 +53,6 @@ const BATCHES_MAX: usize = 8;
 const CLEAR_RECORDS: usize = 4_096;
 /// Bytes looked at per batch when a generation is cleared.
 const CLEAR_BYTES: usize = 1024 * 1024;
-
-/// Which state a shard has; the one record that decides.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Applied {
-    /// The generation that counts.
-    pub generation: u32,
-    /// The last applied entry.
-    pub log_id: Option<LogId>,
-    /// The last applied membership.
-    pub membership: StoredMembership,
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct Live {

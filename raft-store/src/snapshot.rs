@@ -23,10 +23,10 @@ use crate::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::log_store::decode_meta;
 use crate::record;
 use crate::shape;
-use crate::shard_state::{Applied, ShardState};
+use crate::shard_state::ShardState;
 use crate::spool::{Cursor, Spool, SpoolFile};
 use crate::store::{Limit, Reads, StoreFailure, Table};
-use crate::types::{Snapshot, SnapshotMeta};
+use crate::types::{Applied, SnapshotMeta, TypeConfig};
 
 /// Bytes of one chunk on the network.
 pub const CHUNK_BYTES: usize = 256 * 1024;
@@ -41,6 +41,9 @@ const PAGE: Limit = Limit {
     records: usize::MAX,
     bytes: 1024 * 1024,
 };
+
+/// A snapshot, as openraft passes it.
+pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// What openraft carries for a snapshot.
 #[derive(Debug)]

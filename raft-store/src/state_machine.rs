@@ -22,10 +22,10 @@ use crate::live_view::{ApplyView, LiveView, NotingReads};
 use crate::log_store::put_meta;
 use crate::recent::Recent;
 use crate::record;
-use crate::shard_state::{Applied, Held, Leftovers, Live, ShardState};
-use crate::snapshot::{RecordReader, SnapshotData, SpooledSnapshot};
+use crate::shard_state::{Held, Leftovers, Live, ShardState};
+use crate::snapshot::{RecordReader, Snapshot, SnapshotData, SpooledSnapshot};
 use crate::store::{Batch, Reads, Table, settle, submit_and_wait};
-use crate::types::{Entry, LogId, ReplyBytes, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// Entries applied before other tasks get their turn, and readers of the state: about a millisecond.
 const APPLY_TURN: usize = 64;

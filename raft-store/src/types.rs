@@ -6,6 +6,8 @@ use std::fmt;
 use bytes::Bytes;
 use openraft::alias;
 
+pub use crate::snapshot::Snapshot;
+
 /// A command as the log holds it (`throng_state::Command::encode`).
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct CommandBytes(pub Bytes);
@@ -56,8 +58,17 @@ pub type Entry = alias::EntryOf<TypeConfig>;
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// What a snapshot is of.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
-/// A snapshot, as openraft passes it.
-pub type Snapshot = alias::SnapshotOf<TypeConfig, crate::snapshot::SnapshotData>;
+
+/// Which state a shard has; the one record that decides.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Applied {
+    /// The generation that counts.
+    pub generation: u32,
+    /// The last applied entry.
+    pub log_id: Option<LogId>,
+    /// The last applied membership.
+    pub membership: StoredMembership,
+}
 
 /// A log id from its parts.
 pub fn log_id(term: u64, index: u64) -> LogId {
