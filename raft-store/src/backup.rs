@@ -5,6 +5,9 @@
 //! it (u32). It is read as LMDB makes it: neither is a second file of that size on the node's disk, nor the whole in memory.
 //! Who carries the bytes is not known here.
 
+pub mod inspect;
+pub mod verify;
+
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, PipeReader, Read, Write};
 use std::os::fd::OwnedFd;
@@ -17,8 +20,8 @@ use bytes::Bytes;
 use throng_protocol::model::Level;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
-use crate::folder::{self, OpenError};
-use crate::pages;
+use crate::lmdb::pages;
+use crate::store::folder::{self, OpenError};
 use crate::store::{Store, when_settled};
 
 /// Bytes of a chunk at most.

@@ -13,13 +13,15 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::Plane;
 use throng_state::Command;
 
-use crate::keys::{self, Meta};
-use crate::log_store::{decode_meta, put_meta};
-use crate::member::Member;
-use crate::shape::Shaped;
+use crate::log::{decode_meta, put_meta};
+use crate::raft::encoding::Shaped;
+use crate::raft::entry;
+use crate::raft::member::Member;
+use crate::raft::types::{Applied, CommandBytes, Entry, StoredMembership, Vote, log_id};
+use crate::store::keys::{self, Meta};
+use crate::store::record;
 use crate::store::{Op, submit_and_wait};
-use crate::types::{Applied, CommandBytes, Entry, StoredMembership, Vote, log_id};
-use crate::{Batch, NodeStore, Notice, Observer, SimDisk, Table, entry, record};
+use crate::{Batch, NodeStore, Notice, Observer, SimDisk, Table};
 
 /// What version 1 writes to disk: a name and its bytes on each line.
 const DISK_1: &str = include_str!("../tests/golden/disk-1.txt");

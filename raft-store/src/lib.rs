@@ -38,60 +38,51 @@
 //! This crate refuses to know commands, networks and who leads.
 
 pub mod backup;
-pub mod closed;
-pub mod config;
-pub mod entry;
-pub mod folder;
 #[cfg(test)]
 mod golden;
-mod health;
-pub mod heed_store;
-pub mod inspect;
-mod journal;
-mod keys;
-mod live_view;
-mod log_store;
-mod member;
-mod merged;
-pub mod metrics;
+pub mod lmdb;
+mod log;
 pub mod node;
-mod overlay;
-mod pages;
-mod random;
-pub mod reader;
-pub mod rebuild;
-mod recent;
-pub mod record;
-pub mod runtime;
-mod shape;
-mod shard_state;
+mod raft;
+mod replica;
 pub mod sim_disk;
 pub mod snapshot;
-mod spool;
-pub mod state_machine;
+mod state;
 pub mod store;
-pub mod types;
-mod unwritten;
-pub mod verify;
-pub mod wire;
-pub mod writer;
+mod wal;
 
+// Released module paths.
+pub use backup::{inspect, verify};
+pub use lmdb::{self as heed_store, closed};
+pub use node::rebuild;
+pub use raft::{config, entry, runtime, wire};
+pub use replica::{reader, state_machine};
+pub use store::{folder, group_commit as writer, metrics, record};
+
+/// openraft's types as this crate configures them.
+pub mod types {
+    pub use crate::raft::types::{
+        CommandBytes, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id,
+    };
+    pub use crate::snapshot::Snapshot;
+}
+
+pub use backup::verify::{Holding, VerifyError, is_store, verify};
 pub use backup::{BackupFolder, CopyReader, StoreCopy};
-pub use closed::{ClosedStore, Damage};
-pub use config::{ShardTiming, raft_config};
-pub use folder::OpenError;
-pub use heed_store::HeedStore;
-pub use keys::STATE_KEY_BYTES_MAX;
-pub use log_store::{LogReader, LogStore, READ_BYTES_MAX, TAIL_BYTES_MAX};
-pub use member::{Member, NODE_MAX};
-pub use metrics::StoreMetrics;
+pub use lmdb::HeedStore;
+pub use lmdb::closed::{ClosedStore, Damage};
+pub use log::{LogReader, LogStore, READ_BYTES_MAX, TAIL_BYTES_MAX};
 pub use node::{NodeStore, Shard, StoreOptions};
-pub use reader::StateReader;
-pub use runtime::align_ticks;
-pub use shard_state::UNFLUSHED_BYTES_MAX;
+pub use raft::config::{ShardTiming, raft_config};
+pub use raft::member::{Member, NODE_MAX};
+pub use raft::runtime::align_ticks;
+pub use raft::types::{CommandBytes, ReplyBytes, TypeConfig};
+pub use replica::reader::StateReader;
+pub use replica::state_machine::{Notice, Observer, StateMachine};
 pub use sim_disk::SimDisk;
 pub use snapshot::{SnapshotChunks, SnapshotData, SnapshotReceiver, SpooledSnapshot};
-pub use state_machine::{Notice, Observer, StateMachine};
+pub use state::UNFLUSHED_BYTES_MAX;
+pub use store::folder::OpenError;
+pub use store::keys::STATE_KEY_BYTES_MAX;
+pub use store::metrics::StoreMetrics;
 pub use store::{Batch, FailureKind, Store, StoreFailure, Table};
-pub use types::{CommandBytes, ReplyBytes, TypeConfig};
-pub use verify::{Holding, VerifyError, is_store, verify};

@@ -1,5 +1,7 @@
 //! A node's store: the folder, the one writer, and the shards opened on it.
 
+pub mod rebuild;
+
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
@@ -14,17 +16,17 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::backup::StoreCopy;
 #[cfg(doc)]
-use crate::closed::ClosedStore;
-use crate::folder::{self, OpenError};
-use crate::health::{Damage, Health};
-use crate::heed_store::{HeedStore, MAP_BYTES};
-use crate::log_store::LogStore;
-use crate::member::Member;
-use crate::metrics::StoreMetrics;
-use crate::reader::StateReader;
-use crate::shard_state::ShardState;
-use crate::spool::Spool;
-use crate::state_machine::{Observer, StateMachine};
+use crate::lmdb::closed::ClosedStore;
+use crate::lmdb::{HeedStore, MAP_BYTES};
+use crate::log::LogStore;
+use crate::raft::health::{Damage, Health};
+use crate::raft::member::Member;
+use crate::replica::reader::StateReader;
+use crate::replica::state_machine::{Observer, StateMachine};
+use crate::state::ShardState;
+use crate::store::folder::{self, OpenError};
+use crate::store::metrics::StoreMetrics;
+use crate::store::spool::Spool;
 use crate::store::{Batch, FailureKind, Store, StoreFailure, settle, submit_and_wait};
 
 /// Copies of a store that are made at a time: each reads all of it, and keeps freed pages from being used again.

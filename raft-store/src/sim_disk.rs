@@ -16,7 +16,6 @@
 //!
 //! The module refuses to start threads, to touch files, and to read any clock but the runtime's.
 
-mod image;
 mod store;
 
 use std::fmt;
@@ -29,11 +28,11 @@ use throng_protocol::model::Level;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::metrics::StoreMetrics;
-use crate::random::Random;
+use crate::store::metrics::StoreMetrics;
+use crate::store::random::Random;
 use crate::store::{Batch, FailureKind, Op, Store, StoreFailure, Table, closed};
 
-pub use image::Image;
+pub use crate::store::image::Image;
 use store::SimStore;
 
 /// The range a disk's own usual latency of a sync is drawn from: an NVMe with a write cache that

@@ -19,14 +19,14 @@ use throng_planted::planted;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 
-use crate::keys::{self, Meta, STATE_KEY_BYTES_MAX};
-use crate::log_store::decode_meta;
-use crate::record;
-use crate::shape;
-use crate::shard_state::ShardState;
-use crate::spool::{Cursor, Spool, SpoolFile};
+use crate::log::decode_meta;
+use crate::raft::encoding;
+use crate::raft::types::{Applied, SnapshotMeta, TypeConfig};
+use crate::state::ShardState;
+use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
+use crate::store::record;
+use crate::store::spool::{Cursor, Spool, SpoolFile};
 use crate::store::{Limit, Reads, StoreFailure, Table};
-use crate::types::{Applied, SnapshotMeta, TypeConfig};
 
 /// Bytes of one chunk on the network.
 pub const CHUNK_BYTES: usize = 256 * 1024;
@@ -236,7 +236,7 @@ impl RecordReader {
         let shard = ShardId(reader.number()?);
         let len = bounded(reader.number()?, META_BYTES_MAX)?;
         let meta = reader.take(len)?;
-        let meta = shape::decode(&meta).map_err(|error| invalid(error.0))?;
+        let meta = encoding::decode(&meta).map_err(|error| invalid(error.0))?;
         Ok((reader, Head { level, shard, meta }))
     }
 
@@ -402,7 +402,7 @@ impl Checked {
     }
 
     fn head(&mut self, level: Level, shard: ShardId, meta: &SnapshotMeta) -> io::Result<()> {
-        let meta = shape::encode(meta);
+        let meta = encoding::encode(meta);
         self.put(MAGIC)?;
         let version = u8::try_from(level.number()).map_err(io::Error::other)?;
         self.put(&[version])?;

@@ -5,6 +5,15 @@
 //! deterministic tests; [`suite`] is what both must pass. The trait refuses to know shards, Raft,
 //! checksums and what the bytes mean.
 
+pub mod folder;
+pub mod group_commit;
+pub(crate) mod image;
+pub(crate) mod keys;
+pub(crate) mod merged;
+pub mod metrics;
+pub(crate) mod random;
+pub mod record;
+pub(crate) mod spool;
 pub mod suite;
 
 use std::fmt;
@@ -18,7 +27,7 @@ use bytes::Bytes;
 use throng_protocol::model::Level;
 use tokio::sync::watch;
 
-use crate::metrics::StoreMetrics;
+use self::metrics::StoreMetrics;
 
 /// The longest key; LMDB takes 511 bytes.
 pub const KEY_BYTES_MAX: usize = 511;
@@ -141,7 +150,7 @@ impl Batch {
 
     /// Lets the batch wait for company: nobody waits for it to be durable, so it rides with the next
     /// batch that somebody does wait for, and is written alone after
-    /// [`LINGER`](crate::writer::LINGER). Its place in the order stays.
+    /// [`LINGER`](crate::store::group_commit::LINGER). Its place in the order stays.
     #[must_use]
     pub fn lingering(mut self) -> Self {
         self.lingers = true;

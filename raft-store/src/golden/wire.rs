@@ -8,8 +8,8 @@ use openraft::raft::{
 };
 
 use super::{SHARD, compare, unhex};
-use crate::types::{CommandBytes, Entry, Vote, log_id};
-use crate::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
+use crate::raft::types::{CommandBytes, Entry, Vote, log_id};
+use crate::raft::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 
 /// What every version says: a name and its bytes on each line.
 const WIRE_1: &str = include_str!("../../tests/golden/wire-1.txt");

@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::SimDisk;
-use crate::metrics::StoreMetrics;
+use crate::store::group_commit::WriteQueue;
+use crate::store::metrics::StoreMetrics;
 use crate::store::{Batch, LateChanges, OnDurable, Reads, Store, StoreFailure, StoreFuture};
-use crate::writer::WriteQueue;
 
 /// How much later than others [late](Store::submit_late) changes are written: as on LMDB.
 const LATE: Duration = Duration::from_secs(1);

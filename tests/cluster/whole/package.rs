@@ -129,7 +129,7 @@ fn an_ordinary_user_chats_with_what_the_package_holds() {
 #[test]
 fn the_core_unit_lets_the_writer_thread_raise_its_priority() {
     let unit = include_str!("../../../deploy/systemd/throng-core@.service");
-    let writer = include_str!("../../../raft-store/src/writer/thread.rs");
+    let writer = include_str!("../../../raft-store/src/store/group_commit/thread.rs");
     let limit = unit.lines().find_map(|line| line.strip_prefix("LimitNICE="));
     let wanted = format!("const WRITER_NICE: i32 = {};", limit.expect("a limit"));
     assert!(writer.contains(&wanted), "the unit and the writer differ");

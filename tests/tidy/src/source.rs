@@ -6,7 +6,7 @@ use crate::{File, Finding, Tree};
 /// Files that may say `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
     (
-        "raft-store/src/heed_store.rs",
+        "raft-store/src/lmdb.rs",
         "opening a memory map is unsafe in heed",
     ),
     (
@@ -114,7 +114,7 @@ mod tests {
     fn unsafe_is_found_outside_its_place() {
         let text = "//! Doc.\nfn f() { unsafe { g() } }\n";
         assert_eq!(findings(&Tree::of(&[("core/src/a.rs", text)])).len(), 1);
-        assert!(findings(&Tree::of(&[("raft-store/src/heed_store.rs", text)])).is_empty());
+        assert!(findings(&Tree::of(&[("raft-store/src/lmdb.rs", text)])).is_empty());
     }
 
     #[test]

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{ALL, Stage, all, batch_of, bytes, write};
+use crate::store::group_commit::{QUEUE_BYTES_MAX, TXN_BYTES_MAX};
 use crate::store::{Batch, FailureKind, KEY_BYTES_MAX, Table, submit_and_wait};
-use crate::writer::{QUEUE_BYTES_MAX, TXN_BYTES_MAX};
 
 /// A value that is larger than a page by far, and more than one of them fit into a transaction.
 const LARGE: usize = 3 * TXN_BYTES_MAX / 4;

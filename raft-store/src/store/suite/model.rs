@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::{ALL, Stage, write};
-use crate::random::Random;
-use crate::sim_disk::Image;
+use crate::store::image::Image;
+use crate::store::random::Random;
 use crate::store::{Batch, Limit, Reads, Table};
 
 const SEEDS: u64 = 8;

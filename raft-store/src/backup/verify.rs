@@ -1,0 +1,155 @@
+//! Whether the store of a node that does not run, or a copy of one, is whole.
+//!
+//! Every page is looked at (`pages.rs`), and then every record read, a page at a time, so that memory does not grow with the store. What a journal
+//! has is written to LMDB, as at each start; nothing is repaired: the other nodes have what a damaged one has lost.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use throng_protocol::ids::ShardId;
+use throng_protocol::placement::META_SHARD;
+use throng_state::ApplyError;
+use throng_state::keys::{self, Counted};
+use throng_state::record::{MapRecord, Record as _};
+
+use crate::backup::inspect::{self, InspectError, LogEntry};
+use crate::lmdb::{HeedStore, MAP_BYTES};
+use crate::store::folder::{FORMAT_FILE, OpenError};
+use crate::store::{Reads, Store as _, StoreFailure};
+
+/// What a whole store holds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Holding {
+    /// The level that a release must know to open it.
+    pub level: u16,
+    /// Shards of all planes.
+    pub shards: usize,
+    /// Users that apps have named.
+    pub users: u64,
+    /// Groups.
+    pub groups: u64,
+    /// Channels.
+    pub channels: u64,
+    /// Messages, and changes to them.
+    pub entries: u64,
+    /// Records of all kinds.
+    pub records: u64,
+    /// The last entry of each shard's log: everything up to there is in it.
+    #[serde(default)]
+    pub ends: BTreeMap<u32, u64>,
+}
+
+/// A store is not whole, or cannot be looked at.
+#[derive(Debug, thiserror::Error)]
+pub enum VerifyError {
+    /// There is no store.
+    #[error("{0} has no store in it")]
+    NoStore(PathBuf),
+    /// It cannot be opened.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// Something cannot be read.
+    #[error(transparent)]
+    Damaged(#[from] InspectError),
+    /// The map of the cluster cannot be read.
+    #[error(transparent)]
+    Map(#[from] ApplyError),
+    /// Every record is whole, and they do not fit together.
+    #[error("{0}")]
+    Incomplete(String),
+}
+
+impl VerifyError {
+    /// Whether the store is damaged. Else it may be whole, and cannot be looked at now or by this build.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::NoStore(_) => false,
+            Self::Open(error) => matches!(
+                error,
+                OpenError::Damaged { .. }
+                    | OpenError::Lmdb { .. }
+                    | OpenError::Shard { .. }
+                    | OpenError::NotAStore { .. }
+            ),
+            Self::Damaged(_) | Self::Map(_) | Self::Incomplete(_) => true,
+        }
+    }
+}
+
+/// Whether a folder is that of a store, whole or not.
+pub fn is_store(dir: &Path) -> bool {
+    dir.join(FORMAT_FILE).is_file()
+}
+
+/// Reads everything in the folder of a store that nobody has open.
+pub fn verify(dir: &Path) -> Result<Holding, VerifyError> {
+    // To open a folder makes a store of it.
+    if !is_store(dir) {
+        return Err(VerifyError::NoStore(dir.to_owned()));
+    }
+    let store = HeedStore::open_checked(dir, MAP_BYTES)?;
+    let mut found = Ok(Holding::default());
+    let read = store.read(&mut |reads| {
+        found = look(reads);
+        Ok(())
+    });
+    read.map_err(|error: StoreFailure| InspectError::Store(error))?;
+    Ok(Holding {
+        level: store.level().number(),
+        ..found?
+    })
+}
+
+fn look(reads: &dyn Reads) -> Result<Holding, VerifyError> {
+    let shards = inspect::shards(reads)?;
+    let mut holding = Holding {
+        shards: shards.len(),
+        ..Holding::default()
+    };
+    let mut map = None;
+    for shard in &shards {
+        let without_payload = |entry: LogEntry| LogEntry {
+            payload: Bytes::new(),
+            ..entry
+        };
+        let replica = inspect::outline(reads, *shard, without_payload, |key, value| {
+            holding.count(&key);
+            if *shard == META_SHARD && key[..] == keys::map()[..] {
+                map = Some((key, value));
+            }
+        })?;
+        replica.check().map_err(VerifyError::Incomplete)?;
+        let end = replica.last().map_or(0, |last| last.index);
+        holding.ends.insert(shard.0, end);
+    }
+    if let Some((key, value)) = map {
+        let map = MapRecord::decode(&key, &value)?.map;
+        let missing: Vec<ShardId> = map
+            .shards
+            .iter()
+            .map(|shard| shard.id)
+            .filter(|shard| !shards.contains(shard))
+            .collect();
+        if !missing.is_empty() {
+            return Err(VerifyError::Incomplete(format!(
+                "nothing is there of the shards {missing:?}"
+            )));
+        }
+    }
+    Ok(holding)
+}
+
+impl Holding {
+    fn count(&mut self, key: &[u8]) {
+        self.records += 1;
+        let count = match keys::counted(key) {
+            Some(Counted::User) => &mut self.users,
+            Some(Counted::Group) => &mut self.groups,
+            Some(Counted::Channel) => &mut self.channels,
+            Some(Counted::Entry) => &mut self.entries,
+            None => return,
+        };
+        *count += 1;
+    }
+}

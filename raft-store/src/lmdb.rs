@@ -1,0 +1,302 @@
+//! The [`Store`] on LMDB: one environment per node, one table each for log, meta and state. Changes come there by
+//! a journal.
+//!
+//! Full sync on every commit: neither `NO_SYNC` nor `NO_META_SYNC` (which may roll the last commit
+//! back), and no `WRITE_MAP`. This file holds the only `unsafe` of the workspace.
+
+mod checkpoint;
+pub mod closed;
+mod full;
+pub(crate) mod pages;
+mod reads;
+mod wal_position;
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io;
+use std::ops::Bound;
+use std::path::Path;
+use std::sync::Arc;
+
+use heed::types::Bytes as Raw;
+use heed::{CommitOrAbort, CompactionOption, Database, Env, EnvOpenOptions, MdbError, RwTxn, WithoutTls};
+use throng_planted::planted;
+use throng_protocol::model::Level;
+use tokio::sync::watch;
+
+use crate::store::folder::{self, Folder, OpenError};
+use crate::store::group_commit::Writer;
+use crate::store::metrics::StoreMetrics;
+use crate::store::{
+    Batch, FailureKind, LateChanges, OnDurable, Op, Reads, Store, StoreFailure, StoreFuture, Table,
+};
+use crate::wal;
+
+use checkpoint::{Disk, HeedMedium};
+use wal_position::Written;
+
+/// Size of the memory map. Address space, not disk: the file grows with what it holds. Large enough
+/// to never be resized, which could not be done safely with readers about.
+pub const MAP_BYTES: usize = 1 << 40;
+
+/// Read transactions at the same time. LMDB's default of 126 is below the threads a runtime may
+/// use for blocking reads.
+pub const READERS_MAX: u32 = 1024;
+
+/// The level from which on a store has a journal: releases that know only the first one know none.
+const JOURNALED: Level = Level::SECOND;
+
+type Db = Database<'static, Raw, Raw>;
+
+#[derive(Clone, Copy)]
+struct Tables {
+    log: Db,
+    meta: Db,
+    state: Db,
+}
+
+impl Tables {
+    fn of(&self, table: Table) -> &Db {
+        match table {
+            Table::Log => &self.log,
+            Table::Meta => &self.meta,
+            Table::State => &self.state,
+        }
+    }
+
+    fn change(&self, txn: &mut RwTxn<'_>, op: &Op) -> heed::Result<()> {
+        match op {
+            Op::Put { table, key, value } => self.of(*table).put(txn, key, value),
+            Op::Delete { table, key } => self.of(*table).delete(txn, key).map(drop),
+            Op::DeleteRange { table, from, to } => {
+                let range = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
+                self.of(*table).delete_range(txn, &range).map(drop)
+            }
+        }
+    }
+}
+
+/// The store of one node on LMDB.
+pub struct HeedStore {
+    // Dropped in this order: the writer writes what is queued, then the environment closes. The
+    // folder is free for others when both this and the writer's medium are gone.
+    writer: Writer,
+    disk: Arc<Disk>,
+    metrics: Arc<StoreMetrics>,
+}
+
+impl fmt::Debug for HeedStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HeedStore")
+            .field("path", &self.disk.folder().dir())
+            .finish_non_exhaustive()
+    }
+}
+
+impl HeedStore {
+    /// Opens the store in a folder, creating both. `map_bytes` is [`MAP_BYTES`] except in tests. Nothing of what is there is looked at:
+    /// damage is noticed when it is read, or not at all.
+    pub fn open(dir: &Path, map_bytes: usize) -> Result<Self, OpenError> {
+        Self::open_with(dir, map_bytes, |_| Ok(()))
+    }
+
+    /// [`Self::open`] after all that is there was read, and found to be whole. The values have to be [records](crate::store::record).
+    pub fn open_checked(dir: &Path, map_bytes: usize) -> Result<Self, OpenError> {
+        Self::open_with(dir, map_bytes, closed::refuse_damaged)
+    }
+
+    fn open_with(
+        dir: &Path,
+        map_bytes: usize,
+        look: fn(&Path) -> Result<(), OpenError>,
+    ) -> Result<Self, OpenError> {
+        let folder = Folder::open(dir)?;
+        let data = dir.join(folder::DATA);
+        let io_error = |error| OpenError::io(dir, error);
+        match data.try_exists().map_err(io_error)? {
+            true => look(dir)?,
+            false => create(dir, &data, map_bytes)?,
+        }
+        let env = open_env(&data, map_bytes).map_err(|error| not_opened(&data, &error))?;
+        let tables = open_tables(&env).map_err(|error| not_opened(&data, &error))?;
+        if folder.level() >= JOURNALED {
+            catch_up(dir, &env, &tables)?;
+        }
+        let metrics = Arc::new(StoreMetrics::default());
+        let disk = Arc::new(Disk::new(env, tables, folder).map_err(io_error)?);
+        let medium = HeedMedium::spawn(Arc::clone(&disk)).map_err(io_error)?;
+        let writer = Writer::spawn(medium, Arc::clone(&metrics)).map_err(io_error)?;
+        disk.on_failure(writer.failer());
+        disk.on_written(writer.caller());
+        Ok(Self {
+            writer,
+            disk,
+            metrics,
+        })
+    }
+}
+
+/// Writes to LMDB what only the journal has, after a process that did not come to its end.
+fn catch_up(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), OpenError> {
+    let data = dir.join(folder::DATA);
+    let heed_error = |error| not_opened(&data, &error);
+    let (table, written) = wal_position::open(env).map_err(heed_error)?;
+    let left = wal::left(dir, &written.mark, written.round)?;
+    if let Some(last) = left.rounds.last() {
+        let mut txn = env.write_txn().map_err(heed_error)?;
+        let mut ops = left.rounds.iter().flat_map(|round| &round.ops);
+        ops.try_for_each(|op| tables.change(&mut txn, op))
+            .map_err(heed_error)?;
+        let written = Written {
+            round: last.number,
+            ..written
+        };
+        wal_position::put(&mut txn, &table, written).map_err(heed_error)?;
+        txn.commit().map_err(heed_error)?;
+    }
+    if let Some(damage) = left.damage {
+        tracing::error!(%damage, "the store goes on without some of what was written last");
+        wal::remove(dir).map_err(|error| OpenError::io(dir, error))?;
+    }
+    Ok(())
+}
+
+/// Makes an empty environment aside and gives it its name when it is durable. LMDB writes the pages
+/// that make a file one of its own without a sync: after a power cut between them and the first commit
+/// the file may hold zeros there, and is refused for good.
+fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
+    let io_error = |error| OpenError::io(dir, error);
+    let fresh = dir.join("data.new");
+    match fs::remove_dir_all(&fresh) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error(error)),
+        _ => fs::create_dir(&fresh).map_err(io_error)?,
+    }
+    let heed_error = |error| not_opened(&fresh, &error);
+    let env = open_env(&fresh, map_bytes).map_err(heed_error)?;
+    // The first commit syncs everything before it, also the pages written above.
+    open_tables(&env).map_err(heed_error)?;
+    env.prepare_for_closing().wait();
+    // LMDB syncs its file, not the folder entries that lead to it.
+    folder::sync_dir(&fresh).map_err(io_error)?;
+    fs::rename(&fresh, data).map_err(io_error)?;
+    folder::sync_dir(dir).map_err(io_error)
+}
+
+#[expect(
+    unsafe_code,
+    reason = "opening a memory map is unsafe in heed; nothing else in the workspace is"
+)]
+fn open_env(data: &Path, map_bytes: usize) -> heed::Result<Env<WithoutTls>> {
+    let mut options = EnvOpenOptions::new().read_txn_without_tls();
+    options.map_size(map_bytes).max_readers(READERS_MAX).max_dbs(4);
+    if planted!("no_sync") {
+        // SAFETY: the flag is not memory-unsafe; it gives up durability, which is the planted mistake.
+        unsafe {
+            options.flags(heed::EnvFlags::NO_SYNC);
+        }
+    }
+    // SAFETY: a memory map is undefined behaviour when another process changes the file under it in
+    // ways LMDB does not know. The folder is ours alone: `Folder` holds an exclusive lock on
+    // it for as long as the environment lives, and heed refuses to open it twice in a process. No
+    // network file system is supported (docs say so). No other flag than the planted one is set.
+    unsafe { options.open(data) }
+}
+
+fn open_tables(env: &Env<WithoutTls>) -> heed::Result<Tables> {
+    let txn = env.write_txn()?;
+    let (log, meta, state) = env
+        .create_databases_and_commit(txn, |opener, txn| {
+            let log = opener.create_database::<Raw, Raw>(txn, Some("log"))?;
+            let meta = opener.create_database::<Raw, Raw>(txn, Some("meta"))?;
+            let state = opener.create_database::<Raw, Raw>(txn, Some("state"))?;
+            Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit((log, meta, state)))
+        })?
+        .unwrap_commit();
+    Ok(Tables { log, meta, state })
+}
+
+/// A store failure from LMDB's.
+fn failure(error: &heed::Error) -> StoreFailure {
+    let kind = match error {
+        heed::Error::Mdb(MdbError::MapFull) => FailureKind::Full,
+        heed::Error::Mdb(
+            MdbError::PageNotFound
+            | MdbError::Corrupted
+            | MdbError::Invalid
+            | MdbError::CursorFull
+            | MdbError::Incompatible
+            // After an error that LMDB itself passes over.
+            | MdbError::BadTxn
+            | MdbError::Problem,
+        ) => FailureKind::Damaged,
+        _ => FailureKind::Io,
+    };
+    StoreFailure::new(kind, error.to_string())
+}
+
+/// Why an environment cannot be opened.
+fn not_opened(data: &Path, error: &heed::Error) -> OpenError {
+    match full::behind(error, data) {
+        Some(why) => OpenError::io(data, why),
+        None => OpenError::heed(data, error),
+    }
+}
+
+impl Store for HeedStore {
+    fn read(&self, work: &mut dyn FnMut(&dyn Reads) -> Result<(), StoreFailure>) -> Result<(), StoreFailure> {
+        let read = work(&self.disk.reads()?);
+        if let Err(failure) = &read
+            && failure.kind == FailureKind::Damaged
+        {
+            // Nothing else in the file can be relied on, and a commit might write over pages that are in use.
+            self.disk.fail(failure.clone());
+        }
+        read
+    }
+
+    fn submit(&self, batch: Batch, on_durable: OnDurable) {
+        self.writer.submit(batch, on_durable);
+    }
+
+    fn submit_late(&self, changes: LateChanges, on_durable: OnDurable) {
+        if !self.disk.has_journal() {
+            return self.submit(changes.make().lingering(), on_durable);
+        }
+        let disk = Arc::clone(&self.disk);
+        let add = move |result| match result {
+            Ok(()) => disk.add_late(changes, on_durable),
+            failed => on_durable(failed),
+        };
+        self.submit(Batch::new().lingering(), Box::new(add));
+    }
+
+    fn hasten(&self) {
+        let disk = Arc::clone(&self.disk);
+        self.submit(Batch::new(), Box::new(move |_| disk.hasten()));
+    }
+
+    fn level(&self) -> Level {
+        self.disk.folder().level()
+    }
+
+    fn copy_to(&self, mut file: File) -> io::Result<()> {
+        self.disk.settle()?;
+        let copied = self.disk.env().copy_to_file(&mut file, CompactionOption::Enabled);
+        copied.map_err(|error| match error {
+            heed::Error::Io(error) => error,
+            error => io::Error::other(error.to_string()),
+        })
+    }
+
+    fn room(&self) -> StoreFuture<'_> {
+        Box::pin(self.writer.room())
+    }
+
+    fn failure(&self) -> watch::Receiver<Option<StoreFailure>> {
+        self.writer.failure()
+    }
+
+    fn metrics(&self) -> &StoreMetrics {
+        &self.metrics
+    }
+}

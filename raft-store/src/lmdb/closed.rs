@@ -1,0 +1,92 @@
+//! A store that nobody has open, looked through as a whole before it is opened.
+
+use std::fmt;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use crate::lmdb::pages::{self, Flaw};
+use crate::lmdb::wal_position::Written;
+use crate::store::folder::{self, OpenError};
+use crate::wal;
+
+/// A store that nobody can open as long as this lives.
+#[derive(Debug)]
+pub struct ClosedStore {
+    dir: PathBuf,
+    _lock: File,
+}
+
+impl ClosedStore {
+    /// Keeps others out of a folder; `None` if there is no store in it, or one whose making was interrupted.
+    pub fn lock(dir: &Path) -> Result<Option<Self>, OpenError> {
+        if !dir.join(folder::DATA).exists() {
+            return Ok(None);
+        }
+        let lock = folder::lock(dir)?;
+        Ok(Some(Self {
+            dir: dir.to_owned(),
+            _lock: lock,
+        }))
+    }
+
+    /// Bytes of its data.
+    pub fn bytes(&self) -> u64 {
+        let file = self.dir.join(folder::DATA).join(pages::FILE);
+        file.metadata().map_or(0, |file| file.len())
+    }
+
+    /// Reads all that is there, and says what is damaged.
+    pub fn check(&self) -> Result<Option<Damage>, OpenError> {
+        check(&self.dir)
+    }
+}
+
+/// What is wrong with a store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Damage {
+    /// Records, each of which is refused when it is read.
+    Records(String),
+    /// What leads to records: a store that is opened all the same may hide some of them.
+    Pages(String),
+}
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Records(reason) | Self::Pages(reason)) = self;
+        f.write_str(reason)
+    }
+}
+
+/// Looks through a store, whose lock the caller has.
+fn check(dir: &Path) -> Result<Option<Damage>, OpenError> {
+    let data = dir.join(folder::DATA);
+    let pages = |reason: String| Ok(Some(Damage::Pages(reason)));
+    match folder::read_format(dir) {
+        Ok(Some(_)) => {}
+        Ok(None) => return pages("its FORMAT file is missing".to_owned()),
+        Err(error @ OpenError::NotAStore { .. }) => return pages(error.to_string()),
+        Err(error) => return Err(error),
+    }
+    match pages::check(&data) {
+        Ok(looked) => {
+            if let Some(Written { round, mark }) = looked.journal
+                && let Some(reason) = wal::left(dir, &mark, round)?.damage
+            {
+                return pages(reason);
+            }
+            let damaged = looked.damaged.map(|flaw| flaw.to_string());
+            Ok(damaged.or(folder::noted_damage(dir)?).map(Damage::Records))
+        }
+        // The system refuses, and the disk may have everything.
+        Err(Flaw::Unread { error, .. }) if !folder::is_damage(&error) => Err(OpenError::io(&data, error)),
+        Err(flaw) => pages(flaw.to_string()),
+    }
+}
+
+/// Refuses a store that is not whole. Whoever calls this has its lock.
+pub(crate) fn refuse_damaged(dir: &Path) -> Result<(), OpenError> {
+    match check(dir)? {
+        None => Ok(()),
+        Some(damage) => Err(OpenError::damaged(dir, damage.to_string())),
+    }
+}

@@ -1,0 +1,424 @@
+//! Whether the pages of LMDB's file fit together, and lead to every record.
+//!
+//! Each record has a checksum, but the pages that lead to records have none. A flipped bit there hides records, ends the process
+//! that follows it, or has LMDB write over pages that are in use. So a file is looked through before LMDB gets it: every page has its
+//! own number and kind, keys ascend within the bounds of the page above, counts are right, and no page is used twice. What a
+//! flipped bit can change without being noticed is read by nobody.
+//!
+//! This module reads a file and changes nothing. It refuses to know what the records mean.
+
+mod layout;
+
+use std::cmp::Ordering;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use crate::lmdb::MAP_BYTES;
+use crate::lmdb::wal_position::{self, Written};
+use crate::store::Table;
+use crate::store::record::{self, RecordError};
+
+use layout::{Kind, META_BYTES, Meta, Node, Page, Tree, Value};
+
+/// The file in the folder of an environment.
+pub(crate) const FILE: &str = "data.mdb";
+
+/// Pages that say where everything is; LMDB writes them in turns.
+const METAS: u64 = 2;
+
+/// What is wrong with a file.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Flaw {
+    /// The disk does not give a page out, or the file ends before it.
+    #[error("page {page} cannot be read: {error}")]
+    Unread { page: u64, error: io::Error },
+    /// A page is not what was written.
+    #[error("page {page}: {what}")]
+    Page { page: u64, what: String },
+    /// All pages are in order, and the record in one of them is not what was written.
+    #[error("page {page}: {error}")]
+    Record { page: u64, error: RecordError },
+}
+
+impl Flaw {
+    fn new(page: u64, what: impl Into<String>) -> Self {
+        Self::Page {
+            page,
+            what: what.into(),
+        }
+    }
+}
+
+/// What a file holds whose pages are in order.
+#[derive(Debug)]
+pub(crate) struct Looked {
+    /// How much of the journal is in it; `None` if there is none.
+    pub journal: Option<Written>,
+    /// A record that is not what was written.
+    pub damaged: Option<Flaw>,
+}
+
+/// Looks through the file in the folder of an environment that nobody has open.
+pub(crate) fn check(data: &Path) -> Result<Looked, Flaw> {
+    let file = File::open(data.join(FILE)).map_err(|error| Flaw::Unread { page: 0, error })?;
+    let (newest, former) = metas(&file)?;
+    let mut walk = Walk::new(&file, &newest)?;
+    for page in 0..METAS {
+        walk.take(page, 1)?;
+    }
+    walk.tree(&newest.free, Order::Number, &mut |walk, page, node| {
+        walk.take_free(page, node, newest.txn)
+    })?;
+    let mut tables = Vec::new();
+    walk.tree(&newest.main, Order::Bytes, &mut |_, page, node| {
+        let Value::Tree(tree) = node.value else {
+            return Err(Flaw::new(page, "it has a value in place of a table"));
+        };
+        tables.push((page, node.key.to_vec(), tree));
+        Ok(())
+    })?;
+    let mut journal = None;
+    if tables
+        .first()
+        .is_some_and(|(_, name, _)| name == wal_position::TABLE.as_bytes())
+    {
+        let (_, _, tree) = tables.remove(0);
+        walk.tree(&tree, Order::Bytes, &mut |_, page, node| {
+            let written = match node.value {
+                Value::Here(value) => wal_position::read(node.key, value),
+                Value::Far { .. } | Value::Tree(_) => None,
+            };
+            match written {
+                Some(_) => journal = written,
+                None => return Err(Flaw::new(page, "it does not say how far the journal is in it")),
+            }
+            Ok(())
+        })?;
+    }
+    let expected = [Table::Log, Table::Meta, Table::State];
+    let names = expected.map(|table| table.to_string().into_bytes());
+    if !tables.iter().map(|(_, name, _)| name).eq(&names) {
+        return Err(Flaw::new(newest.main.root, "a table is missing"));
+    }
+    let mut damaged = None;
+    for (table, (_, _, tree)) in expected.into_iter().zip(tables) {
+        walk.tree(&tree, Order::Bytes, &mut |walk, page, node| {
+            let checked = match node.value {
+                Value::Here(value) => record::check(table, node.key, value),
+                Value::Far { first, bytes } => record::check(table, node.key, &walk.far(first, bytes)?),
+                Value::Tree(_) => return Err(Flaw::new(page, "it has a table in place of a value")),
+            };
+            if let Err(error) = checked {
+                damaged.get_or_insert(Flaw::Record { page, error });
+            }
+            Ok(())
+        })?;
+    }
+    // What was written last is used or free. With another last page, the file would grow for nothing.
+    if !walk.is_taken(newest.last) {
+        return Err(Flaw::new(newest.last, "nothing leads to the last page"));
+    }
+    walk.hides_nothing(&former.free, newest.txn)?;
+    Ok(Looked { journal, damaged })
+}
+
+/// The meta page of the last commit, and that of the one before it.
+fn metas(file: &File) -> Result<(Meta, Meta), Flaw> {
+    // The size of pages is written in the first.
+    let first = read(file, 0, 0, META_BYTES)?;
+    let size = Meta::page_bytes(&first).ok_or_else(|| Flaw::new(0, "it names no size of pages"))?;
+    let meta = |number: u64| {
+        let bytes = read(file, number, number * size as u64, META_BYTES)?;
+        let meta = Meta::read(&bytes, number).map_err(|what| Flaw::new(number, what))?;
+        match meta.page_bytes == size {
+            true => Ok(meta),
+            false => Err(Flaw::new(number, "it names another size of pages")),
+        }
+    };
+    let (even, odd) = (meta(0)?, meta(1)?);
+    // Each commit has the next number, and writes the page of its parity.
+    if even.txn.abs_diff(odd.txn) > 1 || even.txn % 2 == 1 || odd.txn % 2 == 0 && odd.txn > 0 {
+        let what = format!(
+            "the last two commits have the numbers {} and {}",
+            even.txn, odd.txn
+        );
+        return Err(Flaw::new(1, what));
+    }
+    Ok(match even.txn > odd.txn {
+        true => (even, odd),
+        false => (odd, even),
+    })
+}
+
+fn read(file: &File, page: u64, from: u64, bytes: usize) -> Result<Vec<u8>, Flaw> {
+    let mut buffer = vec![0; bytes];
+    match file.read_exact_at(&mut buffer, from) {
+        Ok(()) => Ok(buffer),
+        Err(error) => Err(Flaw::Unread { page, error }),
+    }
+}
+
+/// How the keys of a tree ascend.
+#[derive(Debug, Clone, Copy)]
+enum Order {
+    Bytes,
+    /// Numbers of commits, as this machine writes them.
+    Number,
+}
+
+impl Order {
+    fn compare(self, one: &[u8], other: &[u8]) -> Ordering {
+        match self {
+            Self::Bytes => one.cmp(other),
+            Self::Number => layout::number(one).cmp(&layout::number(other)),
+        }
+    }
+}
+
+type Visit<'v> = dyn FnMut(&mut Walk<'_>, u64, &Node<'_>) -> Result<(), Flaw> + 'v;
+
+/// Keys that a page may have: from the first on, and before the second.
+type Bounds<'b> = (Option<&'b [u8]>, Option<&'b [u8]>);
+
+/// A walk through all pages that something leads to.
+struct Walk<'a> {
+    file: &'a File,
+    /// Bytes of a page.
+    size: usize,
+    /// The last page.
+    last: u64,
+    /// A bit for each page: whether it was come to.
+    taken: Vec<u64>,
+    /// Pages of long values that were come to.
+    far_pages: u64,
+}
+
+impl<'a> Walk<'a> {
+    fn new(file: &'a File, meta: &Meta) -> Result<Self, Flaw> {
+        let (size, last) = (meta.page_bytes, meta.last);
+        // No store can grow further, and the bits are to fit into memory.
+        if last >= (MAP_BYTES / size) as u64 {
+            return Err(Flaw::new(0, format!("it names {last} as the last page")));
+        }
+        Ok(Self {
+            file,
+            size,
+            last,
+            taken: vec![0; (last / 64 + 1) as usize],
+            far_pages: 0,
+        })
+    }
+
+    fn is_taken(&self, page: u64) -> bool {
+        let word = self.taken.get((page / 64) as usize);
+        word.is_some_and(|bits| bits >> (page % 64) & 1 == 1)
+    }
+
+    /// Notes that something leads to these pages, to which nothing else may lead.
+    fn take(&mut self, first: u64, count: u64) -> Result<(), Flaw> {
+        if first.saturating_add(count) > self.last + 1 {
+            let what = format!("it is after the last page, {}", self.last);
+            return Err(Flaw::new(first, what));
+        }
+        for page in first..first + count {
+            let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
+            match self.taken.get_mut(word) {
+                Some(bits) if *bits & bit == 0 => *bits |= bit,
+                _ => return Err(Flaw::new(page, "two places lead to it")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the free pages of a node: the commit that freed them is the key.
+    fn take_free(&mut self, page: u64, node: &Node<'_>, newest: u64) -> Result<(), Flaw> {
+        if layout::number(node.key).is_none_or(|txn| txn > newest) {
+            return Err(Flaw::new(
+                page,
+                "it has free pages of a commit that is yet to come",
+            ));
+        }
+        let far;
+        let value = match node.value {
+            Value::Here(value) => value,
+            Value::Far { first, bytes } => {
+                far = self.far(first, bytes)?;
+                &far
+            }
+            Value::Tree(_) => return Err(Flaw::new(page, "it has a table in place of free pages")),
+        };
+        let mut numbers = value.chunks_exact(size_of::<u64>());
+        let count = numbers.next().and_then(layout::number);
+        let count = count.and_then(|count| usize::try_from(count).ok());
+        let Some(count) = count.filter(|count| *count <= numbers.len()) else {
+            return Err(Flaw::new(page, "its free pages are more than it has room for"));
+        };
+        let mut free = numbers.take(count).filter_map(layout::number);
+        free.try_for_each(|free| self.take(free, 1))
+    }
+
+    /// A value that has pages of its own: as many as it needs, or more if a longer one was there before.
+    fn far(&mut self, first: u64, bytes: usize) -> Result<Vec<u8>, Flaw> {
+        let flaw = |what: &str| Flaw::new(first, what);
+        if first > self.last {
+            // The system refuses to read at some places that no file reaches, which would not look like damage.
+            return Err(flaw(&format!("it is after the last page, {}", self.last)));
+        }
+        let at = first * self.size as u64;
+        let head = read(self.file, first, at, Page::HEAD)?;
+        let page = Page::new(&head);
+        page.check(first, Kind::Far).map_err(flaw)?;
+        let pages = page.pages().unwrap_or_default();
+        if pages < Page::far_pages(bytes, self.size) {
+            return Err(flaw("its value is longer than its pages"));
+        }
+        self.take(first, pages)?;
+        self.far_pages += pages;
+        read(self.file, first, at + Page::HEAD as u64, bytes)
+    }
+
+    /// Visits every node of a tree, and compares the tree with its own counts.
+    fn tree(&mut self, tree: &Tree, order: Order, visit: &mut Visit<'_>) -> Result<(), Flaw> {
+        let mut counted = Tree {
+            root: tree.root,
+            depth: tree.depth,
+            ..Tree::EMPTY
+        };
+        if tree.root != Tree::EMPTY.root {
+            let far_pages = self.far_pages;
+            let mut count = |walk: &mut Walk<'_>, page: u64, node: &Node<'_>| {
+                counted.entries += 1;
+                visit(walk, page, node)
+            };
+            let (branches, leaves) = self.page(tree.root, tree.depth, (None, None), order, &mut count)?;
+            (counted.branches, counted.leaves) = (branches, leaves);
+            counted.far_pages = self.far_pages - far_pages;
+        }
+        match counted == *tree {
+            true => Ok(()),
+            false => Err(Flaw::new(
+                tree.root,
+                "its tree has other counts than were written down",
+            )),
+        }
+    }
+
+    /// Visits a page and all below it. Returns how many pages lead to others, and how many have records.
+    fn page(
+        &mut self,
+        number: u64,
+        depth: u16,
+        bounds: Bounds<'_>,
+        order: Order,
+        visit: &mut Visit<'_>,
+    ) -> Result<(u64, u64), Flaw> {
+        let flaw = |what: &str| Flaw::new(number, what);
+        self.take(number, 1)?;
+        let bytes = read(self.file, number, number * self.size as u64, self.size)?;
+        let page = Page::new(&bytes);
+        let kind = match depth {
+            0 => return Err(flaw("it is deeper than its tree")),
+            1 => Kind::Leaf,
+            _ => Kind::Branch,
+        };
+        page.check(number, kind).map_err(flaw)?;
+        let mut low = bounds.0;
+        let fits = |key: &[u8], low: Option<&[u8]>| {
+            low.is_none_or(|low| order.compare(low, key).is_le())
+                && bounds.1.is_none_or(|high| order.compare(key, high).is_lt())
+        };
+        if kind == Kind::Leaf {
+            let mut former = None;
+            for place in 0..page.nodes() {
+                let node = page.leaf(place).map_err(flaw)?;
+                let ascends = former.is_none_or(|former| order.compare(former, node.key).is_lt());
+                if !ascends || !fits(node.key, low) {
+                    return Err(flaw("its keys are not in order"));
+                }
+                former = Some(node.key);
+                visit(self, number, &node)?;
+            }
+            return Ok((0, 1));
+        }
+        let (mut branches, mut leaves) = (1, 0);
+        let mut children = Vec::with_capacity(page.nodes());
+        for place in 0..page.nodes() {
+            children.push(page.branch(place).map_err(flaw)?);
+        }
+        self.announce(children.iter().map(|(child, _)| *child));
+        for (place, (child, _)) in children.iter().enumerate() {
+            // The first key of such a page is never looked at.
+            let next = children.get(place + 1).map(|(_, key)| *key);
+            if next.is_some_and(|next| !fits(next, low)) {
+                return Err(flaw("its keys are not in order"));
+            }
+            let below = self.page(*child, depth - 1, (low, next.or(bounds.1)), order, visit)?;
+            (branches, leaves) = (branches + below.0, leaves + below.1);
+            low = next.or(low);
+        }
+        Ok((branches, leaves))
+    }
+
+    /// Has the system read pages that are needed next, all at once.
+    fn announce(&self, pages: impl Iterator<Item = u64>) {
+        #[cfg(target_os = "linux")]
+        for page in pages.filter(|page| *page <= self.last) {
+            let size = std::num::NonZeroU64::new(self.size as u64);
+            // Only a hint: whoever reads them waits for them all the same.
+            let _ = rustix::fs::fadvise(
+                self.file,
+                page * self.size as u64,
+                size,
+                rustix::fs::Advice::WillNeed,
+            );
+        }
+        #[cfg(not(target_os = "linux"))]
+        drop(pages);
+    }
+
+    /// Refuses a file whose newest commit looks like an older one, which would take it back: its free pages tell.
+    fn hides_nothing(&self, former: &Tree, newest: u64) -> Result<(), Flaw> {
+        let (mut number, mut depth) = (former.root, former.depth);
+        while depth > 0 && number <= self.last {
+            let bytes = read(self.file, number, number * self.size as u64, self.size)?;
+            let page = Page::new(&bytes);
+            let Some(place) = page.nodes().checked_sub(1) else {
+                break;
+            };
+            if depth == 1 {
+                let freed = page.leaf(place).ok().and_then(|node| layout::number(node.key));
+                return match freed.is_some_and(|txn| txn > newest) {
+                    true => Err(Flaw::new(number, "it is of a newer commit than the last one")),
+                    false => Ok(()),
+                };
+            }
+            // The commit before the last one is needed no more, so what is wrong with it does no harm.
+            let Ok((child, _)) = page.branch(place) else { break };
+            (number, depth) = (child, depth - 1);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_value_whose_page_cannot_be_is_damage() {
+        let file = tempfile::tempfile().unwrap();
+        let mut walk = Walk {
+            file: &file,
+            size: 4_096,
+            last: 10,
+            taken: vec![0],
+            far_pages: 0,
+        };
+        for first in [11, u64::MAX / 4_096, u64::MAX] {
+            let flaw = walk.far(first, 10).unwrap_err().to_string();
+            assert!(flaw.contains("after the last page, 10"), "{flaw}");
+        }
+    }
+}

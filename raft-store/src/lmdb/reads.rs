@@ -1,0 +1,198 @@
+//! Reads of LMDB together with what only the journal has yet.
+
+use std::cmp::Ordering;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use heed::types::DecodeIgnore;
+use heed::{RoTxn, WithoutTls};
+
+use super::{Tables, failure};
+use crate::store::keys::successor;
+use crate::store::merged::{Item, order};
+use crate::store::{Limit, Reads, Records, StoreFailure, Table};
+use crate::wal::memtable::View;
+
+/// One consistent view.
+pub(super) struct HeedReads<'a> {
+    pub txn: RoTxn<'a, WithoutTls>,
+    pub tables: Tables,
+    pub unwritten: View,
+}
+
+type Stored<'a> = heed::Result<(&'a [u8], &'a [u8])>;
+
+impl HeedReads<'_> {
+    /// The keys of a range; `None` if there are so many. Values are not looked at.
+    pub fn keys(
+        &self,
+        table: Table,
+        from: &[u8],
+        to: &[u8],
+        max: usize,
+    ) -> Result<Option<Vec<Bytes>>, StoreFailure> {
+        if from >= to {
+            return Ok(Some(Vec::new()));
+        }
+        let range = (Bound::Included(from), Bound::Excluded(to));
+        let stored = self.tables.of(table).remap_data_type::<DecodeIgnore>();
+        let stored = stored.range(&self.txn, &range).map_err(|error| failure(&error))?;
+        let keys = stored.take(max).map(|record| match record {
+            Ok((key, ())) => Ok(Bytes::copy_from_slice(key)),
+            Err(error) => Err(failure(&error)),
+        });
+        let mut keys: Vec<Bytes> = keys.collect::<Result<_, _>>()?;
+        self.unwritten.range(table, (from, to), false, |changed| {
+            keys.extend(changed.take(max).map(|(key, _)| Bytes::copy_from_slice(key)));
+        });
+        Ok((keys.len() < max).then_some(keys))
+    }
+
+    fn read(
+        &self,
+        table: Table,
+        (from, to): (&[u8], &[u8]),
+        limit: Limit,
+        back: bool,
+    ) -> Result<Records, StoreFailure> {
+        if from >= to {
+            return Ok(Records::new());
+        }
+        let range = (Bound::Included(from), Bound::Excluded(to));
+        let stored = self.tables.of(table);
+        match back {
+            false => match stored.range(&self.txn, &range) {
+                Ok(records) => self.join(table, (from, to), limit, back, records),
+                Err(error) => Err(failure(&error)),
+            },
+            true => match stored.rev_range(&self.txn, &range) {
+                Ok(records) => self.join(table, (from, to), limit, back, records),
+                Err(error) => Err(failure(&error)),
+            },
+        }
+    }
+
+    /// Puts changed records in the place of those that LMDB has. LMDB may have to wait for the disk, so it is read a page at a time, and
+    /// never while the writer waits for the changes.
+    fn join<'t>(
+        &self,
+        table: Table,
+        (from, to): (&[u8], &[u8]),
+        limit: Limit,
+        back: bool,
+        mut stored: impl Iterator<Item = Stored<'t>>,
+    ) -> Result<Records, StoreFailure> {
+        let mut found = Found::new(limit);
+        let (mut from, mut to) = (Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
+        while !found.is_full() {
+            let mut page = Found::new(limit);
+            let is_last = page.take(&mut stored).map_err(|error| failure(&error))?;
+            if self.unwritten.is_empty() {
+                return Ok(page.records);
+            }
+            // What is changed after the last record of the page comes with the next one.
+            let last = page.records.last().map(|(key, _)| key.clone());
+            let (first, end) = match last.filter(|_| !is_last) {
+                Some(last) if back => (last, to.clone()),
+                Some(last) => (from.clone(), successor(&last)),
+                None => (from.clone(), to.clone()),
+            };
+            self.unwritten.range(table, (&first, &end), back, |changed| {
+                found.take_joined(page.records, changed, back);
+            });
+            if is_last {
+                break;
+            }
+            match back {
+                true => to = first,
+                false => from = end,
+            }
+        }
+        Ok(found.records)
+    }
+}
+
+impl Reads for HeedReads<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreFailure> {
+        if let Some(changed) = self.unwritten.get(table, key) {
+            return Ok(changed);
+        }
+        let value = self.tables.of(table).get(&self.txn, key);
+        let value = value.map_err(|error| failure(&error))?;
+        Ok(value.map(Bytes::copy_from_slice))
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
+        self.read(table, (from, to), limit, false)
+    }
+
+    fn scan_back(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
+        self.read(table, (from, to), limit, true)
+    }
+}
+
+/// What a scan has found so far.
+struct Found {
+    records: Records,
+    bytes: usize,
+    limit: Limit,
+}
+
+impl Found {
+    fn new(limit: Limit) -> Self {
+        Self {
+            records: Records::new(),
+            bytes: 0,
+            limit,
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        let (records, bytes) = (self.records.len(), self.bytes);
+        records >= self.limit.records || (bytes >= self.limit.bytes && records > 0)
+    }
+
+    fn push(&mut self, key: Bytes, value: Bytes) {
+        self.bytes += key.len() + value.len();
+        self.records.push((key, value));
+    }
+
+    /// Says whether there are no more.
+    fn take<'t>(&mut self, stored: &mut impl Iterator<Item = Stored<'t>>) -> heed::Result<bool> {
+        while !self.is_full() {
+            let Some(record) = stored.next() else {
+                return Ok(true);
+            };
+            let (key, value) = record?;
+            self.push(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        }
+        Ok(false)
+    }
+
+    /// Takes records and changed ones, which count where both have a key.
+    fn take_joined(&mut self, stored: Records, changed: &mut dyn Iterator<Item = Item<'_>>, back: bool) {
+        let mut stored = stored.into_iter();
+        let (mut record, mut change) = (stored.next(), changed.next());
+        while !self.is_full() {
+            let order = match (&record, change) {
+                (Some((key, _)), Some((newer, _))) => order(key, newer, back),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (None, None) => break,
+            };
+            if order.is_lt() {
+                if let Some((key, value)) = record.take() {
+                    self.push(key, value);
+                }
+            } else {
+                if let Some((key, Some(value))) = change {
+                    self.push(Bytes::copy_from_slice(key), value.clone());
+                }
+                change = changed.next();
+            }
+            if order.is_le() {
+                record = stored.next();
+            }
+        }
+    }
+}

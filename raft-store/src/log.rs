@@ -1,0 +1,570 @@
+//! openraft's log on the [`Store`].
+//!
+//! Vote, committed, purged and the last log id are kept in memory; so is the tail of the log: what
+//! is not durable yet must be, and a bounded part after it, which serves replication and `apply`
+//! without a read. Writes go to the node's one writer; the order of submission is the order on the
+//! disk. Purges come later, after the state that they rely on.
+
+use std::collections::VecDeque;
+use std::fmt::Debug;
+use std::io;
+use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
+use openraft::{LogState, OptionalSend};
+use parking_lot::Mutex;
+use throng_planted::planted;
+use throng_protocol::ids::ShardId;
+use throng_protocol::model::Level;
+
+use crate::raft::encoding::{self, Shaped};
+use crate::raft::entry;
+use crate::raft::health::Health;
+use crate::raft::member::Member;
+use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
+use crate::store::keys::{self, Meta};
+use crate::store::record::{self, RECORD_HEAD, RecordError};
+use crate::store::{Batch, LateChanges, Limit, Store, Table, settle, submit_and_wait};
+
+/// Bytes of durable entries kept in memory per shard: some thousand messages, enough for followers
+/// that are level and for `apply`, which read what was just written.
+pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Bytes of one replication read at most (one entry is always returned). Keeps an append below the
+/// transport's comfortable frame and bounds what a lagging follower makes the leader hold.
+pub const READ_BYTES_MAX: usize = 1024 * 1024;
+
+/// What an entry costs in memory besides its payload.
+const ENTRY_OVERHEAD: usize = 96;
+
+struct TailEntry {
+    /// Which append it came with; durable when that append is.
+    append: u64,
+    entry: Entry,
+}
+
+#[derive(Default)]
+struct Inner {
+    /// Who the replica is, if that was written down.
+    member: Option<Member>,
+    vote: Option<Vote>,
+    committed: Option<LogId>,
+    /// Whether `committed` is with the writer.
+    wrote_committed: bool,
+    purged: Option<LogId>,
+    /// The first index of the log, after `purged`; meaningless while the log is empty.
+    first: u64,
+    last: Option<LogId>,
+    /// The end of the log, contiguous up to `last`. Everything before it is durable.
+    tail: VecDeque<TailEntry>,
+    tail_bytes: usize,
+    appends: u64,
+    durable_append: u64,
+    /// Purges that are not durable yet, and come later than other changes.
+    late_purges: usize,
+}
+
+impl Inner {
+    /// After the purged part.
+    fn kept_from(&self) -> u64 {
+        self.purged.map_or(0, |purged| purged.index + 1)
+    }
+
+    /// After the last index a reader may get.
+    fn end(&self) -> u64 {
+        self.last.map_or(0, |last| last.index + 1)
+    }
+
+    fn push(&mut self, append: u64, entry: Entry) {
+        if self.first >= self.end() {
+            self.first = entry.log_id.index;
+        }
+        self.last = Some(entry.log_id);
+        self.tail_bytes += entry::weight(&entry) + ENTRY_OVERHEAD;
+        self.tail.push_back(TailEntry { append, entry });
+    }
+
+    fn forget(&mut self, gone: Option<TailEntry>) {
+        if let Some(gone) = gone {
+            self.tail_bytes -= entry::weight(&gone.entry) + ENTRY_OVERHEAD;
+        }
+    }
+
+    /// Drops durable entries above the budget, oldest first; the last one stays.
+    fn evict(&mut self) {
+        while self.tail_bytes > TAIL_BYTES_MAX
+            && self.tail.len() > 1
+            && self
+                .tail
+                .front()
+                .is_some_and(|front| front.append <= self.durable_append)
+        {
+            let front = self.tail.pop_front();
+            self.forget(front);
+        }
+    }
+}
+
+struct Shared {
+    shard: ShardId,
+    store: Arc<dyn Store>,
+    health: Arc<Health>,
+    inner: Arc<Mutex<Inner>>,
+}
+
+/// The log of one shard's replica, for openraft.
+pub struct LogStore {
+    shared: Arc<Shared>,
+}
+
+/// Reads a shard's log; as many as needed.
+#[derive(Clone)]
+pub struct LogReader {
+    shared: Arc<Shared>,
+}
+
+impl Debug for LogStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LogStore")
+            .field("shard", &self.shared.shard)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Debug for LogReader {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LogReader")
+            .field("shard", &self.shared.shard)
+            .finish_non_exhaustive()
+    }
+}
+
+impl LogStore {
+    /// Loads what the store holds of a shard's log.
+    pub(crate) fn load(shard: ShardId, store: Arc<dyn Store>, health: Arc<Health>) -> io::Result<Self> {
+        let read = |which| load_meta(&*store, &health, shard, which);
+        let mut inner = Inner {
+            wrote_committed: true,
+            member: read(Meta::Member)?.map(decode_meta).transpose()?,
+            vote: read(Meta::Vote)?.map(decode_meta).transpose()?,
+            committed: read(Meta::Committed)?.map(decode_meta).transpose()?,
+            purged: read(Meta::Purged)?.map(decode_meta).transpose()?,
+            ..Inner::default()
+        };
+        let (from, to) = (keys::log(shard, inner.kept_from()), keys::log_end(shard));
+        let last = store.scan_back(Table::Log, &from, &to, Limit::records(1))?;
+        inner.last = match last.first() {
+            Some((key, record)) => Some(open_entry(&*store, &health, key, record)?.log_id),
+            None => inner.purged,
+        };
+        let first = store.scan(Table::Log, &from, &to, Limit::records(1))?;
+        let first = first.first().and_then(|(key, _)| keys::log_index(key));
+        inner.first = first.unwrap_or(inner.kept_from());
+        Ok(Self {
+            shared: Arc::new(Shared {
+                shard,
+                store,
+                health,
+                inner: Arc::new(Mutex::new(inner)),
+            }),
+        })
+    }
+
+    /// Who the replica is, if that was written down.
+    pub(crate) fn member(&self) -> Option<Member> {
+        self.shared.inner.lock().member
+    }
+
+    /// Whether nothing was ever promised here: no vote given, no entry stored.
+    pub(crate) fn is_new(&self) -> bool {
+        let inner = self.shared.inner.lock();
+        inner.vote.is_none() && inner.last.is_none()
+    }
+
+    /// Whether the log holds anything, or held what is in the state now.
+    pub fn holds_entries(&self) -> bool {
+        self.shared.inner.lock().last.is_some()
+    }
+
+    /// Writes down who the replica is, durably when this returns.
+    pub async fn become_member(&self, member: Member) -> io::Result<()> {
+        let mut batch = self.meta_batch(Meta::Member, &member);
+        if member.life > 0 {
+            // Older releases know a replica by its node alone.
+            batch.needs(Level::SECOND);
+        }
+        submit_and_wait(&*self.shared.store, batch).await?;
+        self.shared.inner.lock().member = Some(member);
+        Ok(())
+    }
+
+    /// Submits without waiting: a later write of this shard that is awaited or acknowledged comes
+    /// after it, and if it fails the store has failed.
+    fn submit(&self, batch: Batch) {
+        self.shared.store.submit(batch, Box::new(|_| {}));
+    }
+
+    fn meta_batch(&self, which: Meta, value: &impl Shaped) -> Batch {
+        let mut batch = Batch::new();
+        put_meta(&mut batch, self.shared.shard, which, value);
+        self.shared
+            .add_committed(&mut self.shared.inner.lock(), &mut batch);
+        batch
+    }
+}
+
+impl Shared {
+    /// Adds how far the log is known to be committed, if that has not been written yet.
+    fn add_committed(&self, inner: &mut Inner, batch: &mut Batch) {
+        if let (false, Some(committed)) = (inner.wrote_committed, inner.committed) {
+            put_meta(batch, self.shard, Meta::Committed, &committed);
+            inner.wrote_committed = true;
+        }
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        let mut batch = Batch::new();
+        self.add_committed(&mut self.inner.lock(), &mut batch);
+        if !batch.is_empty() {
+            self.store.submit(batch.lingering(), Box::new(|_| {}));
+        }
+    }
+}
+
+/// Adds a small record to a batch.
+pub(crate) fn put_meta(batch: &mut Batch, shard: ShardId, which: Meta, value: &impl Shaped) {
+    let key = keys::meta(shard, which);
+    let record = record::seal(&key, &encoding::encode(value));
+    batch.put(Table::Meta, key, record);
+}
+
+/// A small record's payload.
+pub(crate) fn load_meta(
+    store: &dyn Store,
+    health: &Health,
+    shard: ShardId,
+    which: Meta,
+) -> io::Result<Option<bytes::Bytes>> {
+    let key = keys::meta(shard, which);
+    let Some(record) = store.get(Table::Meta, &key)? else {
+        return Ok(None);
+    };
+    record::open(Table::Meta, &key, &record)
+        .map(Some)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, health.damaged(store, &error)))
+}
+
+/// Decodes a small record's payload.
+pub(crate) fn decode_meta<T: Shaped>(payload: bytes::Bytes) -> io::Result<T> {
+    encoding::decode(&payload).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
+}
+
+fn open_entry(store: &dyn Store, health: &Health, key: &[u8], record: &bytes::Bytes) -> io::Result<Entry> {
+    let damaged =
+        |error: RecordError| io::Error::new(io::ErrorKind::InvalidData, health.damaged(store, &error));
+    let payload = record::open(Table::Log, key, record).map_err(damaged)?;
+    let entry =
+        entry::decode(payload).map_err(|error| damaged(RecordError::new(Table::Log, key, error.0)))?;
+    if keys::log_index(key) != Some(entry.log_id.index) {
+        let reason = format!("it holds the entry of index {}", entry.log_id.index);
+        return Err(damaged(RecordError::new(Table::Log, key, reason)));
+    }
+    Ok(entry)
+}
+
+impl LogReader {
+    /// Entries `start..end` as far as the log holds them, at most `bytes` of payload but at least one.
+    fn entries(&self, start: u64, end: u64, bytes: usize) -> io::Result<Vec<Entry>> {
+        let shared = &*self.shared;
+        shared.health.check_io()?;
+        let (start, end, mut recent) = {
+            let inner = shared.inner.lock();
+            let (start, end) = (start.max(inner.first), end.min(inner.end()));
+            if start >= end {
+                return Ok(Vec::new());
+            }
+            let tail_from = inner
+                .tail
+                .front()
+                .map_or(inner.end(), |front| front.entry.log_id.index);
+            let recent: Vec<Entry> = inner
+                .tail
+                .range(
+                    usize::try_from(start.saturating_sub(tail_from))
+                        .unwrap_or(usize::MAX)
+                        .min(inner.tail.len())
+                        ..usize::try_from(end.saturating_sub(tail_from))
+                            .unwrap_or(usize::MAX)
+                            .min(inner.tail.len()),
+                )
+                .map(|tail| tail.entry.clone())
+                .collect();
+            (start, end, recent)
+        };
+        let stored_end = recent.first().map_or(end, |first| first.log_id.index);
+        let mut entries = Vec::new();
+        if start < stored_end {
+            let limit = Limit {
+                records: usize::MAX,
+                bytes,
+            };
+            let (from, to) = (
+                keys::log(shared.shard, start),
+                keys::log(shared.shard, stored_end),
+            );
+            for (key, record) in shared.store.scan(Table::Log, &from, &to, limit)? {
+                entries.push(open_entry(&*shared.store, &shared.health, &key, &record)?);
+            }
+        }
+        let complete = entries.len() as u64 == stored_end - start;
+        if complete {
+            entries.append(&mut recent);
+        } else if bytes == usize::MAX || entries.is_empty() {
+            self.explain_missing(start, entries.first())?;
+        }
+        cut(&mut entries, bytes);
+        contiguous(&entries)
+            .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, shared.health.lacks(&reason)))?;
+        Ok(entries)
+    }
+
+    /// Entries that were missing in the store: fine if they were purged while this read ran.
+    fn explain_missing(&self, start: u64, found: Option<&Entry>) -> io::Result<()> {
+        let first = self.shared.inner.lock().first;
+        if first > start && found.is_none_or(|entry| entry.log_id.index <= first) {
+            return Ok(());
+        }
+        let reason = format!(
+            "shard {}: log entries from {start} are missing",
+            self.shared.shard
+        );
+        Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            self.shared.health.lacks(&reason),
+        ))
+    }
+}
+
+/// Cuts a list of entries to a number of bytes, leaving at least one.
+fn cut(entries: &mut Vec<Entry>, bytes: usize) {
+    let mut sum = 0_usize;
+    let keep = entries
+        .iter()
+        .take_while(|entry| {
+            let before = sum;
+            sum = sum.saturating_add(entry::weight(entry) + ENTRY_OVERHEAD);
+            before < bytes
+        })
+        .count();
+    entries.truncate(keep.max(1));
+}
+
+fn contiguous(entries: &[Entry]) -> Result<(), String> {
+    for pair in entries.windows(2) {
+        if pair[0].log_id.index + 1 != pair[1].log_id.index {
+            return Err(format!(
+                "log entries between {} and {} are missing",
+                pair[0].log_id.index, pair[1].log_id.index
+            ));
+        }
+    }
+    Ok(())
+}
+
+impl RaftLogReader<TypeConfig> for LogReader {
+    async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let start = match range.start_bound() {
+            Bound::Included(start) => *start,
+            Bound::Excluded(start) => start.saturating_add(1),
+            Bound::Unbounded => 0,
+        };
+        let end = match range.end_bound() {
+            Bound::Included(end) => end.saturating_add(1),
+            Bound::Excluded(end) => *end,
+            Bound::Unbounded => u64::MAX,
+        };
+        self.entries(start, end, usize::MAX)
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        self.entries(start, end, READ_BYTES_MAX)
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.shared.inner.lock().vote)
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = LogReader;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
+        let inner = self.shared.inner.lock();
+        Ok(LogState {
+            last_purged_log_id: inner.purged,
+            last_log_id: inner.last,
+        })
+    }
+
+    async fn get_log_reader(&mut self) -> LogReader {
+        LogReader {
+            shared: Arc::clone(&self.shared),
+        }
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.shared.health.check_io()?;
+        if !planted!("vote_not_saved") {
+            submit_and_wait(&*self.shared.store, self.meta_batch(Meta::Vote, vote)).await?;
+        }
+        self.shared.inner.lock().vote = Some(*vote);
+        Ok(())
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        // Written with whatever the log writes next: it only makes a restart apply up to a fresh point.
+        let mut inner = self.shared.inner.lock();
+        inner.committed = committed;
+        inner.wrote_committed = false;
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
+        Ok(self.shared.inner.lock().committed)
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        self.shared.health.check_io()?;
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        self.shared.store.room().await;
+        let bytes = |entry: &Entry| keys::LOG_KEY + RECORD_HEAD + entry::HEAD + entry::weight(entry);
+        // One piece of memory for all: none of them outlives the others for long.
+        let mut written = BytesMut::with_capacity(entries.iter().map(bytes).sum());
+        let mut batch = Batch::with_capacity(entries.len() + 1);
+        let append = {
+            let mut inner = self.shared.inner.lock();
+            inner.appends += 1;
+            let append = inner.appends;
+            self.shared.add_committed(&mut inner, &mut batch);
+            for entry in entries {
+                if let Some(tail) = inner.tail.back()
+                    && tail.entry.log_id.index + 1 != entry.log_id.index
+                {
+                    let reason = format!(
+                        "entry {} was appended behind {}",
+                        entry.log_id.index, tail.entry.log_id.index
+                    );
+                    return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+                }
+                let key = keys::put_log(&mut written, self.shared.shard, entry.log_id.index);
+                let record = record::put_sealed_by(&mut written, &key, |into| entry::put(into, &entry));
+                batch.needs(entry::level(&entry));
+                batch.put(Table::Log, key, record);
+                inner.push(append, entry);
+            }
+            append
+        };
+        // Without the store: whoever is told may close it at once, and open it again.
+        let inner = Arc::clone(&self.shared.inner);
+        let durable = move |result: Result<(), crate::store::StoreFailure>| {
+            if result.is_ok() {
+                let mut inner = inner.lock();
+                inner.durable_append = append;
+                inner.evict();
+            }
+            callback.io_completed(result.map_err(io::Error::from));
+        };
+        if planted!("ack_before_sync") {
+            self.shared.store.submit(batch, Box::new(|_| {}));
+            durable(Ok(()));
+            return Ok(());
+        }
+        self.shared.store.submit(batch, Box::new(durable));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
+        let keep_end = last_log_id.map_or(0, |last| last.index + 1);
+        {
+            let mut inner = self.shared.inner.lock();
+            if keep_end >= inner.end() {
+                // Past the end: nothing to remove, and the last log id is not what was asked.
+                return Ok(());
+            }
+            while inner
+                .tail
+                .back()
+                .is_some_and(|tail| tail.entry.log_id.index >= keep_end)
+            {
+                let back = inner.tail.pop_back();
+                inner.forget(back);
+            }
+            inner.last = last_log_id.max(inner.purged);
+            inner.first = inner.first.min(inner.end());
+        }
+        let mut batch = Batch::new();
+        let shard = self.shared.shard;
+        batch.delete_range(Table::Log, keys::log(shard, keep_end), keys::log_end(shard));
+        self.submit(batch);
+        Ok(())
+    }
+
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        let (is_there, late_purges) = {
+            let mut inner = self.shared.inner.lock();
+            if inner.purged >= Some(log_id) {
+                return Ok(());
+            }
+            let is_there = inner.last.is_some_and(|last| last.index >= log_id.index);
+            inner.late_purges += usize::from(is_there);
+            inner.purged = Some(log_id);
+            inner.first = inner.first.max(log_id.index + 1);
+            // After the end: a snapshot was installed that is ahead of the log.
+            inner.last = inner.last.max(Some(log_id));
+            while inner
+                .tail
+                .front()
+                .is_some_and(|tail| tail.entry.log_id.index <= log_id.index)
+            {
+                let front = inner.tail.pop_front();
+                inner.forget(front);
+            }
+            (is_there, inner.late_purges)
+        };
+        let (shard, store) = (self.shared.shard, &self.shared.store);
+        let changes = move || {
+            let mut batch = Batch::new();
+            put_meta(&mut batch, shard, Meta::Purged, &log_id);
+            batch.delete_range(
+                Table::Log,
+                keys::log(shard, 0),
+                keys::log(shard, log_id.index + 1),
+            );
+            batch
+        };
+        if is_there {
+            // Until it is durable, the log is only longer than it need be.
+            let inner = Arc::clone(&self.shared.inner);
+            let on_durable = move |_| inner.lock().late_purges -= 1;
+            store.submit_late(LateChanges::new(0, changes), Box::new(on_durable));
+        } else {
+            // The log goes on after a gap, which must never be there without this. One from before would take its place.
+            if late_purges > 0 {
+                settle(&**store).await?;
+            }
+            self.submit(changes());
+        }
+        Ok(())
+    }
+}

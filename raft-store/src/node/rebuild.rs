@@ -1,0 +1,259 @@
+//! Making a cluster of one node from the store of the only one that is left, or from a copy.
+//!
+//! Everything in the logs is carried out, as some of it was acknowledged most likely. Then all records are looked through, and what
+//! others may remember is moved out of the way (`throng_state::rebuild`). At last the logs begin anew far after all that was in them,
+//! with this node as the only member of each group. Until that last step, which is one transaction, the groups still have their old
+//! members, so whoever is interrupted begins again.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::stream;
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
+use openraft::vote::RaftLeaderId as _;
+use openraft::{EntryPayload, Membership};
+use throng_protocol::ids::ShardId;
+use throng_protocol::model::Level;
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
+use throng_state::Effect;
+use throng_state::rebuild::{Rebuild, Remains};
+
+use crate::log::{decode_meta, load_meta, put_meta};
+use crate::node::NodeStore;
+use crate::raft::entry;
+use crate::raft::health::Health;
+use crate::raft::member::Member;
+use crate::raft::types::{Applied, LogId, StoredMembership, Vote, log_id};
+use crate::replica::state_machine::{Notice, Observer};
+use crate::store::keys::{self, Meta};
+use crate::store::record;
+use crate::store::{Batch, Limit, Table, submit_and_wait};
+
+/// How far the new logs begin after the old ones: more than was ever in them.
+const ENTRIES: u64 = 1 << 32;
+
+/// By how much the terms go on later: whoever voted elsewhere has seen fewer.
+const TERMS: u64 = 1_000;
+
+/// Records looked at together.
+const PAGE: Limit = Limit {
+    records: usize::MAX,
+    bytes: 1024 * 1024,
+};
+
+/// Nobody is told what is carried out.
+struct Nobody;
+
+impl Observer for Nobody {
+    fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
+    fn installed(&self, _: ShardId, _: u64) {}
+}
+
+/// Where a shard's log and state end.
+struct End {
+    shard: ShardId,
+    applied: Applied,
+    term: u64,
+    level: Level,
+}
+
+fn invalid(reason: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+}
+
+/// What a store holds, as far as it matters for this; nothing is changed. Of entries that are not applied yet, only the
+/// times of messages are among it.
+pub fn remains(store: &NodeStore) -> io::Result<Remains> {
+    let mut remains = Remains::default();
+    let meta = applied_of(store, META_SHARD)?;
+    add_all(store, META_SHARD, &meta, &mut remains)?;
+    for (shard, _) in shards_of(remains.map())? {
+        if shard != META_SHARD {
+            let applied = applied_of(store, shard)?;
+            add_all(store, shard, &applied, &mut remains)?;
+            add_log(store, shard, &applied, &mut remains)?;
+        }
+    }
+    Ok(remains)
+}
+
+/// Has the store be that of a cluster with this one node, which nobody else may have open. Returns the map.
+pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap> {
+    let id = node.id;
+    let mut remains = Remains::default();
+    let meta = carry_out(store, META_SHARD, Plane::Meta).await?;
+    add_all(store, META_SHARD, &meta.applied, &mut remains)?;
+    let mut ends = vec![meta];
+    for (shard, plane) in shards_of(remains.map())? {
+        if shard != META_SHARD {
+            let end = carry_out(store, shard, plane).await?;
+            add_all(store, shard, &end.applied, &mut remains)?;
+            ends.push(end);
+        }
+    }
+    let mut rebuild = remains.rebuild(node).ok_or_else(no_map)?;
+    for end in &ends {
+        change_all(store, end, &mut rebuild).await?;
+    }
+    let member = Member::added(id, rebuild.map().version);
+    let member = member.ok_or_else(|| invalid("the nodes of this cluster were changed too often"))?;
+    let mut batch = Batch::new();
+    // Older releases know a replica by its node alone.
+    batch.needs(Level::SECOND);
+    ends.iter().for_each(|end| begin_anew(&mut batch, end, member));
+    submit_and_wait(store.store(), batch).await?;
+    Ok(rebuild.map().clone())
+}
+
+fn no_map() -> io::Error {
+    invalid("it does not know the cluster's map: its node has never taken part")
+}
+
+fn shards_of(map: Option<&ClusterMap>) -> io::Result<Vec<(ShardId, Plane)>> {
+    let map = map.ok_or_else(no_map)?;
+    Ok(map.shards.iter().map(|shard| (shard.id, shard.plane)).collect())
+}
+
+fn applied_of(store: &NodeStore, shard: ShardId) -> io::Result<Applied> {
+    let payload = load_meta(store.store(), &Health::default(), shard, Meta::Applied)?;
+    payload.map_or_else(|| Ok(Applied::default()), decode_meta)
+}
+
+/// Applies all that a shard's log holds, and waits until that is on the disk.
+async fn carry_out(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<End> {
+    let shard = store.shard(id, plane, Arc::new(Nobody)).await.map_err(invalid)?;
+    let (mut log, mut machine) = (shard.log, shard.state_machine);
+    let (last, vote) = (
+        log.get_log_state().await?.last_log_id,
+        log.get_log_reader().await.read_vote().await?,
+    );
+    let mut reader = log.get_log_reader().await;
+    loop {
+        let (applied, _) = machine.applied_state().await?;
+        let next = applied.map_or(0, |applied| applied.index + 1);
+        if last.is_none_or(|last| next > last.index) {
+            break;
+        }
+        let entries = reader.limited_get_log_entries(next, u64::MAX).await?;
+        if entries.is_empty() {
+            return Err(invalid(format!(
+                "shard {id}: log entries from {next} are missing"
+            )));
+        }
+        machine
+            .apply(stream::iter(entries.into_iter().map(|entry| Ok((entry, None)))))
+            .await?;
+    }
+    let (applied, _) = machine.applied_state().await?;
+    shard.reader.state().flush(applied).await?;
+    let term = |id: Option<LogId>| id.map_or(0, |id| id.leader_id.term);
+    let voted = vote.map_or(0, |vote| vote.leader_id.term());
+    Ok(End {
+        shard: id,
+        applied: applied_of(store, id)?,
+        term: voted.max(term(last)).max(term(applied)),
+        level: shard.reader.state().level()?,
+    })
+}
+
+/// Hands out all records of a shard's state, a page at a time.
+fn pages(
+    store: &NodeStore,
+    shard: ShardId,
+    applied: &Applied,
+) -> impl Iterator<Item = io::Result<Vec<(Bytes, Bytes)>>> {
+    let mut from = keys::generation(shard, applied.generation);
+    let to = keys::generation_end(shard, applied.generation);
+    std::iter::from_fn(move || {
+        let page = match store.store().scan(Table::State, &from, &to, PAGE) {
+            Ok(page) => page,
+            Err(failure) => return Some(Err(failure.into())),
+        };
+        from = keys::successor(&page.last()?.0);
+        let open = |(key, record): (Bytes, Bytes)| {
+            let value = record::open(Table::State, &key, &record).map_err(invalid)?;
+            Ok((keys::state_inner(&key), value))
+        };
+        Some(page.into_iter().map(open).collect())
+    })
+}
+
+fn add_all(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut Remains) -> io::Result<()> {
+    for page in pages(store, shard, applied) {
+        for (key, value) in page? {
+            remains.add(shard, &key, &value).map_err(invalid)?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds what a shard's log holds and its state does not.
+fn add_log(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut Remains) -> io::Result<()> {
+    let next = applied.log_id.map_or(0, |at| at.index + 1);
+    let (mut from, to) = (keys::log(shard, next), keys::log_end(shard));
+    loop {
+        let page = store.store().scan(Table::Log, &from, &to, PAGE)?;
+        let Some((last, _)) = page.last() else {
+            return Ok(());
+        };
+        from = keys::successor(last);
+        for (key, record) in &page {
+            let entry = record::open(Table::Log, key, record).map_err(invalid)?;
+            if let EntryPayload::Normal(command) = entry::decode(entry).map_err(invalid)?.payload {
+                remains.add_command(&command.0).map_err(invalid)?;
+            }
+        }
+    }
+}
+
+async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild) -> io::Result<()> {
+    let (shard, generation) = (end.shard, end.applied.generation);
+    let level = end.level;
+    let write = async |effects: Vec<Effect>| -> io::Result<()> {
+        let mut batch = Batch::new();
+        for effect in effects {
+            match effect {
+                Effect::Put { key, value } => {
+                    let key = keys::state(shard, generation, &key);
+                    let record = record::seal(&key, &value);
+                    batch.put(Table::State, key, record);
+                }
+                Effect::Delete { key } => batch.delete(Table::State, keys::state(shard, generation, &key)),
+                _ => {}
+            }
+        }
+        Ok(submit_and_wait(store.store(), batch).await?)
+    };
+    for page in pages(store, shard, &end.applied) {
+        let mut effects = Vec::new();
+        for (key, value) in page? {
+            effects.extend(rebuild.record(level, shard, &key, &value).map_err(invalid)?);
+        }
+        if !effects.is_empty() {
+            write(effects).await?;
+        }
+    }
+    write(rebuild.added(level, shard)).await
+}
+
+/// Empties a shard's log, as after a snapshot of its state, in a group of one.
+fn begin_anew(batch: &mut Batch, end: &End, member: Member) {
+    let shard = end.shard;
+    let index = end.applied.log_id.map_or(0, |at| at.index) + ENTRIES;
+    let term = end.term + TERMS;
+    let at = log_id(term, index);
+    let members = Membership::new_with_defaults(vec![BTreeSet::from([member.id()])], []);
+    let applied = Applied {
+        log_id: Some(at),
+        membership: StoredMembership::new(Some(at), members),
+        ..end.applied.clone()
+    };
+    batch.delete_range(Table::Log, keys::log(shard, 0), keys::log_end(shard));
+    put_meta(batch, shard, Meta::Applied, &applied);
+    put_meta(batch, shard, Meta::Purged, &at);
+    put_meta(batch, shard, Meta::Committed, &at);
+    put_meta(batch, shard, Meta::Vote, &Vote::new(term, member.id()));
+    put_meta(batch, shard, Meta::Member, &member);
+}

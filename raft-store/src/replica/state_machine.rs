@@ -1,0 +1,381 @@
+//! openraft's state machine on the [`Store`](crate::store::Store): applies in memory, and writes later.
+//!
+//! `apply` runs the pure function of `throng-state`, puts its records into the overlay, and answers. The
+//! records and the applied position go to the store a moment later, those of many entries as one
+//! [late](crate::store::Store::submit_late) batch. Nobody waits for that batch. What is lost in a crash
+//! is applied again from the log, which keeps it until it is durable.
+
+use std::cell::RefCell;
+use std::io;
+use std::sync::Arc;
+
+use futures_util::{Stream, StreamExt};
+use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend};
+use throng_planted::planted;
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId};
+use throng_state::limits::Bounds;
+use throng_state::{Effect, ListChange, Outgoing};
+
+use crate::log::put_meta;
+use crate::raft::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::snapshot::{RecordReader, Snapshot, SnapshotData, SpooledSnapshot};
+use crate::state::cache::Recent;
+use crate::state::view::{ApplyView, LiveView, NotingReads};
+use crate::state::{Held, Leftovers, Live, ShardState};
+use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
+use crate::store::record;
+use crate::store::{Batch, Reads, Table, settle, submit_and_wait};
+
+/// Entries applied before other tasks get their turn, and readers of the state: about a millisecond.
+const APPLY_TURN: usize = 64;
+
+/// Bytes of records per batch while a snapshot is installed: small beside a transaction, so that
+/// other shards' batches ride along.
+const INSTALL_BATCH_BYTES: usize = 1024 * 1024;
+
+/// Something applied entries want done outside the state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Notice {
+    /// A channel's log grew.
+    Advanced {
+        /// The channel.
+        channel: ChannelNumber,
+        /// Its last entry.
+        head: Seq,
+    },
+    /// A group has a new fence.
+    Fenced {
+        /// The app.
+        app: AppId,
+        /// The group.
+        group: GroupId,
+    },
+    /// Which channels of a group there are has changed, or who gets into them.
+    Listed {
+        /// The app.
+        app: AppId,
+        /// The group.
+        group: GroupId,
+        /// For whom, and how.
+        change: ListChange,
+    },
+    /// An outbox record was added.
+    Outbox(Outgoing),
+}
+
+/// Is told what was applied. Called from Raft's tasks: it must be short and must not block.
+pub trait Observer: Send + Sync + 'static {
+    /// Entries up to `index` were applied and can be read. `notices` are theirs, in order; entries
+    /// applied again after a restart are told again.
+    fn applied(&self, shard: ShardId, index: u64, notices: Vec<Notice>);
+
+    /// A snapshot replaced the whole state, which is now that of `index`.
+    fn installed(&self, shard: ShardId, index: u64);
+}
+
+/// The state machine of one shard's replica, for openraft.
+pub struct StateMachine {
+    state: Arc<ShardState>,
+    observer: Arc<dyn Observer>,
+    bounds: Bounds,
+    recent: Recent,
+}
+
+impl std::fmt::Debug for StateMachine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StateMachine")
+            .field("shard", &self.state.shard)
+            .finish_non_exhaustive()
+    }
+}
+
+/// What was applied since the observer was told.
+#[derive(Default)]
+struct Round {
+    notices: Vec<Notice>,
+    entries: usize,
+    /// The index of the last one.
+    index: u64,
+    held: Held,
+}
+
+impl StateMachine {
+    pub(crate) fn new(state: Arc<ShardState>, observer: Arc<dyn Observer>, bounds: Bounds) -> Self {
+        Self {
+            state,
+            observer,
+            bounds,
+            recent: Recent::default(),
+        }
+    }
+
+    /// Applies entries in memory, up to the first that cannot be.
+    fn apply_all(
+        &mut self,
+        entries: Vec<io::Result<EntryResponder<TypeConfig>>>,
+        round: &mut Round,
+    ) -> io::Result<()> {
+        let state = Arc::clone(&self.state);
+        let mut entries = entries.into_iter();
+        let (mut answers, mut applied) = (Vec::with_capacity(entries.len()), Ok(()));
+        let mut live = state.live.write();
+        let durable = state.trim(&mut live);
+        // Begun after the lock was taken: what has left the overlay by then is in it.
+        let read = state.store.read(&mut |reads| {
+            let reads = NotingReads::new(reads);
+            applied = entries.by_ref().try_for_each(|next| {
+                let (entry, responder) = next?;
+                let reply = self.apply_one(&entry, &mut live, &reads, round)?;
+                answers.extend(responder.map(|responder| (responder, reply)));
+                Ok(())
+            });
+            // The store has to know if it is damaged.
+            reads.end()
+        });
+        if round.entries > 0 {
+            round.held = live.hold();
+        }
+        drop(live);
+        for (responder, reply) in answers {
+            responder.send(reply);
+        }
+        drop(durable);
+        read.map_err(io::Error::from).and(applied)
+    }
+
+    fn apply_one(
+        &mut self,
+        entry: &Entry,
+        live: &mut Live,
+        reads: &dyn Reads,
+        round: &mut Round,
+    ) -> io::Result<ReplyBytes> {
+        self.state.health.check_io()?;
+        let effects = match &entry.payload {
+            EntryPayload::Blank | EntryPayload::Membership(_) => Vec::new(),
+            EntryPayload::Normal(command) => {
+                let view = LiveView::new(&self.state, live).within(reads);
+                let view = ApplyView {
+                    view,
+                    recent: RefCell::new(&mut self.recent),
+                };
+                let (plane, index) = (self.state.plane, entry.log_id.index);
+                throng_state::apply_within(&self.bounds, plane, &view, index, &command.0)
+                    .map_err(|error| io::Error::other(self.state.health.stop(&error.to_string())))?
+            }
+        };
+        let mut reply = ReplyBytes::default();
+        // Before the first change: what an entry does is there as a whole or not at all.
+        for effect in &effects {
+            if let Effect::Put { key, .. } | Effect::Delete { key } = effect {
+                self.check_key(key)?;
+            }
+        }
+        let mut change = |key: &[u8], value: Option<&[u8]>| {
+            self.recent.change(key, value);
+            live.change(key, value);
+        };
+        for effect in effects {
+            match effect {
+                Effect::Put { key, value } => change(&key, Some(&value)),
+                Effect::Delete { key } => change(&key, None),
+                Effect::Reply(bytes) => reply = ReplyBytes(bytes),
+                Effect::Advanced { channel, head } => round.notices.push(Notice::Advanced { channel, head }),
+                Effect::Fenced { app, group } => round.notices.push(Notice::Fenced { app, group }),
+                Effect::Listed { app, group, change } => {
+                    round.notices.push(Notice::Listed { app, group, change })
+                }
+                Effect::Outbox(outgoing) => round.notices.push(Notice::Outbox(outgoing)),
+            }
+        }
+        if let EntryPayload::Membership(membership) = &entry.payload {
+            live.applied.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
+        }
+        live.applied.log_id = Some(entry.log_id);
+        round.entries += 1;
+        round.index = entry.log_id.index;
+        Ok(reply)
+    }
+
+    /// A key the store would refuse would fail the whole node; it stops this shard instead.
+    fn check_key(&self, key: &[u8]) -> io::Result<()> {
+        if key.len() > STATE_KEY_BYTES_MAX {
+            let reason = format!(
+                "a state key has {} bytes, at most {STATE_KEY_BYTES_MAX} fit",
+                key.len()
+            );
+            return Err(io::Error::other(self.state.health.stop(&reason)));
+        }
+        Ok(())
+    }
+
+    /// Tells the observer what was applied, and has it written.
+    async fn finish(&self, round: Round) -> io::Result<()> {
+        if round.entries == 0 {
+            return Ok(());
+        }
+        if let Some(failure) = self.state.store.failure().borrow().clone() {
+            // What cannot be stored any more is not applied any further, and the replica stops.
+            return Err(failure.into());
+        }
+        self.observer
+            .applied(self.state.shard, round.index, round.notices);
+        self.state.write_soon(round.held).await
+    }
+
+    /// Writes a snapshot's records under a generation that does not count yet.
+    async fn stage(&self, spooled: &SpooledSnapshot, generation: u32) -> io::Result<()> {
+        let mut records = spooled.records()?;
+        loop {
+            self.state.store.room().await;
+            let shard = self.state.shard;
+            let next = move || {
+                let batch = next_batch(&mut records, shard, generation)?;
+                Ok((batch, records))
+            };
+            let (mut batch, left) = spooled.run(next).await?;
+            if batch.is_empty() {
+                return Ok(());
+            }
+            records = left;
+            batch.needs(spooled.level());
+            // Not awaited: the record that makes this generation count comes after it.
+            self.state.store.submit(batch, Box::new(|_| {}));
+        }
+    }
+
+    async fn clear(&self, generation: u32) -> io::Result<()> {
+        let shard = self.state.shard;
+        let mut leftovers = Leftovers::new(
+            keys::generation(shard, generation),
+            keys::generation_end(shard, generation),
+        );
+        while let Some(batch) = leftovers.next_batch(&*self.state.store)? {
+            submit_and_wait(&*self.state.store, batch).await?;
+        }
+        Ok(())
+    }
+}
+
+fn next_batch(records: &mut RecordReader, shard: ShardId, generation: u32) -> io::Result<Batch> {
+    let mut batch = Batch::new();
+    while batch.bytes() < INSTALL_BATCH_BYTES {
+        let Some((key, value)) = records.next()? else {
+            break;
+        };
+        let key = keys::state(shard, generation, &key);
+        let record = record::seal(&key, &value);
+        batch.put(Table::State, key, record);
+    }
+    Ok(batch)
+}
+
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let live = self.state.live.read();
+        Ok((live.applied.log_id, live.applied.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> io::Result<()>
+    where
+        Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
+    {
+        let mut turns = entries.ready_chunks(APPLY_TURN);
+        while let Some(entries) = turns.next().await {
+            let is_full = entries.len() == APPLY_TURN;
+            let mut round = Round::default();
+            let applied = self.apply_all(entries, &mut round);
+            // What was answered before an error is written all the same.
+            self.finish(round).await?;
+            applied?;
+            if is_full {
+                // A replica that catches up has thousands of entries ready at once; the heartbeats of
+                // all shards share these threads.
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        SnapshotBuilder {
+            upto: self.state.live.read().applied.log_id,
+            state: Arc::clone(&self.state),
+        }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
+        self.state.health.check_io()?;
+        let spooled = snapshot.spool().await?;
+        if spooled.meta() != meta {
+            // Records newer than what openraft believes would be applied twice.
+            let reason = format!("a snapshot of {} was announced as {meta}", spooled.meta());
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        }
+        // Nothing of the old state may come to the disk after the record that decides.
+        self.state.hand_over();
+        settle(&*self.state.store).await?;
+        let old = self.state.live.read().applied.generation;
+        let applied = Applied {
+            generation: old.wrapping_add(1),
+            log_id: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+        };
+        // An earlier install may have failed half-way without a restart.
+        self.clear(applied.generation).await?;
+        self.stage(&spooled, applied.generation).await?;
+        let mut decide = Batch::new();
+        decide.needs(spooled.level());
+        put_meta(&mut decide, self.state.shard, Meta::Applied, &applied);
+        submit_and_wait(&*self.state.store, decide).await?;
+        {
+            let mut live = self.state.live.write();
+            live.applied = applied.clone();
+            if !planted!("install_keeps_overlay") {
+                live.overlay.clear();
+            }
+        }
+        self.recent.clear();
+        self.state
+            .flushed
+            .send_modify(|flushed| flushed.applied = applied);
+        let index = meta.last_log_id.map_or(0, |log_id| log_id.index);
+        self.observer.installed(self.state.shard, index);
+        self.clear(old).await
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        let applied = self.state.flushed.borrow().applied.clone();
+        Ok(applied.log_id.map(|_| snapshot_of(&self.state, applied)))
+    }
+}
+
+fn snapshot_of(state: &Arc<ShardState>, applied: Applied) -> Snapshot {
+    Snapshot {
+        meta: SnapshotMeta {
+            last_log_id: applied.log_id,
+            last_membership: applied.membership,
+        },
+        snapshot: SnapshotData::live(Arc::clone(state)),
+    }
+}
+
+/// Waits until what was applied is durable; that is the snapshot.
+#[derive(Debug)]
+pub struct SnapshotBuilder {
+    state: Arc<ShardState>,
+    upto: Option<LogId>,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let flushed = self.state.flush(self.upto).await?;
+        Ok(snapshot_of(&self.state, flushed.applied))
+    }
+}

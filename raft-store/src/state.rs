@@ -1,0 +1,373 @@
+//! The records of one shard as of the last applied entry: what the store holds, overlaid with what
+//! was applied and is not durable yet.
+//!
+//! Records live under a *generation*. Which generation counts, and up to which entry, is said by one
+//! record, written in the same transaction as the state it describes. A snapshot is installed by
+//! writing the next generation beside the current one and then that one record: a crash at any
+//! moment leaves the whole old state or the whole new one. Leftovers of other generations are
+//! deleted when the shard is opened.
+//!
+//! While the overlay's lock is held for reading, the merged view stands still: an entry reaches the
+//! store only after it is in the overlay, and leaves the overlay only under the lock for writing.
+
+pub(crate) mod cache;
+mod overlay;
+pub(crate) mod view;
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use parking_lot::{Mutex, RwLock};
+use throng_planted::planted;
+use throng_protocol::ids::ShardId;
+use throng_protocol::model::Level;
+use throng_protocol::placement::Plane;
+use tokio::sync::watch;
+
+use self::overlay::{Overlay, Records};
+use self::view::LiveView;
+use crate::log::{decode_meta, load_meta, put_meta};
+use crate::raft::health::Health;
+use crate::raft::types::{Applied, LogId};
+use crate::store::keys::{self, Meta, STATE_PREFIX};
+use crate::store::record::{self, RECORD_HEAD};
+use crate::store::spool::Spool;
+use crate::store::{Batch, LateChanges, Limit, Store, StoreFailure, Table, submit_and_wait};
+
+/// Bytes applied and not durable before `apply` waits for the disk. Enough for seconds of a full-speed
+/// shard, so that it bounds memory (per shard), and a leader whose own disk hangs goes on as long as a
+/// quorum of others syncs.
+pub const UNFLUSHED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// How long applied records are kept back from the writer. Most messages change the same few records of their channel and shard
+/// again, and a restart applies no more than the last seconds once more.
+pub(crate) const HELD_BACK: Duration = Duration::from_secs(1);
+
+/// Bytes of applied records that go to the writer without waiting for more.
+const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Batches of a shard on their way to the disk at which further records wait: a disk that hangs gets no quicker by more, and whoever looks
+/// for a record looks into each of them.
+const BATCHES_MAX: usize = 8;
+
+/// Records deleted per batch when a generation is cleared: a few milliseconds of the writer.
+const CLEAR_RECORDS: usize = 4_096;
+/// Bytes looked at per batch when a generation is cleared.
+const CLEAR_BYTES: usize = 1024 * 1024;
+
+#[derive(Debug, Default)]
+pub(crate) struct Live {
+    pub applied: Applied,
+    pub overlay: Overlay,
+    /// Bytes of what was applied since the last batch.
+    held_bytes: usize,
+    /// Whether anything was, so that there will be another batch.
+    holds: bool,
+}
+
+impl Live {
+    /// Changes a record, or deletes it.
+    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.held_bytes += STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
+        self.overlay.change(key, value);
+    }
+
+    /// Notes that there is something to be written, under the same hold of the lock as the changes.
+    pub fn hold(&mut self) -> Held {
+        Held {
+            is_first: !std::mem::replace(&mut self.holds, true),
+            is_much: self.held_bytes >= HELD_BYTES_MAX,
+        }
+    }
+
+    /// Takes what was applied since the last batch, if there is anything, with the number of the batch.
+    fn hand_over(&mut self, shard: ShardId) -> Option<(u64, HandedOver)> {
+        if !std::mem::take(&mut self.holds) {
+            return None;
+        }
+        let (number, records) = self.overlay.hand_over();
+        let handed_over = HandedOver {
+            shard,
+            applied: self.applied.clone(),
+            records,
+            bytes: std::mem::take(&mut self.held_bytes),
+        };
+        Some((number, handed_over))
+    }
+}
+
+/// Applied records on their way to the disk.
+struct HandedOver {
+    shard: ShardId,
+    applied: Applied,
+    records: Arc<Records>,
+    /// Of the records as they are stored, and of those that they took the place of.
+    bytes: usize,
+}
+
+impl HandedOver {
+    fn into_batch(self) -> Batch {
+        let mut shared = BytesMut::with_capacity(self.bytes);
+        let mut batch = Batch::with_capacity(self.records.count() + 1);
+        for (key, value) in self.records.iter() {
+            let key = keys::put_state(&mut shared, self.shard, self.applied.generation, key);
+            match value {
+                Some(value) => {
+                    let record = record::put_sealed(&mut shared, &key, value);
+                    batch.put(Table::State, key, record);
+                }
+                None => batch.delete(Table::State, key),
+            }
+        }
+        put_meta(&mut batch, self.shard, Meta::Applied, &self.applied);
+        batch
+    }
+}
+
+/// What is held back from the writer after some entries.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Held {
+    /// Nothing was before: nobody has been told yet to hand it over later.
+    is_first: bool,
+    /// It is handed over at once.
+    is_much: bool,
+}
+
+/// How far the disk is.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Flushed {
+    pub applied: Applied,
+    pub waiting_bytes: usize,
+    pub failure: Option<StoreFailure>,
+}
+
+/// What the handles of one shard's state share.
+#[derive(Debug)]
+pub(crate) struct ShardState {
+    pub shard: ShardId,
+    pub plane: Plane,
+    pub store: Arc<dyn Store>,
+    pub health: Arc<Health>,
+    pub spool: Spool,
+    pub live: Arc<RwLock<Live>>,
+    pub flushed: watch::Sender<Flushed>,
+    /// The last batch that is durable, whose records may leave the overlay.
+    durable: Arc<AtomicU64>,
+    /// Whose turn it is to hand something over: batches go to the writer in their order.
+    handing_over: Mutex<()>,
+}
+
+impl ShardState {
+    /// Loads the durable state of a shard. Blocks.
+    pub fn load(
+        shard: ShardId,
+        plane: Plane,
+        store: Arc<dyn Store>,
+        health: Arc<Health>,
+        spool: Spool,
+    ) -> io::Result<Self> {
+        let mut applied: Applied = match load_meta(&*store, &health, shard, Meta::Applied)? {
+            Some(payload) => decode_meta(payload)?,
+            None => Applied::default(),
+        };
+        if let (true, Some(log_id)) = (planted!("applied_twice"), &mut applied.log_id) {
+            log_id.index = log_id.index.saturating_sub(16);
+        }
+        Ok(Self {
+            shard,
+            plane,
+            store,
+            health,
+            spool,
+            flushed: watch::Sender::new(Flushed {
+                applied: applied.clone(),
+                ..Flushed::default()
+            }),
+            live: Arc::new(RwLock::new(Live {
+                applied,
+                ..Live::default()
+            })),
+            durable: Arc::default(),
+            handing_over: Mutex::default(),
+        })
+    }
+
+    /// Deletes what interrupted installs have left of other generations.
+    pub async fn clear_leftovers(&self) -> io::Result<()> {
+        let (shard, generation) = (self.shard, self.live.read().applied.generation);
+        let before = Leftovers::new(keys::generation(shard, 0), keys::generation(shard, generation));
+        let after = Leftovers::new(keys::generation_end(shard, generation), keys::state_end(shard));
+        for mut leftovers in [before, after] {
+            loop {
+                let store = Arc::clone(&self.store);
+                let next = move || Ok((leftovers.next_batch(&*store)?, leftovers));
+                let (batch, left) = self.spool.run(next).await?;
+                let Some(batch) = batch else {
+                    break;
+                };
+                leftovers = left;
+                submit_and_wait(&*self.store, batch).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs `work` over a view that stands still.
+    pub fn with_view<R>(&self, work: impl FnOnce(&LiveView<'_>) -> R) -> R {
+        let live = self.live.read();
+        work(&LiveView::new(self, &live))
+    }
+
+    /// The level of the state; it never falls.
+    pub fn level(&self) -> io::Result<Level> {
+        self.with_view(|view| throng_state::query::level(view))
+            .map_err(|error| io::Error::other(error.to_string()))
+    }
+
+    /// Takes what is durable out of the overlay. To drop it takes a while, for which the lock should not be held.
+    pub fn trim(&self, live: &mut Live) -> Vec<Arc<Records>> {
+        live.overlay.trim(self.durable.load(Ordering::Acquire))
+    }
+
+    /// Has what was applied written soon, and waits if too much waits for the disk.
+    pub async fn write_soon(self: &Arc<Self>, held: Held) -> io::Result<()> {
+        if held.is_much {
+            self.store.room().await;
+            self.hand_over();
+            if self.flushed.borrow().waiting_bytes > HELD_BYTES_MAX {
+                // The disk is to have what came before.
+                self.store.hasten();
+            }
+        } else if held.is_first {
+            // What is held must not keep a store open that nobody else uses: whoever opens it next would find it in use.
+            tokio::spawn(hand_over_later(Arc::downgrade(self)));
+        }
+        let waits = |flushed: &Flushed| flushed.waiting_bytes >= UNFLUSHED_BYTES_MAX;
+        if waits(&self.flushed.borrow()) {
+            self.wait_flushed(|flushed| !waits(flushed)).await?;
+        }
+        Ok(())
+    }
+
+    /// Hands what was applied since the last time to the writer, as one batch.
+    pub fn hand_over(self: &Arc<Self>) {
+        let _turn = self.handing_over.lock();
+        let Some((number, held)) = self.live.write().hand_over(self.shard) else {
+            return;
+        };
+        let (bytes, applied) = (held.bytes, held.applied.clone());
+        self.flushed.send_modify(|flushed| flushed.waiting_bytes += bytes);
+        // It must not hold the state, which holds the store: whoever hears of the end may close the store at once, and open it again.
+        let (live, durable, flushed) = (
+            Arc::clone(&self.live),
+            Arc::clone(&self.durable),
+            self.flushed.clone(),
+        );
+        let on_durable = move |result: Result<(), StoreFailure>| {
+            if result.is_ok() {
+                durable.store(number, Ordering::Release);
+                forget_durable(&live, number);
+            }
+            flushed.send_modify(|flushed| {
+                flushed.waiting_bytes -= bytes;
+                match result {
+                    Ok(()) => flushed.applied = applied,
+                    Err(failure) => flushed.failure = Some(failure),
+                }
+            });
+        };
+        let changes = LateChanges::new(bytes, move || held.into_batch());
+        self.store.submit_late(changes, Box::new(on_durable));
+    }
+
+    /// Has everything up to an entry written, and waits for that.
+    pub async fn flush(self: &Arc<Self>, upto: Option<LogId>) -> io::Result<Flushed> {
+        self.hand_over();
+        self.store.hasten();
+        self.wait_flushed(|flushed| flushed.applied.log_id >= upto).await
+    }
+
+    /// Waits until the disk is as far as `reached` wants.
+    async fn wait_flushed(&self, mut reached: impl FnMut(&Flushed) -> bool) -> io::Result<Flushed> {
+        let mut flushed = self.flushed.subscribe();
+        let now = flushed
+            .wait_for(|flushed| flushed.failure.is_some() || reached(flushed))
+            .await
+            .map_err(|_| io::Error::from(crate::store::closed()))?
+            .clone();
+        match now.failure {
+            Some(failure) => Err(failure.into()),
+            None => Ok(now),
+        }
+    }
+}
+
+impl Drop for ShardState {
+    /// What is held back is written when the store is closed in order.
+    fn drop(&mut self) {
+        let held = self.live.write().hand_over(self.shard);
+        if let Some((_, held)) = held {
+            let changes = LateChanges::new(held.bytes, move || held.into_batch());
+            self.store.submit_late(changes, Box::new(|_| {}));
+        }
+    }
+}
+
+/// Takes batches up to a number out of the overlay of a shard that does not do it itself. Runs on the node's writer, which must not wait
+/// for a reader of one shard.
+fn forget_durable(live: &RwLock<Live>, number: u64) {
+    let live = live.try_write().filter(|live| !live.holds);
+    // Dropped after the lock.
+    let _durable = live.map(|mut live| live.overlay.trim(number));
+}
+
+/// Hands over what a shard has applied in a moment.
+async fn hand_over_later(state: Weak<ShardState>) {
+    loop {
+        tokio::time::sleep(HELD_BACK).await;
+        let Some(state) = state.upgrade() else { return };
+        let (durable, waiting) = {
+            let mut live = state.live.write();
+            (state.trim(&mut live), live.overlay.handed_over())
+        };
+        drop(durable);
+        if waiting < BATCHES_MAX {
+            return state.hand_over();
+        }
+    }
+}
+
+/// Deletes a range of state records in bounded batches.
+pub(crate) struct Leftovers {
+    from: Bytes,
+    to: Bytes,
+}
+
+impl Leftovers {
+    pub fn new(from: Bytes, to: Bytes) -> Self {
+        Self { from, to }
+    }
+
+    /// The next batch; `None` when nothing is left. Earlier batches need not be durable yet.
+    pub fn next_batch(&mut self, store: &dyn Store) -> Result<Option<Batch>, StoreFailure> {
+        let limit = Limit {
+            records: CLEAR_RECORDS,
+            bytes: CLEAR_BYTES,
+        };
+        let records = store.scan(Table::State, &self.from, &self.to, limit)?;
+        let Some((last, _)) = records.last() else {
+            return Ok(None);
+        };
+        let next = keys::successor(last);
+        let mut batch = Batch::new();
+        batch.delete_range(
+            Table::State,
+            std::mem::replace(&mut self.from, next.clone()),
+            next,
+        );
+        Ok(Some(batch))
+    }
+}

@@ -1,0 +1,259 @@
+//! Records that `apply` has read lately. Each message reads what its channel, its group and its shard are, which seldom change: it
+//! need not search the store for them, nor for what is not there.
+
+use std::collections::HashMap;
+use std::mem;
+
+use foldhash::fast::RandomState;
+use smallvec::SmallVec;
+
+use crate::store::keys::MapKey;
+
+/// Records of one generation. Two generations are kept, some 8,000 records of 150 bytes: those of a thousand lively channels.
+const GENERATION: usize = 4_096;
+
+/// The longest value that is kept.
+const VALUE_BYTES_MAX: usize = 1_024;
+
+/// Bytes of a number at the end of a key.
+pub(crate) const NUMBER: usize = size_of::<u64>();
+
+/// A value of its own: those that most messages ask for have no further memory.
+type Value = SmallVec<[u8; 64]>;
+
+/// A key and its value.
+type Record = (MapKey, Value);
+
+/// What is known of the last record of a prefix and a number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Asked<R> {
+    /// Nothing: nobody has asked lately.
+    First,
+    /// Nothing, though somebody has.
+    Again,
+    /// What was made of the record.
+    Known(R),
+}
+
+/// What was read, and what was not found.
+#[derive(Debug, Default)]
+pub(crate) struct Recent {
+    /// By their keys.
+    records: Generations<Option<Value>>,
+    /// The last of those whose keys differ in a number at the end alone, by what they have in common.
+    lasts: Generations<Option<Record>>,
+    /// Prefixes whose last record was asked for once.
+    asked: Generations<()>,
+}
+
+impl Recent {
+    /// Shows the record under a key, if that is known; there may be none.
+    pub fn show<R>(&mut self, key: &[u8], to: impl FnOnce(Option<&[u8]>) -> R) -> Option<R> {
+        self.records.show(key, |value| to(value.as_deref()))
+    }
+
+    /// Takes note of what was read.
+    pub fn note(&mut self, key: &[u8], value: Option<&[u8]>) {
+        if value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX) {
+            self.records.note(key, value.map(Value::from_slice));
+        }
+    }
+
+    /// Shows the last record of a prefix and a number, if that is known; there may be none.
+    pub fn show_last<R>(&mut self, prefix: &[u8], to: impl FnOnce(Option<(&[u8], &[u8])>) -> R) -> Option<R> {
+        let record = |last: &Option<Record>| to(last.as_ref().map(|(key, value)| (&key[..], &value[..])));
+        self.lasts.show(prefix, record)
+    }
+
+    /// The same for whoever could do without: most senders of a large group write once and not again soon, so the last record is worth a
+    /// search only when it is asked for again.
+    pub fn show_last_if_asked_again<R>(
+        &mut self,
+        prefix: &[u8],
+        to: impl FnOnce(Option<(&[u8], &[u8])>) -> R,
+    ) -> Asked<R> {
+        if let Some(known) = self.show_last(prefix, to) {
+            return Asked::Known(known);
+        }
+        match self.asked.show(prefix, |()| ()) {
+            Some(()) => Asked::Again,
+            None => {
+                self.asked.note(prefix, ());
+                Asked::First
+            }
+        }
+    }
+
+    /// Takes note of the last record of a prefix and a number.
+    pub fn note_last(&mut self, prefix: &[u8], last: Option<(&[u8], &[u8])>) {
+        self.lasts.note(prefix, last.map(record));
+    }
+
+    /// A record has changed, or is gone.
+    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match value {
+            Some(value) if value.len() > VALUE_BYTES_MAX => self.records.forget(key),
+            value => self
+                .records
+                .change(key, |known| *known = value.map(Value::from_slice)),
+        }
+        let prefix = &key[..key.len().saturating_sub(NUMBER)];
+        let mut is_gone = false;
+        self.lasts.change(prefix, |last| {
+            let is_last = last.as_ref().is_none_or(|(known, _)| key >= &known[..]);
+            match value {
+                Some(value) if is_last => *last = Some(record((key, value))),
+                Some(_) => {}
+                None => is_gone = is_last,
+            }
+        });
+        if is_gone {
+            // Which one was before it is not known.
+            self.lasts.forget(prefix);
+        }
+    }
+
+    /// All records have changed.
+    pub fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+fn record((key, value): (&[u8], &[u8])) -> Record {
+    (MapKey::from_slice(key), Value::from_slice(value))
+}
+
+/// Values by their keys. What is asked for again outlives a generation.
+#[derive(Debug)]
+struct Generations<V> {
+    young: HashMap<MapKey, V, RandomState>,
+    old: HashMap<MapKey, V, RandomState>,
+}
+
+impl<V> Default for Generations<V> {
+    fn default() -> Self {
+        Self {
+            young: HashMap::default(),
+            old: HashMap::default(),
+        }
+    }
+}
+
+impl<V> Generations<V> {
+    fn show<R>(&mut self, key: &[u8], to: impl FnOnce(&V) -> R) -> Option<R> {
+        if let Some(known) = self.young.get(key) {
+            return Some(to(known));
+        }
+        let known = self.old.remove(key)?;
+        let shown = to(&known);
+        self.note(key, known);
+        Some(shown)
+    }
+
+    /// Changes what is known under a key, if anything is.
+    fn change(&mut self, key: &[u8], change: impl FnOnce(&mut V)) {
+        let known = match self.young.get_mut(key) {
+            Some(known) => Some(known),
+            None => self.old.get_mut(key),
+        };
+        if let Some(known) = known {
+            change(known);
+        }
+    }
+
+    fn note(&mut self, key: &[u8], value: V) {
+        if self.young.len() >= GENERATION {
+            self.old = mem::take(&mut self.young);
+        }
+        self.young.insert(MapKey::from_slice(key), value);
+    }
+
+    fn forget(&mut self, key: &[u8]) {
+        self.young.remove(key);
+        self.old.remove(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: usize) -> MapKey {
+        MapKey::from_slice(number.to_string().as_bytes())
+    }
+
+    fn known(recent: &mut Recent, number: usize) -> Option<Option<Vec<u8>>> {
+        recent.show(&key(number), |value| value.map(<[u8]>::to_vec))
+    }
+
+    #[test]
+    fn what_is_asked_for_stays_and_the_rest_goes() {
+        let mut recent = Recent::default();
+        recent.note(&key(0), Some(b"value"));
+        recent.note(&key(1), None);
+        for number in 2..5 * GENERATION {
+            assert_eq!(known(&mut recent, 0), Some(Some(b"value".to_vec())), "{number}");
+            recent.note(&key(number), None);
+        }
+        assert_eq!(known(&mut recent, 1), None);
+        assert!(recent.records.young.len() + recent.records.old.len() <= 2 * GENERATION);
+    }
+
+    #[test]
+    fn a_record_that_has_changed_is_known_as_it_is_now_whatever_its_age() {
+        let mut recent = Recent::default();
+        for number in 0..=GENERATION {
+            recent.note(&key(number), None);
+        }
+        for number in [0, GENERATION] {
+            recent.change(&key(number), Some(b"value"));
+            assert_eq!(known(&mut recent, number), Some(Some(b"value".to_vec())));
+            recent.change(&key(number), None);
+            assert_eq!(known(&mut recent, number), Some(None));
+        }
+        let long = [0; VALUE_BYTES_MAX + 1];
+        recent.note(&key(3), Some(b"value"));
+        recent.change(&key(3), Some(&long));
+        assert_eq!(known(&mut recent, 3), None, "long values are not kept");
+        recent.note(&key(3), Some(&long));
+        assert_eq!(known(&mut recent, 3), None);
+        recent.clear();
+        assert_eq!(known(&mut recent, 1), None);
+    }
+
+    #[test]
+    fn the_last_record_is_worth_a_search_when_it_is_asked_for_again() {
+        let mut recent = Recent::default();
+        let ask = |recent: &mut Recent, prefix: &[u8]| {
+            recent.show_last_if_asked_again(prefix, |last| last.is_none())
+        };
+        let asked = [b"one", b"two", b"one"].map(|prefix| ask(&mut recent, prefix));
+        assert_eq!(asked, [Asked::First, Asked::First, Asked::Again]);
+        recent.note_last(b"one", None);
+        assert_eq!(ask(&mut recent, b"one"), Asked::Known(true));
+    }
+
+    #[test]
+    fn the_last_record_of_a_prefix_follows_every_change() {
+        let numbered = |number: u64| [b"prefix", &number.to_be_bytes()[..]].concat();
+        let last = |recent: &mut Recent| {
+            recent.show_last(b"prefix", |last| {
+                last.map(|(key, value)| (key.to_vec(), value.to_vec()))
+            })
+        };
+        let mut recent = Recent::default();
+        recent.change(&numbered(1), Some(b"value"));
+        assert_eq!(last(&mut recent), None, "nobody has looked");
+        recent.note_last(b"prefix", None);
+        assert_eq!(last(&mut recent), Some(None));
+        recent.change(&numbered(5), Some(b"value"));
+        recent.change(&numbered(4), Some(b"other"));
+        recent.change(&numbered(4), None);
+        recent.change(b"short", Some(b"other"));
+        assert_eq!(last(&mut recent), Some(Some((numbered(5), b"value".to_vec()))));
+        recent.change(&numbered(6), Some(b"other"));
+        assert_eq!(last(&mut recent), Some(Some((numbered(6), b"other".to_vec()))));
+        recent.change(&numbered(6), None);
+        assert_eq!(last(&mut recent), None, "it has to be looked for again");
+    }
+}

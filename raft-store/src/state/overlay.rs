@@ -1,0 +1,113 @@
+//! What was applied and is not durable yet: the batch that grows, and those that are on their way to the disk.
+//!
+//! A batch leaves as a whole, so nothing is looked for in it when it is handed over, or when it is durable.
+
+mod records;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::store::merged::{Item, Merged};
+
+pub(crate) use records::Records;
+
+#[derive(Debug, Default)]
+pub(crate) struct Overlay {
+    young: Records,
+    /// By their numbers, the newest at the end.
+    handed_over: VecDeque<(u64, Arc<Records>)>,
+    /// The number of the last batch that was handed over.
+    last: u64,
+}
+
+impl Overlay {
+    /// Changes a record, or deletes it.
+    pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.young.insert(key, value);
+    }
+
+    /// What a key was set to, `Some(None)` if it was deleted; `None` if the store knows it.
+    pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        let older = self.handed_over.iter().rev();
+        let older = || {
+            older
+                .map(|(_, records)| records)
+                .find_map(|records| records.get(key))
+        };
+        self.young.get(key).or_else(older)
+    }
+
+    /// The changed keys of a range, which must not be inverted.
+    pub fn range(&self, from: &[u8], to: &[u8], back: bool) -> impl Iterator<Item = Item<'_, [u8]>> {
+        let older = self.handed_over.iter().rev().map(|(_, records)| &**records);
+        let all = std::iter::once(&self.young).chain(older);
+        Merged::new(all.map(move |records| records.range(from, to)), back)
+    }
+
+    /// Begins a new batch, and gives out the one before it with its number.
+    pub fn hand_over(&mut self) -> (u64, Arc<Records>) {
+        let records = Arc::new(std::mem::take(&mut self.young));
+        self.last += 1;
+        self.handed_over.push_back((self.last, Arc::clone(&records)));
+        (self.last, records)
+    }
+
+    /// How many batches are on their way to the disk.
+    pub fn handed_over(&self) -> usize {
+        self.handed_over.len()
+    }
+
+    /// Gives out batches up to a number, which are durable.
+    pub fn trim(&mut self, durable: u64) -> Vec<Arc<Records>> {
+        let count = self.handed_over.partition_point(|(number, _)| *number <= durable);
+        self.handed_over
+            .drain(..count)
+            .map(|(_, records)| records)
+            .collect()
+    }
+
+    /// Forgets everything: a snapshot has taken its place.
+    pub fn clear(&mut self) {
+        self.young = Records::default();
+        self.handed_over.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(text: &str) -> Option<&[u8]> {
+        Some(text.as_bytes())
+    }
+
+    fn all(overlay: &Overlay, back: bool) -> Vec<(u8, Option<&[u8]>)> {
+        let range = overlay.range(b"a", b"z", back);
+        range.map(|(key, value)| (key[0], value)).collect()
+    }
+
+    #[test]
+    fn the_newest_batch_hides_those_before_it_until_they_are_durable() {
+        let mut overlay = Overlay::default();
+        overlay.change(b"a", value("1"));
+        overlay.change(b"b", value("1"));
+        assert_eq!(overlay.hand_over().0, 1);
+        overlay.change(b"b", None);
+        overlay.change(b"c", value("2"));
+        assert_eq!(overlay.hand_over().0, 2);
+        overlay.change(b"c", value("3"));
+        let mut expected = vec![(b'a', value("1")), (b'b', None), (b'c', value("3"))];
+        assert_eq!(all(&overlay, false), expected);
+        assert_eq!(overlay.get(b"b"), Some(None));
+        assert_eq!(overlay.get(b"d"), None);
+        assert_eq!(overlay.trim(1).len(), 1);
+        expected.remove(0);
+        assert_eq!(all(&overlay, false), expected);
+        expected.reverse();
+        assert_eq!(all(&overlay, true), expected);
+        assert_eq!(overlay.trim(2).len(), 1);
+        assert_eq!(all(&overlay, true), [(b'c', value("3"))]);
+        overlay.clear();
+        assert_eq!(all(&overlay, false), []);
+    }
+}

@@ -1,0 +1,186 @@
+//! The records of one batch, in the order of their keys.
+//!
+//! A message adds a record to a few ranges of its channel, often at the end. In one tree of all keys, each would wait for cold memory at
+//! every level. Here keys that begin alike form a *run*, a sorted list whose end is looked at first, and the tree holds only the runs. Keys
+//! and values are copied into large chunks, so no record has an allocation of its own.
+//!
+//! A key in the middle of a run, such as that of one sender among many, moves the slots after it.
+//! That is bounded by the bytes at which a batch is handed over.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use smallvec::SmallVec;
+
+use crate::store::merged::Item;
+
+/// Bytes that the keys of a run have in common: the table and the channel, for records of messages.
+const RUN_PREFIX: usize = 9;
+
+/// Bytes of a chunk, unless one record needs more: some tens of messages. The rest of a chunk stays empty if the next record does not
+/// fit, so a batch takes at most twice the memory of its records.
+const CHUNK_BYTES: usize = 32 * 1024;
+
+/// Records by their keys, also deleted ones.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    runs: BTreeMap<u128, SmallVec<[Slot; 1]>>,
+    chunks: Chunks,
+}
+
+impl Records {
+    /// Sets a value; `None` for a deleted record.
+    pub fn insert(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let run = self.runs.entry(run_of(key)).or_default();
+        let slot = self.chunks.add(key, value);
+        match self.chunks.search(run, key) {
+            Ok(place) => run[place] = slot,
+            Err(place) => run.insert(place, slot),
+        }
+    }
+
+    /// What a key was set to, `Some(None)` if it was deleted.
+    pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
+        let run = self.runs.get(&run_of(key))?;
+        let place = self.chunks.search(run, key).ok()?;
+        Some(self.chunks.item(run[place]).1)
+    }
+
+    /// Records with `from <= key < to`; the range must not be inverted.
+    pub fn range<'a>(&'a self, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = Item<'a, [u8]>> {
+        let runs = self.runs.range(run_of(from)..=run_of(to));
+        let slots = runs.flat_map(move |(_, run)| {
+            let place = |key| self.chunks.search(run, key).unwrap_or_else(|place| place);
+            &run[place(from)..place(to)]
+        });
+        slots.map(|slot| self.chunks.item(*slot))
+    }
+
+    /// All records.
+    pub fn iter(&self) -> impl Iterator<Item = Item<'_, [u8]>> {
+        self.runs.values().flatten().map(|slot| self.chunks.item(*slot))
+    }
+
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.runs.values().map(SmallVec::len).sum()
+    }
+}
+
+/// The run of a key. A greater key never has a smaller one.
+fn run_of(key: &[u8]) -> u128 {
+    let (mut number, prefix) = ([0; 16], key.len().min(RUN_PREFIX));
+    number[..prefix].copy_from_slice(&key[..prefix]);
+    u128::from_be_bytes(number)
+}
+
+/// Where a key is, with its value after it.
+#[derive(Debug, Clone, Copy)]
+struct Slot {
+    chunk: u32,
+    at: u32,
+    value_bytes: u32,
+    key_bytes: u16,
+    has_value: bool,
+}
+
+/// Keys and values in the order in which they came, also those that were replaced.
+#[derive(Debug, Default)]
+struct Chunks(Vec<Vec<u8>>);
+
+impl Chunks {
+    fn add(&mut self, key: &[u8], value: Option<&[u8]>) -> Slot {
+        let (has_value, value) = (value.is_some(), value.unwrap_or_default());
+        let bytes = key.len() + value.len();
+        if self
+            .0
+            .last()
+            .is_none_or(|chunk| chunk.len() + bytes > CHUNK_BYTES)
+        {
+            self.0.push(Vec::with_capacity(bytes.max(CHUNK_BYTES)));
+        }
+        let small = |number| u32::try_from(number).expect("invariant: a batch has far less than 4 GiB");
+        let last = self.0.len() - 1;
+        let chunk = &mut self.0[last];
+        let slot = Slot {
+            chunk: small(last),
+            at: small(chunk.len()),
+            value_bytes: small(value.len()),
+            key_bytes: u16::try_from(key.len()).expect("invariant: `apply` has checked the length of keys"),
+            has_value,
+        };
+        chunk.extend_from_slice(key);
+        chunk.extend_from_slice(value);
+        slot
+    }
+
+    fn item(&self, slot: Slot) -> Item<'_, [u8]> {
+        let (key, rest) = self.0[slot.chunk as usize][slot.at as usize..].split_at(slot.key_bytes.into());
+        (key, slot.has_value.then(|| &rest[..slot.value_bytes as usize]))
+    }
+
+    /// The place of a key in a run, or where it would be.
+    fn search(&self, run: &[Slot], key: &[u8]) -> Result<usize, usize> {
+        let compare = |slot: &Slot| self.item(*slot).0.cmp(key);
+        match run.last().map(compare) {
+            None | Some(Ordering::Less) => Err(run.len()),
+            Some(Ordering::Equal) => Ok(run.len() - 1),
+            Some(Ordering::Greater) => run.binary_search_by(compare),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::seq::IndexedRandom as _;
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    /// Keys that are shorter and longer than the prefix of a run, and often differ in trailing zeros alone.
+    fn key(random: &mut StdRng) -> Vec<u8> {
+        let mut key = vec![random.random_range(0..2); *[0, RUN_PREFIX - 1].choose(random).unwrap()];
+        for _ in 0..random.random_range(0..5) {
+            key.push(*[0, 1, 255].choose(random).unwrap());
+        }
+        key
+    }
+
+    fn item<'a>((key, value): (&'a Vec<u8>, &'a Option<Vec<u8>>)) -> Item<'a, [u8]> {
+        (key, value.as_deref())
+    }
+
+    #[test]
+    fn records_answer_as_an_ordered_map_does() {
+        for seed in 0..20 {
+            let random = &mut StdRng::seed_from_u64(seed);
+            let (mut records, mut model) = (Records::default(), BTreeMap::new());
+            for step in 0..=u8::MAX {
+                let bytes = [
+                    None,
+                    Some(0),
+                    Some(7),
+                    Some(CHUNK_BYTES / 3),
+                    Some(CHUNK_BYTES + 1),
+                ];
+                let value = bytes.choose(random).unwrap().map(|bytes| vec![step; bytes]);
+                let changed = key(random);
+                records.insert(&changed, value.as_deref());
+                model.insert(changed, value);
+                let mut ends = [key(random), key(random)];
+                ends.sort();
+                let [from, to] = &ends;
+                let expected = model.range(from.clone()..to.clone()).map(item);
+                assert!(
+                    records.get(to) == model.get(to).map(Option::as_deref),
+                    "seed {seed}"
+                );
+                assert!(records.range(from, to).eq(expected.clone()), "seed {seed}");
+                assert!(records.range(from, to).rev().eq(expected.rev()), "seed {seed}");
+            }
+            assert!(records.iter().eq(model.iter().map(item)), "seed {seed}");
+            assert_eq!(records.count(), model.len(), "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,357 @@
+//! A shard's records as of the last applied entry, for whoever holds the lock of the overlay.
+
+use std::cell::RefCell;
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use throng_state::{View, ViewError};
+
+use crate::state::cache::{Asked, NUMBER, Recent};
+use crate::state::{Live, ShardState};
+use crate::store::keys;
+use crate::store::merged::order;
+use crate::store::record;
+use crate::store::{Limit, Reads, Records, StoreFailure, Table};
+
+/// A shard's records while the overlay's lock is held.
+pub(crate) struct LiveView<'a> {
+    state: &'a ShardState,
+    live: &'a Live,
+    /// A view of the store that was begun under the same hold of the lock; without one each read begins its own.
+    reads: Option<&'a dyn Reads>,
+}
+
+impl<'a> LiveView<'a> {
+    pub fn new(state: &'a ShardState, live: &'a Live) -> Self {
+        Self {
+            state,
+            live,
+            reads: None,
+        }
+    }
+
+    /// The same with all reads in one view of the store.
+    pub fn within(self, reads: &'a dyn Reads) -> Self {
+        Self {
+            reads: Some(reads),
+            ..self
+        }
+    }
+
+    /// The index of the last applied entry; 0 before the first.
+    pub fn index(&self) -> u64 {
+        self.live.applied.log_id.map_or(0, |log_id| log_id.index)
+    }
+
+    fn read<R>(&self, read: impl Fn(&dyn Reads) -> Result<R, StoreFailure>) -> Result<R, ViewError> {
+        let mut found = None;
+        let done = match self.reads {
+            Some(reads) => read(reads).map(|read| found = Some(read)),
+            None => self.state.store.read(&mut |reads| {
+                found = Some(read(reads)?);
+                Ok(())
+            }),
+        };
+        done.map_err(|failure| ViewError(failure.to_string()))?;
+        Ok(found.expect("invariant: a store that reports no failure has done the work"))
+    }
+
+    fn check(&self) -> Result<(), ViewError> {
+        self.state.health.check().map_err(ViewError)
+    }
+
+    fn open(&self, key: &Bytes, record: &Bytes) -> Result<Bytes, ViewError> {
+        record::open(Table::State, key, record)
+            .map_err(|error| ViewError(self.state.health.damaged(&*self.state.store, &error)))
+    }
+
+    /// Stored records of a range, as the state machine sees them.
+    fn stored(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        records: usize,
+        back: bool,
+    ) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        let (shard, generation) = (self.state.shard, self.live.applied.generation);
+        let (from, to) = (
+            keys::state(shard, generation, from),
+            keys::state(shard, generation, to),
+        );
+        let limit = Limit::records(records);
+        let found = self.read(|reads| match back {
+            true => reads.scan_back(Table::State, &from, &to, limit),
+            false => reads.scan(Table::State, &from, &to, limit),
+        })?;
+        found
+            .iter()
+            .map(|(key, record)| Ok((keys::state_inner(key), self.open(key, record)?)))
+            .collect()
+    }
+
+    /// Merges stored and unflushed records; `back` goes from the end.
+    fn merge(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        back: bool,
+    ) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.check()?;
+        if from >= to {
+            return Ok(Vec::new());
+        }
+        let mut unflushed = self.live.overlay.range(from, to, back);
+        let mut newer = unflushed.next();
+        let (mut from, mut to) = (Bytes::copy_from_slice(from), Bytes::copy_from_slice(to));
+        let mut found = Vec::new();
+        let mut stored = VecDeque::new();
+        let mut more = true;
+        while found.len() < limit {
+            if stored.is_empty() && more && from < to {
+                let wanted = limit - found.len();
+                let page = self.stored(&from, &to, wanted, back)?;
+                more = page.len() == wanted;
+                if let Some((last, _)) = page.last() {
+                    if back {
+                        to = last.clone();
+                    } else {
+                        from = keys::successor(last);
+                    }
+                }
+                stored.extend(page);
+            }
+            let order = match (stored.front(), newer) {
+                (None, None) => break,
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some((key, _)), Some((newer, _))) => order(key, newer, back),
+            };
+            if order.is_lt() {
+                found.extend(stored.pop_front());
+                continue;
+            }
+            if order.is_eq() {
+                stored.pop_front();
+            }
+            if let Some((key, Some(value))) = newer {
+                found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+            }
+            newer = unflushed.next();
+        }
+        Ok(found)
+    }
+}
+
+impl View for LiveView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        self.check()?;
+        if let Some(unflushed) = self.live.overlay.get(key) {
+            return Ok(unflushed.map(Bytes::copy_from_slice));
+        }
+        let key = keys::state(self.state.shard, self.live.applied.generation, key);
+        match self.read(|reads| reads.get(Table::State, &key))? {
+            Some(record) => self.open(&key, &record).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.merge(from, to, limit, false)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.merge(from, to, limit, true)
+    }
+}
+
+/// Reads of a store that remember the first failure: a state machine is told its text alone.
+pub(crate) struct NotingReads<'a> {
+    reads: &'a dyn Reads,
+    failure: RefCell<Option<StoreFailure>>,
+}
+
+impl<'a> NotingReads<'a> {
+    pub fn new(reads: &'a dyn Reads) -> Self {
+        Self {
+            reads,
+            failure: RefCell::default(),
+        }
+    }
+
+    /// The first failure.
+    pub fn end(self) -> Result<(), StoreFailure> {
+        self.failure.into_inner().map_or(Ok(()), Err)
+    }
+
+    fn note<R>(&self, read: Result<R, StoreFailure>) -> Result<R, StoreFailure> {
+        if let Err(failure) = &read {
+            self.failure.borrow_mut().get_or_insert_with(|| failure.clone());
+        }
+        read
+    }
+}
+
+impl Reads for NotingReads<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreFailure> {
+        self.note(self.reads.get(table, key))
+    }
+
+    fn scan(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
+        self.note(self.reads.scan(table, from, to, limit))
+    }
+
+    fn scan_back(&self, table: Table, from: &[u8], to: &[u8], limit: Limit) -> Result<Records, StoreFailure> {
+        self.note(self.reads.scan_back(table, from, to, limit))
+    }
+}
+
+/// A view for `apply`, which alone changes the records, and so knows what it has read lately.
+pub(crate) struct ApplyView<'a> {
+    pub view: LiveView<'a>,
+    pub recent: RefCell<&'a mut Recent>,
+}
+
+impl View for ApplyView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        let mut found = None;
+        self.show(key, &mut |value| found = Some(Bytes::copy_from_slice(value)))?;
+        Ok(found)
+    }
+
+    fn show(&self, key: &[u8], to: &mut dyn FnMut(&[u8])) -> Result<(), ViewError> {
+        let known = self.recent.borrow_mut().show(key, |value| value.map(&mut *to));
+        if known.is_none() {
+            let found = self.view.get(key)?;
+            self.recent.borrow_mut().note(key, found.as_deref());
+            found.as_deref().map(to);
+        }
+        Ok(())
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.view.scan(from, to, limit)
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>, ViewError> {
+        self.view.scan_back(from, to, limit)
+    }
+
+    fn get_growing(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        if key.ends_with(&u64::MAX.to_be_bytes()) {
+            // `show_last_numbered` does not see a record with this number.
+            return self.view.get(key);
+        }
+        let prefix = &key[..key.len().saturating_sub(NUMBER)];
+        let is_after = |last: Option<(&[u8], &[u8])>| last.is_none_or(|(last, _)| key > last);
+        let asked = self
+            .recent
+            .borrow_mut()
+            .show_last_if_asked_again(prefix, is_after);
+        let is_new = match asked {
+            Asked::First => false,
+            Asked::Again => {
+                let mut is_new = true;
+                self.show_last_numbered(prefix, &mut |last, _| is_new = key > last)?;
+                is_new
+            }
+            Asked::Known(is_new) => is_new,
+        };
+        match is_new {
+            true => Ok(None),
+            false => self.view.get(key),
+        }
+    }
+
+    fn show_last_numbered(&self, prefix: &[u8], to: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), ViewError> {
+        let known = self.recent.borrow_mut().show_last(prefix, |last| {
+            if let Some((key, value)) = last {
+                to(key, value);
+            }
+        });
+        if known.is_some() {
+            return Ok(());
+        }
+        let mut is_there = false;
+        self.view.show_last_numbered(prefix, &mut |key, value| {
+            is_there = true;
+            self.recent.borrow_mut().note_last(prefix, Some((key, value)));
+            to(key, value);
+        })?;
+        if !is_there {
+            self.recent.borrow_mut().note_last(prefix, None);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use throng_protocol::ids::ShardId;
+    use throng_protocol::placement::Plane;
+
+    use super::*;
+    use crate::SimDisk;
+    use crate::raft::health::Health;
+    use crate::store::spool::Spool;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_key_is_found_whatever_its_number_and_whatever_came_before_it() {
+        let (store, health) = (SimDisk::new(1).store(), Arc::new(Health::default()));
+        let state = ShardState::load(ShardId(1), Plane::Message, store, health, Spool::Memory).unwrap();
+        let (mut live, mut recent) = (state.live.write(), Recent::default());
+        let numbered = |number: u64| Bytes::from([b"key", &number.to_be_bytes()[..]].concat());
+        let value = Bytes::from_static(b"value");
+        let mut numbers: Vec<u64> = vec![5, 9, 7, u64::MAX, 0, 10, u64::MAX - 1, 11];
+        for place in 0..=numbers.len() {
+            let view = ApplyView {
+                view: LiveView::new(&state, &live),
+                recent: RefCell::new(&mut recent),
+            };
+            for (of, number) in numbers.iter().enumerate() {
+                let expected = (of < place).then(|| value.clone());
+                assert_eq!(
+                    view.get_growing(&numbered(*number)).unwrap(),
+                    expected,
+                    "{number} after {place}"
+                );
+            }
+            if let Some(number) = numbers.get(place) {
+                recent.change(&numbered(*number), Some(&value));
+                live.change(&numbered(*number), Some(&value));
+            }
+        }
+        // Nothing is known after a restart.
+        recent.clear();
+        let view = ApplyView {
+            view: LiveView::new(&state, &live),
+            recent: RefCell::new(&mut recent),
+        };
+        for number in numbers.iter().cycle().take(3 * numbers.len()) {
+            assert!(
+                view.get_growing(&numbered(*number)).unwrap().is_some(),
+                "{number} after a restart"
+            );
+        }
+        // The greatest goes first: what is the last one then has to be looked for again.
+        numbers.sort_unstable();
+        while let Some(number) = numbers.pop() {
+            recent.change(&numbered(number), None);
+            live.change(&numbered(number), None);
+            let view = ApplyView {
+                view: LiveView::new(&state, &live),
+                recent: RefCell::new(&mut recent),
+            };
+            assert_eq!(view.get_growing(&numbered(number)).unwrap(), None);
+            for left in &numbers {
+                assert!(
+                    view.get_growing(&numbered(*left)).unwrap().is_some(),
+                    "{left} without {number}"
+                );
+            }
+        }
+    }
+}

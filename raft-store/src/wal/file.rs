@@ -1,0 +1,127 @@
+//! One file of the journal, written past the page cache where the file system allows that.
+//!
+//! Nothing reads a journal while its store is open, and each write is synced at once. So the page cache would only add a copy, and the work
+//! of writing its pages back. Direct IO says nothing of the disk's own cache: the sync is needed all the same.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+
+use throng_planted::planted;
+
+use super::record::ALIGNED;
+
+/// By how much a file grows at least: only the first turn of a file has syncs that take longer.
+const GROWTH: usize = 1024 * 1024;
+
+#[derive(Debug)]
+pub(super) struct JournalFile {
+    file: File,
+    length: usize,
+    is_direct: bool,
+    /// Has room for a write at an address that direct IO takes.
+    buffer: Vec<u8>,
+}
+
+impl JournalFile {
+    pub fn new(file: File) -> io::Result<Self> {
+        Ok(Self {
+            length: file.metadata()?.len() as usize,
+            is_direct: set_direct(&file, true).is_ok(),
+            file,
+            buffer: Vec::new(),
+        })
+    }
+
+    /// Writes bytes, which are durable when this returns.
+    pub fn write(&mut self, bytes: &[u8], at: usize) -> io::Result<()> {
+        let mut end = at + bytes.len();
+        if end > self.length {
+            end = end.next_multiple_of(GROWTH);
+            self.length = end;
+        }
+        let padded = aligned(&mut self.buffer, end - at);
+        let (front, rest) = padded.split_at_mut(bytes.len());
+        front.copy_from_slice(bytes);
+        rest.fill(0);
+        match self.file.write_all_at(padded, at as u64) {
+            // The file system has larger blocks, or has cut the write short inside of one.
+            Err(error) if self.is_direct && error.kind() == io::ErrorKind::InvalidInput => {
+                tracing::info!(%error, "direct IO is refused: the journal goes through the page cache");
+                set_direct(&self.file, false)?;
+                self.is_direct = false;
+                self.file.write_all_at(padded, at as u64)?;
+            }
+            written => written?,
+        }
+        if !planted!("no_sync") {
+            self.file.sync_data()?;
+        }
+        Ok(())
+    }
+}
+
+/// So many bytes of a buffer, at an address that is a multiple of [`ALIGNED`].
+fn aligned(buffer: &mut Vec<u8>, bytes: usize) -> &mut [u8] {
+    buffer.resize(buffer.len().max(bytes + ALIGNED), 0);
+    let address = buffer.as_ptr().addr();
+    &mut buffer[address.next_multiple_of(ALIGNED) - address..][..bytes]
+}
+
+#[cfg(target_os = "linux")]
+fn set_direct(file: &File, direct: bool) -> io::Result<()> {
+    use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+
+    let mut flags = fcntl_getfl(file)?;
+    flags.set(OFlags::DIRECT, direct);
+    Ok(fcntl_setfl(file, flags)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn set_direct(_: &File, _: bool) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What a new file holds after these writes, and whether they have left it as direct as it was.
+    fn after(writes: &[(&[u8], usize)]) -> (Vec<u8>, bool) {
+        let named = tempfile::NamedTempFile::new().unwrap();
+        let mut file = JournalFile::new(named.reopen().unwrap()).unwrap();
+        let was_direct = file.is_direct;
+        for (bytes, at) in writes {
+            file.write(bytes, *at).unwrap();
+        }
+        (std::fs::read(named.path()).unwrap(), file.is_direct == was_direct)
+    }
+
+    #[test]
+    fn a_file_grows_by_zeros_and_a_write_inside_of_it_leaves_the_rest() {
+        let (found, is_as_direct) =
+            after(&[(&vec![1; GROWTH], 0), (&[2; ALIGNED], GROWTH), (&[3; ALIGNED], 0)]);
+        let rest = GROWTH - ALIGNED;
+        let expected = [vec![3; ALIGNED], vec![1; rest], vec![2; ALIGNED], vec![0; rest]];
+        assert!(found == expected.concat());
+        assert!(is_as_direct);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_file_is_direct_where_it_can_be_opened_so() {
+        use rustix::fs::{Mode, OFlags, fcntl_getfl, open};
+
+        let named = tempfile::NamedTempFile::new().unwrap();
+        let file = JournalFile::new(named.reopen().unwrap()).unwrap();
+        let can = open(named.path(), OFlags::DIRECT, Mode::empty()).is_ok();
+        assert_eq!(fcntl_getfl(&file.file).unwrap().contains(OFlags::DIRECT), can);
+    }
+
+    #[test]
+    fn a_write_that_direct_io_refuses_goes_through_the_page_cache() {
+        let (found, _) = after(&[(&[1; ALIGNED], 0), (&[2; 3], 1), (&[3; ALIGNED], ALIGNED)]);
+        assert_eq!(found[..5], [1, 2, 2, 2, 1]);
+        assert_eq!(found[ALIGNED - 1..][..2], [1, 3]);
+    }
+}
