@@ -4,8 +4,10 @@
 mod audit;
 mod changes;
 mod chaos;
+mod error;
 mod fences;
 mod gate;
+mod host;
 mod kicks;
 mod members;
 mod observers;
@@ -15,60 +17,40 @@ mod record;
 mod report;
 mod senders;
 mod stage;
-mod system;
+
 mod trace;
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use throng_client::{Client, GroupId};
+use throng_client::{Client, GroupId, State};
 use tokio::task::JoinSet;
 
 use self::audit::{ChannelTruth, Verdict, Watched};
+pub use self::error::Error;
+pub use self::host::{Fenced, Host, Login, Node};
 use self::members::{Given, Member};
 use self::observers::Seen;
 use self::outsiders::{Outsider, Outsiders};
 use self::readers::scene::Scene;
 use self::record::Record;
 pub use self::record::{as_text, hash};
-use self::report::{KickReport, Percentiles, Report};
+pub use self::report::Report;
+use self::report::{KickReport, Percentiles};
 use self::stage::{Setting, Stage};
-use self::system::System;
-use self::trace::Trace;
-use super::admin::Admin;
-use super::cluster_file::ClusterFile;
-use super::failure::{Exit, Failure};
-use super::sdk::{self, Sdk};
-use super::waiting;
+pub use self::trace::{Line, Trace};
 
 /// Clients that connect or ask at once while the stage is set.
 const SETTING_AT_ONCE: usize = 64;
 
-/// The arguments of `throng replay`.
+/// The workload and the faults of a replay, as flags of `throng replay`.
 #[derive(Debug, Clone, clap::Args)]
-pub struct ReplayArgs {
-    /// The trace: JSON lines, gzip or plain
-    trace: PathBuf,
-    /// Folder of a running cluster
-    #[arg(long, conflicts_with = "embedded", required_unless_present = "embedded")]
-    cluster: Option<PathBuf>,
-    /// Start a system for this replay, and stop it afterwards
-    #[arg(long)]
-    embedded: bool,
-    /// Edges of an embedded system
-    #[arg(long, default_value_t = 2, requires = "embedded", value_parser = clap::value_parser!(u8).range(1..=16))]
-    edges: u8,
-    /// Relays of an embedded system; this version runs none
-    #[arg(long, default_value_t = 0, requires = "embedded", value_parser = clap::value_parser!(u8).range(0..=0))]
-    relays: u8,
-    /// Play only so many messages
-    #[arg(long)]
-    limit: Option<usize>,
+pub struct Options {
     /// Messages a second, or max
     #[arg(long, default_value = "max", value_parser = rate)]
     rate: Rate,
@@ -86,7 +68,7 @@ pub struct ReplayArgs {
     record: Option<PathBuf>,
     /// How long one send, or the last deliveries, may take: 120s, 2m, 1500ms
     #[arg(long, default_value = "120s", value_parser = duration)]
-    patience: Duration,
+    pub patience: Duration,
     /// Faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill
     #[arg(long, value_name = "KIND=COUNT")]
     chaos: Vec<chaos::Order>,
@@ -99,12 +81,6 @@ pub struct ReplayArgs {
     /// Add private, targeted, uncounted and hidden messages, retention, leaving and coming back, and check what is unread
     #[arg(long)]
     unread_cases: bool,
-    /// The group to play into
-    #[arg(long, default_value = "community")]
-    group: String,
-    /// One JSON object on stdout
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -140,62 +116,64 @@ fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Plays, audits, reports.
-pub async fn run(args: ReplayArgs) -> Result<Exit, Failure> {
-    let began = Instant::now();
-    let trace = Trace::read(&args.trace, args.limit)?;
-    let plan = chaos::Plan::new(&args.chaos, trace.lines.len(), args.seed)?;
-    if plan.strikes_programs() && args.outsiders.is_empty() {
-        let what = "there is no program to strike";
-        return Err(Failure::usage(what, "--chaos", "name one with --observer"));
-    }
-    if args.kicks > 0 && trace.users().len() < 2 {
-        let what = "there is nobody to kick: the founder of the group is the only user";
-        return Err(Failure::usage(what, "--kicks", "give a trace with more users"));
-    }
-    let scene = Scene::new(args.unread_cases.then_some(args.seed), &trace.channels())?;
-    let system = match &args.cluster {
-        Some(dir) => System::Running(dir.clone()),
-        None => System::embedded(args.edges).await?,
-    };
-    let outcome = match ClusterFile::read(system.dir()) {
-        Ok(file) => {
-            waiting::or_say_why(&file, play(&args, trace, plan, scene, system.dir().to_owned())).await
-        }
-        Err(failure) => Err(failure),
-    };
-    system.stop().await;
-    let mut report = outcome?;
-    report.wall_s = began.elapsed().as_secs_f64();
-    report.print(args.json);
-    Ok(report.exit())
-}
-
-async fn play(
-    args: &ReplayArgs,
+/// A replay whose options fit its trace, ready to run.
+#[derive(Debug)]
+pub struct Replay {
+    options: Options,
     trace: Trace,
     plan: chaos::Plan,
     scene: Scene,
-    dir: PathBuf,
-) -> Result<Report, Failure> {
-    let file = ClusterFile::read(&dir)?;
-    let sdk = Arc::new(Sdk::new(&file, args.patience)?);
+}
+
+impl Replay {
+    /// Checks the options against the trace and schedules the faults. Needs no cluster, so a usage error is reported before one starts.
+    pub fn new(options: Options, trace: Trace) -> Result<Self, Error> {
+        let plan = chaos::Plan::new(&options.chaos, trace.lines.len(), options.seed)?;
+        if plan.strikes_programs() && options.outsiders.is_empty() {
+            let what = "there is no program to strike";
+            return Err(Error::usage(what, "--chaos", "name one with --observer"));
+        }
+        if options.kicks > 0 && trace.users().len() < 2 {
+            let what = "there is nobody to kick: the founder of the group is the only user";
+            return Err(Error::usage(what, "--kicks", "give a trace with more users"));
+        }
+        let scene = Scene::new(options.unread_cases.then_some(options.seed), &trace.channels())?;
+        Ok(Self {
+            options,
+            trace,
+            plan,
+            scene,
+        })
+    }
+
+    /// Replays the trace into `group` and audits the result. The caller fills in [`Report::wall_s`].
+    pub async fn run(self, host: Arc<dyn Host>, group: GroupId) -> Result<Report, Error> {
+        play(&self.options, self.trace, self.plan, self.scene, host, group).await
+    }
+}
+
+async fn play(
+    args: &Options,
+    trace: Trace,
+    plan: chaos::Plan,
+    scene: Scene,
+    host: Arc<dyn Host>,
+    group: GroupId,
+) -> Result<Report, Error> {
     let record = args.record.as_deref().map(Record::create).transpose()?;
     let record = record.map(Arc::new);
     let habits = observers::habits(args.observers, trace.lines.len(), args.seed);
     let names: Vec<String> = (1..=args.observers).map(|n| format!("observer-{n:03}")).collect();
-    let group = sdk::group(&args.group)?;
+
     let kick_places = kicks::places(args.kicks, trace.lines.len(), args.seed);
     let outsiders = outsiders::all(&args.outsiders);
     let watchers = names.iter().chain(outsiders.iter().map(|one| &one.name));
     let watchers: Vec<String> = watchers.cloned().collect();
-    let cast = set(&sdk, &trace, &group, &watchers, args).await?;
+    let cast = set(&*host, &trace, &group, &watchers, args).await?;
     let gate = gate::Gate::new(plan.places().first().copied(), trace.lines.len());
     let kick_gate = gate::Gate::new(kick_places.first().copied(), trace.lines.len());
     let setting = Setting {
-        dir,
-        admin: Admin::connect(&file).await?,
-        app: file.app_id.clone(),
+        host,
         trace,
         group,
         patience: args.patience,
@@ -210,9 +188,9 @@ async fn play(
     if stage.changes.any() {
         changes::let_mention(&stage).await?;
     }
-    let mut watching = watch(&stage, &sdk, &names, &habits, record.as_ref(), outsiders).await?;
+    let mut watching = watch(&stage, &names, &habits, record.as_ref(), outsiders).await?;
     let members = watch_members(&stage, record.as_ref()).await?;
-    let readers = readers::start(&stage, &sdk, args.embedded, args.seed).await?;
+    let readers = readers::start(&stage, args.seed).await?;
     let faults = tokio::spawn(chaos::run(stage.clone(), plan, args.seed));
     let kicking = kicks::run(
         stage.clone(),
@@ -237,7 +215,7 @@ async fn play(
     if let Some(record) = &record {
         record.finish()?;
     }
-    let mut report = summary(args, &stage, &seen, &given, &ack_times);
+    let mut report = summary(&stage, &seen, &given, &ack_times);
     if let Some(readers) = readers {
         report.unread = Some(readers.judged(&stage).await?);
     }
@@ -251,11 +229,19 @@ async fn play(
 
 /// Closes all clients that have sent; gives how often they came back to their sessions.
 async fn close(stage: &Stage) -> u64 {
-    let resumes = stage.clients().map(sdk::resumes).sum();
+    let resumes = stage.clients().map(resumes).sum();
     stream::iter(stage.clients())
         .for_each_concurrent(SETTING_AT_ONCE, Client::close)
         .await;
     resumes
+}
+
+/// How often a client came back to its session.
+fn resumes(client: &Client) -> u64 {
+    match &*client.state().borrow() {
+        State::Open { connection, .. } => u64::from(connection.saturating_sub(1)),
+        State::Connecting { .. } | State::Closed(_) => 0,
+    }
 }
 
 /// Who plays.
@@ -267,26 +253,27 @@ struct Cast {
 
 /// Connects everybody, makes the group and its channels, and makes everybody a member.
 async fn set(
-    sdk: &Sdk,
+    host: &dyn Host,
     trace: &Trace,
     group: &GroupId,
     observers: &[String],
-    args: &ReplayArgs,
-) -> Result<Cast, Failure> {
+    args: &Options,
+) -> Result<Cast, Error> {
     let mut users = trace.users();
     // A trace has a message at least.
     let founder = users.keys().next().cloned().unwrap_or_default();
     let chosen = kicks::members(&users, &founder, args.kicks, args.seed);
     users.retain(|user, _| !chosen.contains(user));
-    let connect = |user: String| async move { Ok((user.clone(), sdk.connect(&user, "replay").await?)) };
+    let connect = |user: String| async move { Ok((user.clone(), host.connect(&user, "replay").await?)) };
     let clients: BTreeMap<String, Client> = stream::iter(users.into_keys())
         .map(connect)
         .buffer_unordered(SETTING_AT_ONCE)
         .try_collect()
         .await?;
     let founder = &clients[&founder];
-    let refused = |what: &str, error: &throng_client::RequestError| sdk::refused(what, group.as_str(), error);
-    sdk::found(founder, group).await?;
+    let refused =
+        |what: &str, error: &throng_client::RequestError| Error::refused(what, group.as_str(), error);
+    host.create_or_join(founder, group).await?;
     for channel in trace.channels() {
         founder
             .create_channel(group, &channel)
@@ -301,12 +288,12 @@ async fn set(
         .map_err(|error| refused("a user cannot join", &error))?;
     let member = |user: String| async move {
         let devices = [
-            sdk.connect_at(0, &user, "device-1").await?,
-            sdk.connect_at(1, &user, "device-2").await?,
+            host.connect_at(0, &user, "device-1").await?,
+            host.connect_at(1, &user, "device-2").await?,
         ];
         let joined = devices[0].join(group).await;
         joined.map_err(|error| refused("a user cannot join", &error))?;
-        Ok::<_, Failure>((user.clone(), Arc::new(Member::new(user, devices))))
+        Ok::<_, Error>((user.clone(), Arc::new(Member::new(user, devices))))
     };
     let members: BTreeMap<String, Arc<Member>> = stream::iter(chosen)
         .map(member)
@@ -316,7 +303,7 @@ async fn set(
     let enrol = |user: &String| {
         let user = user.clone();
         async move {
-            let client = sdk.connect(&user, "enrolment").await?;
+            let client = host.connect(&user, "enrolment").await?;
             let joined = client.join(group).await;
             client.close().await;
             joined.map_err(|error| refused("an observer cannot join", &error))
@@ -337,23 +324,21 @@ async fn set(
 /// Starts the observers and waits until those that are there from the start have subscribed.
 async fn watch(
     stage: &Arc<Stage>,
-    sdk: &Arc<Sdk>,
+
     names: &[String],
     habits: &[observers::Habit],
     record: Option<&Arc<Record>>,
     outsiders: Vec<Outsider>,
-) -> Result<JoinSet<Result<Seen, Failure>>, Failure> {
+) -> Result<JoinSet<Result<Seen, Error>>, Error> {
     let place_of = stage.trace.place_of();
     let mut watching = JoinSet::new();
     let mut joins = Vec::new();
     for (name, habit) in names.iter().zip(habits) {
         let (joined, has_joined) = tokio::sync::oneshot::channel();
         joins.push(has_joined);
-        let (stage, sdk, place_of) = (stage.clone(), sdk.clone(), place_of.clone());
+        let (stage, place_of) = (stage.clone(), place_of.clone());
         let (name, habit, record) = (name.clone(), *habit, record.cloned());
-        watching.spawn(observers::watch(
-            stage, sdk, name, habit, record, place_of, joined,
-        ));
+        watching.spawn(observers::watch(stage, name, habit, record, place_of, joined));
     }
     for outsider in outsiders {
         let (joined, has_joined) = tokio::sync::oneshot::channel();
@@ -373,10 +358,10 @@ async fn watch(
 }
 
 /// The members' devices at work.
-struct Watchers(Vec<(String, tokio::task::JoinHandle<Result<Given, Failure>>)>);
+struct Watchers(Vec<(String, tokio::task::JoinHandle<Result<Given, Error>>)>);
 
 /// Starts the members' devices and waits until all have subscribed.
-async fn watch_members(stage: &Arc<Stage>, record: Option<&Arc<Record>>) -> Result<Watchers, Failure> {
+async fn watch_members(stage: &Arc<Stage>, record: Option<&Arc<Record>>) -> Result<Watchers, Error> {
     let place_of = stage.trace.place_of();
     let mut tasks = Vec::new();
     for member in stage.members.values() {
@@ -393,14 +378,14 @@ async fn watch_members(stage: &Arc<Stage>, record: Option<&Arc<Record>>) -> Resu
             task.await.map_err(|error| died(&error))??;
         }
         let what = "the devices of members could not subscribe in time";
-        return Err(Failure::new(what, "replay", "look into the edges' logs"));
+        return Err(Error::new(what, "replay", "look into the edges' logs"));
     }
     Ok(Watchers(tasks))
 }
 
 impl Watchers {
     /// What each member's devices were given.
-    async fn finish(self) -> Result<BTreeMap<String, Vec<Given>>, Failure> {
+    async fn finish(self) -> Result<BTreeMap<String, Vec<Given>>, Error> {
         let mut given: BTreeMap<String, Vec<Given>> = BTreeMap::new();
         for (user, task) in self.0 {
             let one = task.await.map_err(|error| died(&error))??;
@@ -412,15 +397,15 @@ impl Watchers {
 
 /// The verdict over all kicks, against the fences that the committed logs have.
 async fn judge_kicks(
-    args: &ReplayArgs,
+    args: &Options,
     stage: &Stage,
     kicked: &kicks::Outcome,
     given: &BTreeMap<String, Vec<Given>>,
-) -> Result<KickReport, Failure> {
+) -> Result<KickReport, Error> {
     let places = kicks::exported(stage).await?;
     let mut violations = 0;
     for (user, kicks) in &kicked.kicks {
-        let of = |(_, line): &(usize, &trace::Line)| line.u == *user;
+        let of = |(_, line): &(usize, &Line)| line.u == *user;
         let messages = stage.trace.lines.iter().enumerate().filter(of);
         let stored = messages.filter_map(|(place, line)| {
             Some(fences::Stored {
@@ -444,7 +429,6 @@ async fn judge_kicks(
 }
 
 fn summary(
-    args: &ReplayArgs,
     stage: &Stage,
     seen: &[Seen],
     given: &BTreeMap<String, Vec<Given>>,
@@ -481,7 +465,7 @@ fn summary(
         .filter(|place| stage.ack(*place).is_some())
         .count() as u64;
     let mut report = Report {
-        group: args.group.clone(),
+        group: stage.group.to_string(),
         sent: stage.trace.lines.len() as u64,
         acked,
         ack_ms: Percentiles::of(ack_times),
@@ -505,8 +489,8 @@ fn summary(
     report
 }
 
-fn died(error: &tokio::task::JoinError) -> Failure {
-    Failure::new(
+fn died(error: &tokio::task::JoinError) -> Error {
+    Error::new(
         format!("a part of the replay died: {error}"),
         "replay",
         "report it with the lines above",

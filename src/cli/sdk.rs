@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use throng_client::{
     ChannelId, Client, ClientConfig, ClientEndpoint, CloseReason, Code, ConnectError, DeviceId, GroupId,
-    State, StaticToken, TokenError, TokenSource, Trust, UserId, token_fn,
+    StaticToken, TokenError, TokenSource, Trust, UserId, token_fn,
 };
 
 use super::cluster_file::{CA_CERT_SOURCE, ClusterFile, app_id};
@@ -164,14 +164,6 @@ pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
         .join(group)
         .await
         .map_err(|error| refused("the group cannot be joined", group.as_str(), &error))
-}
-
-/// How often a client came back to its session.
-pub fn resumes(client: &Client) -> u64 {
-    match &*client.state().borrow() {
-        State::Open { connection, .. } => u64::from(connection.saturating_sub(1)),
-        State::Connecting { .. } | State::Closed(_) => 0,
-    }
 }
 
 /// A user by the name somebody typed.

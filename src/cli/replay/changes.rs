@@ -24,8 +24,7 @@ use super::observers::Seen;
 use super::readers;
 use super::readers::recount::{Audience, Mentioned, Said};
 use super::stage::Stage;
-use crate::cli::failure::Failure;
-use crate::cli::sdk;
+use crate::cli::replay::Error;
 
 /// Ids of changes: above those of messages, which are numbers of lines.
 const FIRST_ID: u64 = 1 << 40;
@@ -274,7 +273,7 @@ impl Changes {
     }
 
     /// After the message at a place: maybe changes an earlier one of its channel.
-    pub async fn behind(&self, stage: &Stage, founder: &Client, place: usize) -> Result<(), Failure> {
+    pub async fn behind(&self, stage: &Stage, founder: &Client, place: usize) -> Result<(), Error> {
         // By place, so that what is changed does not depend on who comes first.
         let mut random = random_at(self.seed ^ 0xc4a6_0000, place);
         if !random.random_bool(self.chance) {
@@ -313,7 +312,7 @@ impl Changes {
         place: usize,
         target: usize,
         ack: Acked,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let (channel, of) = (&stage.trace.lines[place].ch, &stage.trace.lines[target].ch);
         self.counts.lock().asked += 1;
         let (id, at) = (FIRST_ID + place as u64, position(ack.epoch, ack.seq));
@@ -357,7 +356,7 @@ impl Changes {
         epoch: u32,
         target: u64,
         deed: Deed,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let channel = &stage.trace.lines[place].ch;
         self.counts.lock().asked += 1;
         let position = position(epoch, target);
@@ -568,11 +567,10 @@ fn quoted(stage: &Stage, place: usize) -> Option<(usize, Acked)> {
 }
 
 /// Lets every member mention more than single users, and makes the role that is mentioned.
-pub async fn let_mention(stage: &Stage) -> Result<(), Failure> {
+pub async fn let_mention(stage: &Stage) -> Result<(), Error> {
     let everyone = Permissions::EVERYONE.with(Permissions::MENTION_ALL);
     for (role, permissions) in [("everyone", everyone), (ROLE, Permissions::NONE)] {
-        let group = stage.group.as_str();
-        stage.admin.put_role(&stage.app, group, role, permissions).await?;
+        stage.host.put_role(&stage.group, role, permissions).await?;
     }
     Ok(())
 }
@@ -667,11 +665,11 @@ pub async fn refresh(
     channel: &ChannelId,
     timeline: &mut Timeline,
     head: u64,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let refreshed = client.refresh(&stage.group, channel, timeline, throng_client::Seq(head));
     refreshed
         .await
-        .map_err(|error| sdk::refused("changes cannot be read", channel.as_str(), &error))
+        .map_err(|error| Error::refused("changes cannot be read", channel.as_str(), &error))
 }
 
 #[cfg(test)]

@@ -23,9 +23,7 @@ use tokio::time::Instant;
 use super::outsiders::Fault;
 use super::report::Chaos;
 use super::stage::Stage;
-use crate::cli::admin::Admin;
-use crate::cli::cluster_file::{ClusterFile, NodeRecord};
-use crate::cli::failure::Failure;
+use crate::cli::replay::{Error, Host, Node};
 
 /// Between two looks at a system that is not whole yet; a restart takes seconds.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
@@ -126,11 +124,11 @@ pub struct Plan {
 
 impl Plan {
     /// Chooses places between 5 % and 95 % of the trace. Refuses a trace in which some fault would find nothing to strike.
-    pub fn new(orders: &[Order], messages: usize, seed: u64) -> Result<Self, Failure> {
+    pub fn new(orders: &[Order], messages: usize, seed: u64) -> Result<Self, Error> {
         let count: u64 = orders.iter().map(|order| order.count).sum();
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         if count > messages {
-            return Err(Failure::usage(
+            return Err(Error::usage(
                 format!(
                     "{messages} messages are too few for {count} faults, each of which must find one in flight"
                 ),
@@ -170,7 +168,7 @@ impl Plan {
 }
 
 /// Does what the plan says; ends when all is done or the replay is over.
-pub async fn run(stage: Arc<Stage>, plan: Plan, seed: u64) -> Result<BTreeMap<String, Chaos>, Failure> {
+pub async fn run(stage: Arc<Stage>, plan: Plan, seed: u64) -> Result<BTreeMap<String, Chaos>, Error> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x00fa_0175);
     let mut results: BTreeMap<Kind, Chaos> = plan
         .asked
@@ -228,7 +226,7 @@ async fn hit(
     kind: Kind,
     kept: usize,
     random: &mut StdRng,
-) -> Result<Option<Vec<usize>>, Failure> {
+) -> Result<Option<Vec<usize>>, Error> {
     let deadline = Instant::now() + stage.patience;
     let mut started = stage.started();
     while Instant::now() < deadline {
@@ -250,28 +248,24 @@ async fn hit(
 }
 
 /// One fault; `false` if there was nothing to hit.
-async fn strike(stage: &Stage, kind: Kind, random: &mut StdRng) -> Result<bool, Failure> {
+async fn strike(stage: &Stage, kind: Kind, random: &mut StdRng) -> Result<bool, Error> {
     match kind {
         Kind::LeaderKill => {
-            let file = ClusterFile::read(&stage.dir)?;
-            let Some(leader) = a_leader(&file, &stage.admin, random).await else {
+            let nodes = stage.host.nodes()?;
+            let Some(leader) = a_leader(&nodes, &*stage.host, random).await else {
                 return Ok(false);
             };
             kill(&[&leader])
         }
         Kind::EdgeKill => {
-            let file = ClusterFile::read(&stage.dir)?;
-            let edges: Vec<&NodeRecord> = file
-                .nodes
-                .iter()
-                .filter(|node| node.core_id().is_none())
-                .collect();
+            let nodes = stage.host.nodes()?;
+            let edges: Vec<&Node> = nodes.iter().filter(|node| node.core.is_none()).collect();
             edges.choose(random).map_or(Ok(false), |edge| kill(&[*edge]))
         }
         Kind::CoreRestart => {
             // Every core node holds a replica of every shard while there are three of them.
-            let file = ClusterFile::read(&stage.dir)?;
-            let cores: Vec<&NodeRecord> = file.cores().map(|(_, node)| node).collect();
+            let nodes = stage.host.nodes()?;
+            let cores: Vec<&Node> = nodes.iter().filter(|node| node.core.is_some()).collect();
             kill(&cores)
         }
         Kind::ClientDrop => match stage.sender_in_flight(random) {
@@ -295,9 +289,9 @@ async fn strike(stage: &Stage, kind: Kind, random: &mut StdRng) -> Result<bool, 
 }
 
 /// The node that leads one of the message shards.
-async fn a_leader(file: &ClusterFile, admin: &Admin, random: &mut StdRng) -> Option<NodeRecord> {
-    for (id, _) in file.cores() {
-        let Ok(status) = admin.status(NodeId(id)).await else {
+async fn a_leader(nodes: &[Node], host: &dyn Host, random: &mut StdRng) -> Option<Node> {
+    for id in nodes.iter().filter_map(|node| node.core) {
+        let Some(status) = host.status(id).await else {
             continue;
         };
         let leaders: Vec<NodeId> = status
@@ -307,21 +301,18 @@ async fn a_leader(file: &ClusterFile, admin: &Admin, random: &mut StdRng) -> Opt
             .filter_map(|shard| shard.leader)
             .collect();
         let leader = leaders.choose(random)?;
-        return file
-            .cores()
-            .find(|(id, _)| *id == leader.0)
-            .map(|(_, node)| node.clone());
+        return nodes.iter().find(|node| node.core == Some(*leader)).cloned();
     }
     None
 }
 
-fn kill(nodes: &[&NodeRecord]) -> Result<bool, Failure> {
+fn kill(nodes: &[&Node]) -> Result<bool, Error> {
     for node in nodes {
         let pid = node
             .pid
             .and_then(|pid| Pid::from_raw(pid as i32))
             .ok_or_else(|| {
-                Failure::new(
+                Error::new(
                     format!(
                         "{} was not started by `throng up`, so it cannot be killed and started again",
                         node.id
@@ -331,7 +322,7 @@ fn kill(nodes: &[&NodeRecord]) -> Result<bool, Failure> {
                 )
             })?;
         kill_process(pid, Signal::KILL).map_err(|error| {
-            Failure::new(
+            Error::new(
                 format!("{} cannot be killed: {error}", node.id),
                 format!("pid {}", pid.as_raw_nonzero()),
                 "try again",
@@ -342,16 +333,16 @@ fn kill(nodes: &[&NodeRecord]) -> Result<bool, Failure> {
 }
 
 /// Waits until every process answers and every shard has a leader.
-async fn whole(stage: &Stage) -> Result<(), Failure> {
+async fn whole(stage: &Stage) -> Result<(), Error> {
     let deadline = Instant::now() + stage.patience;
     loop {
-        let file = ClusterFile::read(&stage.dir)?;
-        match not_ready(&file).await {
+        let nodes = stage.host.nodes()?;
+        match not_ready(&nodes).await {
             None => return Ok(()),
             Some(node) if Instant::now() > deadline => {
-                return Err(Failure::new(
+                return Err(Error::new(
                     format!("{node} was not ready again within {} s", stage.patience.as_secs()),
-                    stage.dir.join("logs").display().to_string(),
+                    stage.host.log_dir().display().to_string(),
                     "look into its log",
                 ));
             }
@@ -360,8 +351,8 @@ async fn whole(stage: &Stage) -> Result<(), Failure> {
     }
 }
 
-async fn not_ready(file: &ClusterFile) -> Option<String> {
-    for node in &file.nodes {
+async fn not_ready(nodes: &[Node]) -> Option<String> {
+    for node in nodes {
         let Some(observe) = &node.observe else { continue };
         let asked = async {
             let mut stream = TcpStream::connect(observe.as_str()).await?;
@@ -418,7 +409,7 @@ mod tests {
         let plan = |seed| Plan::new(&orders, 10_000, seed).expect("long enough");
         assert_ne!(plan(7), plan(8));
         let plan = plan(7);
-        assert_eq!(Ok(&plan), Plan::new(&orders, 10_000, 7).as_ref());
+        assert_eq!(plan, Plan::new(&orders, 10_000, 7).expect("long enough"));
         assert_eq!(plan.faults.len(), 100);
         assert!(plan.places().iter().all(|place| (500..9_500).contains(place)));
         assert!(plan.places().is_sorted());
@@ -434,7 +425,9 @@ mod tests {
         };
         let refused = Plan::new(&order(11), 10, 1).expect_err("refused");
         assert!(
-            refused.what.starts_with("10 messages are too few for 11 faults"),
+            refused
+                .to_string()
+                .starts_with("10 messages are too few for 11 faults"),
             "{refused}"
         );
         for messages in [1, 2, 10, 19, 20, 21, 100, 1_000] {

@@ -20,8 +20,7 @@ use super::fences::Kick;
 use super::members::Member;
 use super::record::{KickLine, Record, now_us};
 use super::stage::Stage;
-use crate::cli::failure::Failure;
-use crate::cli::sdk;
+use crate::cli::replay::Error;
 
 /// Members who are kicked in turn. Each has two devices that watch every channel, so that more would
 /// measure fan-out instead of fences.
@@ -83,10 +82,10 @@ pub async fn run(
     places: Vec<usize>,
     seed: u64,
     record: Option<Arc<Record>>,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, Error> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0ff0_0ff0);
     let room = Arc::new(Semaphore::new(AT_ONCE));
-    let mut under_way: JoinSet<Result<Done, Failure>> = JoinSet::new();
+    let mut under_way: JoinSet<Result<Done, Error>> = JoinSet::new();
     let mut outcome = Outcome::default();
     for place in places {
         stage.kick_gate.open_past(place, 0);
@@ -142,8 +141,8 @@ struct Done {
 }
 
 impl Outcome {
-    fn take(&mut self, done: Result<Result<Done, Failure>, tokio::task::JoinError>) -> Result<(), Failure> {
-        let died = |error| Failure::new(format!("a kick died: {error}"), "replay", "report it");
+    fn take(&mut self, done: Result<Result<Done, Error>, tokio::task::JoinError>) -> Result<(), Error> {
+        let died = |error| Error::new(format!("a kick died: {error}"), "replay", "report it");
         let done = done.map_err(died)??;
         self.inflight += u64::from(done.inflight);
         self.pending += u64::from(done.pending);
@@ -166,11 +165,11 @@ async fn kick(
     founder: &Client,
     member: &Arc<Member>,
     record: Option<&Record>,
-) -> Result<Done, Failure> {
-    let refused = |what: &str, error: &RequestError| sdk::refused(what, &member.user, error);
+) -> Result<Done, Error> {
+    let refused = |what: &str, error: &RequestError| Error::refused(what, &member.user, error);
     member.standing().await;
     let user = UserId::new(&member.user).map_err(|error| {
-        Failure::usage(
+        Error::usage(
             error.to_string(),
             member.user.clone(),
             "give a trace with names that are valid",
@@ -182,11 +181,8 @@ async fn kick(
         Ok(fenced) => (fenced.version, fenced.pending.is_empty()),
         // The group is older than this replay and another user's: its operator kicks.
         Err(error) if error.code == Some(Code::Forbidden) => {
-            let fenced = stage
-                .admin
-                .kick(&stage.app, stage.group.as_str(), &member.user)
-                .await?;
-            (fenced.version, fenced.pending.is_empty())
+            let fenced = stage.host.kick(&stage.group, &member.user).await?;
+            (fenced.version, fenced.is_complete)
         }
         Err(error) => return Err(refused("a member cannot be kicked", &error)),
     };
@@ -199,7 +195,7 @@ async fn kick(
         let _ = tokio::time::timeout(BEHIND_WAIT, answered.wait_for(|answered| *answered >= enough)).await;
     };
     if tokio::time::timeout(stage.patience, out).await.is_err() {
-        return Err(Failure::new(
+        return Err(Error::new(
             format!("{} was kicked, and its devices were not told", member.user),
             "replay",
             "look into the edges' logs",
@@ -237,17 +233,14 @@ async fn kick(
 }
 
 /// The places of all fences, as the committed logs have them.
-pub async fn exported(stage: &Stage) -> Result<super::fences::Places, Failure> {
+pub async fn exported(stage: &Stage) -> Result<super::fences::Places, Error> {
     let read = |channel: ChannelId| async move {
-        let fences = stage
-            .admin
-            .fences(&stage.app, stage.group.as_str(), channel.as_str())
-            .await?;
+        let fences = stage.host.fences(&stage.group, &channel).await?;
         let places = fences
             .into_iter()
             .map(|fence| (fence.version, fence.after.0))
             .collect();
-        Ok::<_, Failure>((channel, places))
+        Ok::<_, Error>((channel, places))
     };
     let mut all = stream::iter(stage.trace.channels())
         .map(read)

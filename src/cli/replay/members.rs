@@ -17,8 +17,7 @@ use super::fences::Stay;
 use super::observers::{delivered, write_delivery};
 use super::record::{JoinLine, Record};
 use super::stage::Stage;
-use crate::cli::failure::Failure;
-use crate::cli::sdk;
+use crate::cli::replay::Error;
 
 /// Devices of a member who is kicked.
 pub const DEVICES: usize = 2;
@@ -190,7 +189,7 @@ pub async fn watch(
     device: usize,
     record: Option<Arc<Record>>,
     place_of: Arc<BTreeMap<u64, usize>>,
-) -> Result<Given, Failure> {
+) -> Result<Given, Error> {
     let name = format!("{}.{}", member.user, device + 1);
     let record = match record {
         Some(record) => Some((record.clone(), record.client(&name)?)),
@@ -218,7 +217,7 @@ pub async fn watch(
 
 impl Device {
     /// Waits to be let in and subscribes; `None` when the replay ends while the user is out.
-    async fn come(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Failure> {
+    async fn come(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Error> {
         let next = self.given.stays.len() + 1;
         let mut stay = self.member.stay.subscribe();
         let mut finished = self.stage.finished();
@@ -233,7 +232,7 @@ impl Device {
         for channel in self.stage.trace.channels() {
             let subscribed = client.subscribe(&self.stage.group, &channel, From::Head).await;
             let subscription = subscribed.map_err(|error| {
-                sdk::refused(
+                Error::refused(
                     &format!("{} cannot subscribe", self.name),
                     channel.as_str(),
                     &error,
@@ -246,7 +245,7 @@ impl Device {
         Ok(Some(all))
     }
 
-    fn joined(&mut self, channel: &ChannelId, from_seq: u64) -> Result<(), Failure> {
+    fn joined(&mut self, channel: &ChannelId, from_seq: u64) -> Result<(), Error> {
         if let Some(stay) = self.given.stays.last_mut() {
             let watched = Watched {
                 from_seq,
@@ -265,7 +264,7 @@ impl Device {
     }
 
     /// Takes what comes; `true` when the membership has ended, `false` when the replay is over.
-    async fn stay(&mut self, mut events: SelectAll<BoxStream<'static, Event>>) -> Result<bool, Failure> {
+    async fn stay(&mut self, mut events: SelectAll<BoxStream<'static, Event>>) -> Result<bool, Error> {
         let mut finished = self.stage.finished();
         let mut deadline: Option<Instant> = None;
         loop {
@@ -298,7 +297,7 @@ impl Device {
         }
     }
 
-    fn take(&mut self, delivery: &Delivery) -> Result<(), Failure> {
+    fn take(&mut self, delivery: &Delivery) -> Result<(), Error> {
         let place = self.place_of.get(&delivery.client_message_id.0).copied();
         let line = place.map(|place| &self.stage.trace.lines[place]);
         let delivered = delivered(delivery, line);
@@ -315,12 +314,12 @@ impl Device {
 
     /// The end of a subscription: the user is entitled to what came up to it. One that ended because
     /// the session did is a failure, not a kick.
-    fn ended(&mut self, channel: &ChannelId, why: Option<RequestError>) -> Result<(), Failure> {
+    fn ended(&mut self, channel: &ChannelId, why: Option<RequestError>) -> Result<(), Error> {
         match why {
             Some(error) if error.code == Some(Code::NotMember) => {}
             other => {
                 let text = other.map_or_else(|| "its session ended".to_owned(), |error| error.text);
-                return Err(Failure::new(
+                return Err(Error::new(
                     format!("{} lost a subscription: {text}", self.name),
                     channel.as_str().to_owned(),
                     "look into the edge's log",

@@ -19,8 +19,7 @@ use super::record::{DeliveryLine, JoinLine, Record, hash, now_us, write_line};
 use super::senders::histogram;
 use super::stage::Stage;
 use super::trace::Line;
-use crate::cli::failure::Failure;
-use crate::cli::sdk::{self, Sdk};
+use crate::cli::replay::Error;
 
 /// Quoted messages that wait until they are read together.
 const READ_QUOTED_AT: usize = 50;
@@ -101,13 +100,13 @@ struct Observer {
 /// subscriptions stand (for late ones at once).
 pub async fn watch(
     stage: Arc<Stage>,
-    sdk: Arc<Sdk>,
+
     name: String,
     habit: Habit,
     record: Option<Arc<Record>>,
     place_of: Arc<BTreeMap<u64, usize>>,
     joined: tokio::sync::oneshot::Sender<()>,
-) -> Result<Seen, Failure> {
+) -> Result<Seen, Error> {
     let record = match record {
         Some(record) => Some((record.clone(), record.client(&name)?)),
         None => None,
@@ -128,7 +127,11 @@ pub async fn watch(
         observer.stage.acked_at_least(place).await;
     }
     loop {
-        let client = sdk.connect(&observer.name, &observer.device).await?;
+        let client = observer
+            .stage
+            .host
+            .connect(&observer.name, &observer.device)
+            .await?;
         let subscriptions = observer.subscribe(&client, from.as_ref()).await?;
         joined.take().map(|joined| joined.send(()));
         let leave_at = match (habit, &from) {
@@ -136,7 +139,7 @@ pub async fn watch(
             _ => None,
         };
         let positions = observer.drink(&client, subscriptions, leave_at).await?;
-        observer.seen.resumes += sdk::resumes(&client);
+        observer.seen.resumes += crate::cli::replay::resumes(&client);
         if positions.is_none() {
             observer.refresh(&client).await?;
         }
@@ -164,7 +167,7 @@ impl Observer {
         &mut self,
         client: &Client,
         from: Option<&Positions>,
-    ) -> Result<SelectAll<Subscription>, Failure> {
+    ) -> Result<SelectAll<Subscription>, Error> {
         let mut all = SelectAll::new();
         for channel in self.stage.trace.channels() {
             let start = match from.and_then(|positions| positions.get(&channel)) {
@@ -175,7 +178,7 @@ impl Observer {
                 .subscribe(&self.stage.group, &channel, start)
                 .await
                 .map_err(|error| {
-                    sdk::refused(
+                    Error::refused(
                         &format!("{} cannot subscribe", self.name),
                         channel.as_str(),
                         &error,
@@ -210,7 +213,7 @@ impl Observer {
         client: &Client,
         mut all: SelectAll<Subscription>,
         leave_at: Option<usize>,
-    ) -> Result<Option<Positions>, Failure> {
+    ) -> Result<Option<Positions>, Error> {
         let stage = self.stage.clone();
         let (mut finished, mut answered) = (stage.finished(), stage.answered());
         let mut deadline: Option<Instant> = None;
@@ -250,7 +253,7 @@ impl Observer {
                 () = leaving => return Ok(Some(all.iter().map(|one| (one.channel().clone(), one.position())).collect())),
                 delivery = all.next() => match delivery {
                     Some(delivery) => self.take(&delivery)?,
-                    None => return Err(Failure::new(format!("{}'s session ended", self.name), "replay", "look into the edge's log")),
+                    None => return Err(Error::new(format!("{}'s session ended", self.name), "replay", "look into the edge's log")),
                 },
                 _ = finished.changed(), if heads.is_none() => {}
                 () = patience => {}
@@ -258,7 +261,7 @@ impl Observer {
         }
     }
 
-    async fn read_quoted(&mut self, client: &Client) -> Result<(), Failure> {
+    async fn read_quoted(&mut self, client: &Client) -> Result<(), Error> {
         let Seen {
             references,
             timelines,
@@ -268,7 +271,7 @@ impl Observer {
     }
 
     /// Brings what it held when it went away up to date.
-    async fn refresh(&mut self, client: &Client) -> Result<(), Failure> {
+    async fn refresh(&mut self, client: &Client) -> Result<(), Error> {
         let heads = self.stage.heads();
         for (channel, timeline) in &mut self.seen.refreshed {
             let head = heads.get(channel).copied().unwrap_or_default();
@@ -288,7 +291,7 @@ impl Observer {
             .count() as u64
     }
 
-    fn take(&mut self, delivery: &Delivery) -> Result<(), Failure> {
+    fn take(&mut self, delivery: &Delivery) -> Result<(), Error> {
         let channel = &delivery.channel;
         let place = self.place_of.get(&delivery.client_message_id.0).copied();
         let line = place.map(|place| &self.stage.trace.lines[place]);

@@ -23,9 +23,7 @@ use super::audit::{Delivered, Watched};
 use super::observers::Seen;
 use super::record::hash;
 use super::stage::Stage;
-use crate::cli::cluster_file::ClusterFile;
-use crate::cli::failure::Failure;
-use crate::cli::token;
+use crate::cli::replay::Error;
 
 /// How long a program may take to end after its stdin has.
 const END: Duration = Duration::from_secs(10);
@@ -169,7 +167,7 @@ pub async fn watch(
     outsider: Outsider,
     place_of: Arc<BTreeMap<u64, usize>>,
     joined: oneshot::Sender<()>,
-) -> Result<Seen, Failure> {
+) -> Result<Seen, Error> {
     let folder = tempfile::tempdir().map_err(|error| outsider.failed(&format!("has no folder: {error}")))?;
     let (process, lines) = start(&outsider, &stage, folder.path())?;
     let mut watching = Watching {
@@ -198,18 +196,18 @@ fn start(
     outsider: &Outsider,
     stage: &Stage,
     folder: &Path,
-) -> Result<(Process, Lines<BufReader<ChildStdout>>), Failure> {
-    let cluster = ClusterFile::read(&stage.dir)?;
+) -> Result<(Process, Lines<BufReader<ChildStdout>>), Error> {
+    let login = stage.host.login(&outsider.name)?;
     let channels: Vec<String> = stage.trace.channels().iter().map(ToString::to_string).collect();
-    let token = token::sign(&cluster, &outsider.name, token::LIFETIME)?;
+
     let mut command = Command::new("sh");
     command
         .args(["-c", &outsider.command])
-        .env("THRONG_EDGES", cluster.edges.join(","))
-        .env("THRONG_CA", Path::new(&cluster.ca_cert))
-        .env("THRONG_PAGE", cluster.page.as_deref().unwrap_or_default())
+        .env("THRONG_EDGES", login.edges.join(","))
+        .env("THRONG_CA", login.ca_cert)
+        .env("THRONG_PAGE", login.page.unwrap_or_default())
         .env("THRONG_USER", &outsider.name)
-        .env("THRONG_TOKEN", token)
+        .env("THRONG_TOKEN", login.token)
         .env("THRONG_GROUP", stage.group.as_str())
         .env("THRONG_CHANNELS", serde_json::json!(channels).to_string())
         .env("THRONG_STORE", folder.join("store"))
@@ -226,9 +224,9 @@ fn start(
 }
 
 impl Outsider {
-    fn failed(&self, how: &str) -> Failure {
+    fn failed(&self, how: &str) -> Error {
         let what = format!("the program of {} {how}", self.name);
-        Failure::new(
+        Error::new(
             what,
             &self.command,
             "run the command by itself; docs/develop/replay.md says what it finds and what it writes",
@@ -245,7 +243,7 @@ async fn until(moment: Option<Instant>) {
 }
 
 impl Watching {
-    async fn listen(&mut self) -> Result<(), Failure> {
+    async fn listen(&mut self) -> Result<(), Error> {
         let mut finished = self.stage.finished();
         // Once to join, and once more for what is missing at the end.
         let mut deadline = Some(Instant::now() + self.stage.patience);
@@ -298,7 +296,7 @@ impl Watching {
     }
 
     /// All that it wrote has been read.
-    fn start_again(&mut self) -> Result<(), Failure> {
+    fn start_again(&mut self) -> Result<(), Error> {
         (self.process, self.lines) = start(&self.outsider, &self.stage, self.folder.path())?;
         self.is_killed = false;
         self.resumes = self.seen.channels.keys().cloned().collect();
@@ -315,7 +313,7 @@ impl Watching {
             .count() as u64
     }
 
-    fn take(&mut self, line: &str) -> Result<(), Failure> {
+    fn take(&mut self, line: &str) -> Result<(), Error> {
         let wrong = || {
             let line: String = line.chars().take(200).collect();
             self.outsider

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use futures_util::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use throng_protocol::model::Level;
+
 use tokio::task::JoinHandle;
 
 use self::ask::Heard;
@@ -27,9 +27,7 @@ use self::reader::Reader;
 use self::recount::Mentioned;
 use super::died;
 use super::stage::Stage;
-use crate::cli::failure::Failure;
-use crate::cli::sdk::Sdk;
-use crate::cli::tell;
+use crate::cli::replay::Error;
 
 /// Users who read. A few are enough for reports of several users to meet at an edge, and cost nothing beside hundreds of senders.
 const READERS: usize = 4;
@@ -37,8 +35,8 @@ const READERS: usize = 4;
 /// The readers at work, and whoever plays the cases.
 #[derive(Debug)]
 pub struct Readers {
-    reading: Vec<JoinHandle<Result<Vec<Heard>, Failure>>>,
-    talking: Option<JoinHandle<Result<(), Failure>>>,
+    reading: Vec<JoinHandle<Result<Vec<Heard>, Error>>>,
+    talking: Option<JoinHandle<Result<(), Error>>>,
 }
 
 /// One message in so many mentions one of the readers, where nothing else decides whom messages mention.
@@ -60,25 +58,20 @@ fn name(number: usize) -> String {
 }
 
 /// Connects the readers and lets them read; `None` if the cluster does not know yet what is unread.
-pub async fn start(
-    stage: &Arc<Stage>,
-    sdk: &Arc<Sdk>,
-    embedded: bool,
-    seed: u64,
-) -> Result<Option<Readers>, Failure> {
-    if !embedded && !is_counted(stage).await {
+pub async fn start(stage: &Arc<Stage>, seed: u64) -> Result<Option<Readers>, Error> {
+    if !stage.host.counts_unread().await {
         let what = "this cluster does not count what is unread until its upgrade is finished";
         if stage.scene.is_set() {
             let next = "finish it with `throng ctl upgrade finish`, or leave the flag out";
-            return Err(Failure::new(what, "--unread-cases", next));
+            return Err(Error::new(what, "--unread-cases", next));
         }
-        tell::note(format_args!("nobody reads: {what}"));
+        stage.host.note(&format!("nobody reads: {what}"));
         return Ok(None);
     }
     if stage.scene.is_set() {
         scene::set(stage).await?;
     }
-    let coming = (0..READERS).map(|number| Reader::come(stage, sdk, number, seed));
+    let coming = (0..READERS).map(|number| Reader::come(stage, number, seed));
     let readers = try_join_all(coming).await?;
     let reading = readers.into_iter().map(|reader| tokio::spawn(reader.read()));
     let reading = reading.collect();
@@ -89,15 +82,9 @@ pub async fn start(
     Ok(Some(Readers { reading, talking }))
 }
 
-/// Whether the cluster knows what is unread: one whose upgrade is not finished does not.
-async fn is_counted(stage: &Stage) -> bool {
-    let versions = stage.admin.versions().await;
-    versions.is_ok_and(|versions| versions.level >= Level::SECOND.number())
-}
-
 impl Readers {
     /// What they were told; waits until they have asked once more after the last message.
-    async fn finish(self) -> Result<Vec<Heard>, Failure> {
+    async fn finish(self) -> Result<Vec<Heard>, Error> {
         let mut heard = Vec::new();
         for task in self.reading {
             heard.extend(task.await.map_err(|error| died(&error))??);

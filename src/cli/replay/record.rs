@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
 use sha2::{Digest, Sha256};
 
-use crate::cli::failure::Failure;
+use crate::cli::replay::Error;
 
 /// Bytes gathered before a write; a record of a year has gigabytes.
 const BUFFER_BYTES: usize = 256 * 1024;
@@ -122,13 +122,13 @@ pub struct KickLine<'a> {
 
 impl Record {
     /// Makes the folder and its files; what an earlier record left is replaced.
-    pub fn create(dir: &Path) -> Result<Self, Failure> {
+    pub fn create(dir: &Path) -> Result<Self, Error> {
         let clients = dir.join("clients");
         if clients.exists() {
-            fs::remove_dir_all(&clients).map_err(|error| Failure::io("removing", &clients, &error))?;
+            fs::remove_dir_all(&clients).map_err(|error| Error::io("removing", &clients, error))?;
         }
-        fs::create_dir_all(&clients).map_err(|error| Failure::io("making the folder", &clients, &error))?;
-        let file = |name: &str| Ok::<_, Failure>(Mutex::new(open(&dir.join(name))?));
+        fs::create_dir_all(&clients).map_err(|error| Error::io("making the folder", &clients, error))?;
+        let file = |name: &str| Ok::<_, Error>(Mutex::new(open(&dir.join(name))?));
         Ok(Self {
             dir: dir.to_owned(),
             joins: file("joins.jsonl")?,
@@ -138,40 +138,40 @@ impl Record {
     }
 
     /// The file of one observer.
-    pub fn client(&self, name: &str) -> Result<BufWriter<File>, Failure> {
+    pub fn client(&self, name: &str) -> Result<BufWriter<File>, Error> {
         open(&self.dir.join("clients").join(format!("{name}.jsonl")))
     }
 
     /// Notes a join.
-    pub fn join(&self, line: &JoinLine<'_>) -> Result<(), Failure> {
+    pub fn join(&self, line: &JoinLine<'_>) -> Result<(), Error> {
         self.written(write_line(&mut *self.joins.lock(), line))
     }
 
     /// Notes an acked send.
-    pub fn send(&self, line: &SendLine<'_>) -> Result<(), Failure> {
+    pub fn send(&self, line: &SendLine<'_>) -> Result<(), Error> {
         self.written(write_line(&mut *self.sends.lock(), line))
     }
 
     /// Notes a kick and the return after it.
-    pub fn kick(&self, line: &KickLine<'_>) -> Result<(), Failure> {
+    pub fn kick(&self, line: &KickLine<'_>) -> Result<(), Error> {
         self.written(write_line(&mut *self.kicks.lock(), line))
     }
 
     /// Writes out what is gathered.
-    pub fn finish(&self) -> Result<(), Failure> {
+    pub fn finish(&self) -> Result<(), Error> {
         self.written(self.joins.lock().flush())?;
         self.written(self.sends.lock().flush())?;
         self.written(self.kicks.lock().flush())
     }
 
     /// Turns a failed write into what a person is told.
-    pub fn written(&self, outcome: io::Result<()>) -> Result<(), Failure> {
-        outcome.map_err(|error| Failure::io("writing the record", &self.dir, &error))
+    pub fn written(&self, outcome: io::Result<()>) -> Result<(), Error> {
+        outcome.map_err(|error| Error::io("writing the record", &self.dir, error))
     }
 }
 
-fn open(path: &Path) -> Result<BufWriter<File>, Failure> {
-    let file = File::create(path).map_err(|error| Failure::io("making the file", path, &error))?;
+fn open(path: &Path) -> Result<BufWriter<File>, Error> {
+    let file = File::create(path).map_err(|error| Error::io("making the file", path, error))?;
     Ok(BufWriter::with_capacity(BUFFER_BYTES, file))
 }
 

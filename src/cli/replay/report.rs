@@ -9,8 +9,6 @@ use serde::Serialize;
 use super::audit::Verdict;
 use super::changes::ChangeReport;
 use super::readers::verdict::UnreadReport;
-use crate::cli::failure::Exit;
-use crate::cli::tell;
 
 /// The report.
 #[derive(Debug, Clone, Serialize)]
@@ -116,7 +114,7 @@ impl Percentiles {
 
 impl Report {
     /// Takes the audit's verdict in.
-    pub fn judge(&mut self, verdict: Verdict) {
+    pub(crate) fn judge(&mut self, verdict: Verdict) {
         self.expected = verdict.expected;
         self.delivered = verdict.delivered;
         self.lost = verdict.lost;
@@ -125,7 +123,7 @@ impl Report {
     }
 
     /// What does not hold of all that was checked, for people.
-    fn failings(&self) -> Vec<String> {
+    pub fn failings(&self) -> Vec<String> {
         let mut failings = Vec::new();
         let mut unless = |holds: bool, why: String| {
             if !holds {
@@ -184,32 +182,17 @@ impl Report {
     }
 
     /// Whether every promise that was checked holds.
-    pub fn exit(&self) -> Exit {
-        match self.failings().is_empty() {
-            true => Exit::Holds,
-            false => Exit::Broken,
-        }
+    pub fn passed(&self) -> bool {
+        self.failings().is_empty()
     }
 
-    /// Prints the report: JSON, or a few lines for people. A replay may have taken hours: where stdout does not take its
-    /// report, stderr does.
-    pub fn print(&self, json: bool) {
-        let broken = self.failings();
-        let text = match json {
-            true => serde_json::to_string(&Judged {
-                report: self,
-                broken: &broken,
-            })
-            .unwrap_or_default(),
-            false => self.to_string(),
+    /// The report as one JSON object, with the failed checks in `broken`.
+    pub fn to_json(&self) -> String {
+        let judged = Judged {
+            report: self,
+            broken: &self.failings(),
         };
-        tell::say(&text);
-        if tell::said().is_err() {
-            tell::note(text);
-        }
-        for failing in broken {
-            tell::note(format_args!("does not hold: {failing}"));
-        }
+        serde_json::to_string(&judged).unwrap_or_default()
     }
 }
 
@@ -301,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_report_holds_only_if_every_figure_does() {
-        assert_eq!(report().exit(), Exit::Holds);
+        assert!(report().passed());
         let broken: [fn(&mut Report); 7] = [
             |r| r.acked = 1,
             |r| r.delivered = 1,
@@ -320,7 +303,7 @@ mod tests {
         for (case, breakage) in broken.iter().enumerate() {
             let mut report = report();
             breakage(&mut report);
-            assert_eq!(report.exit(), Exit::Broken, "case {case}");
+            assert!(!report.passed(), "case {case}");
         }
     }
 
@@ -333,29 +316,23 @@ mod tests {
             kicks_pending: 1,
             fence_violations: 0,
         };
-        let exit = |kicks| {
+        let passed = |kicks| {
             Report {
                 kicks: Some(kicks),
                 ..report()
             }
-            .exit()
+            .passed()
         };
-        assert_eq!(exit(kicks), Exit::Holds);
-        assert_eq!(exit(KickReport { kicks: 1, ..kicks }), Exit::Broken);
-        assert_eq!(
-            exit(KickReport {
-                kicks_inflight: 0,
-                ..kicks
-            }),
-            Exit::Broken
-        );
-        assert_eq!(
-            exit(KickReport {
-                fence_violations: 1,
-                ..kicks
-            }),
-            Exit::Broken
-        );
+        assert!(passed(kicks));
+        assert!(!passed(KickReport { kicks: 1, ..kicks }));
+        assert!(!passed(KickReport {
+            kicks_inflight: 0,
+            ..kicks
+        }));
+        assert!(!passed(KickReport {
+            fence_violations: 1,
+            ..kicks
+        }));
     }
 
     #[test]
@@ -368,7 +345,7 @@ mod tests {
             recovered_ms_max: 0,
         };
         report.chaos.insert("leader-kill".to_owned(), missed);
-        assert_eq!(report.exit(), Exit::Broken);
+        assert!(!report.passed());
         report.chaos.insert(
             "leader-kill".to_owned(),
             Chaos {
@@ -376,6 +353,6 @@ mod tests {
                 ..missed
             },
         );
-        assert_eq!(report.exit(), Exit::Holds);
+        assert!(report.passed());
     }
 }

@@ -16,7 +16,7 @@ use super::audit::Acked;
 use super::members::Member;
 use super::record::{Record, SendLine, now_us};
 use super::stage::Stage;
-use crate::cli::failure::Failure;
+use crate::cli::replay::Error;
 
 /// Messages under way at once: enough to keep every shard's group commit full, few enough that a
 /// fault does not find thousands.
@@ -28,7 +28,7 @@ pub async fn run(
     record: Option<Arc<Record>>,
     rate: Option<u32>,
     bar: ProgressBar,
-) -> Result<Histogram<u64>, Failure> {
+) -> Result<Histogram<u64>, Error> {
     let window = Arc::new(Semaphore::new(WINDOW));
     let mut pace = rate.map(|rate| tokio::time::interval(Duration::from_secs(1) / rate.max(1)));
     let mut tasks = JoinSet::new();
@@ -48,9 +48,9 @@ pub async fn run(
             let mut outcome = send(&stage, place, record.as_deref()).await;
             if stage.changes.any()
                 && outcome.is_ok()
-                && let Err(failure) = stage.changes.behind(&stage, &stage.founder, place).await
+                && let Err(error) = stage.changes.behind(&stage, &stage.founder, place).await
             {
-                outcome = Err(failure);
+                outcome = Err(error);
             }
             bar.inc(1);
             drop(permit);
@@ -72,12 +72,11 @@ pub fn histogram() -> Histogram<u64> {
 }
 
 fn take(
-    done: Result<Result<Option<u64>, Failure>, tokio::task::JoinError>,
+    done: Result<Result<Option<u64>, Error>, tokio::task::JoinError>,
     times: &mut Histogram<u64>,
-) -> Result<(), Failure> {
-    let lost = |error: tokio::task::JoinError| {
-        Failure::new(format!("a sender died: {error}"), "replay", "report it")
-    };
+) -> Result<(), Error> {
+    let lost =
+        |error: tokio::task::JoinError| Error::new(format!("a sender died: {error}"), "replay", "report it");
     if let Some(took) = done.map_err(lost)?? {
         times.saturating_record(took.max(1));
     }
@@ -85,7 +84,7 @@ fn take(
 }
 
 /// Sends one message; `None` if it was given up.
-async fn send(stage: &Stage, place: usize, record: Option<&Record>) -> Result<Option<u64>, Failure> {
+async fn send(stage: &Stage, place: usize, record: Option<&Record>) -> Result<Option<u64>, Error> {
     for earlier in [stage.trace.previous[place], stage.trace.quoted[place]]
         .into_iter()
         .flatten()

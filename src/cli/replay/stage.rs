@@ -1,7 +1,7 @@
 //! What the parts of a replay share: the clients, what is in flight, and how far it has come.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,17 +22,13 @@ use super::readers::ledger::Ledger;
 use super::readers::recount::Span;
 use super::readers::scene::Scene;
 use super::trace::Trace;
-use crate::cli::admin::Admin;
+use crate::cli::replay::Host;
 
 /// What a stage is set with.
 #[derive(Debug)]
 pub struct Setting {
     /// See [`Stage`].
-    pub dir: PathBuf,
-    /// See [`Stage`].
-    pub admin: Admin,
-    /// See [`Stage`].
-    pub app: String,
+    pub host: Arc<dyn Host>,
     /// See [`Stage`].
     pub trace: Trace,
     /// See [`Stage`].
@@ -54,18 +50,15 @@ pub struct Setting {
 /// The shared state of one replay.
 #[derive(Debug)]
 pub struct Stage {
-    /// Folder of the cluster.
-    pub dir: PathBuf,
-    /// Operator's access.
-    pub admin: Admin,
+    /// Access to the cluster.
+    pub host: Arc<dyn Host>,
     /// The trace.
     pub trace: Trace,
     /// The group it is played into.
     pub group: GroupId,
     /// How long anything may take before it is given up.
     pub patience: Duration,
-    /// The app of the cluster.
-    pub app: String,
+
     /// How far senders may go before the next fault.
     pub gate: Gate,
     /// How far they may go before the next kick.
@@ -103,9 +96,7 @@ impl Stage {
     /// A stage before the first message.
     pub fn new(setting: Setting, gate: Gate, kick_gate: Gate) -> Self {
         let Setting {
-            dir,
-            admin,
-            app,
+            host,
             trace,
             group,
             patience,
@@ -117,9 +108,7 @@ impl Stage {
         } = setting;
         let count = trace.lines.len();
         Self {
-            dir,
-            admin,
-            app,
+            host,
             trace,
             group,
             patience,

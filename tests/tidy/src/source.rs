@@ -5,10 +5,7 @@ use crate::{File, Finding, Tree};
 
 /// Files that may say `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
-    (
-        "raft-store/src/lmdb.rs",
-        "opening a memory map is unsafe in heed",
-    ),
+    ("raft-store/src/lmdb.rs", "opening a memory map is unsafe in heed"),
     (
         "tests/sim/src/entropy.rs",
         "a function of the C library is replaced, which takes a pointer and a name",

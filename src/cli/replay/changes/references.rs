@@ -7,8 +7,7 @@ use throng_client::{ChannelId, Client, Delivery, Entry, Epoch, Original, Origina
 use throng_protocol::ids::MessageId;
 
 use super::super::stage::Stage;
-use crate::cli::failure::Failure;
-use crate::cli::sdk;
+use crate::cli::replay::Error;
 
 /// Places read at once, as many as the protocol allows.
 const READ_AT_ONCE: usize = 300;
@@ -64,7 +63,7 @@ impl References {
         stage: &Stage,
         client: &Client,
         timelines: &mut BTreeMap<ChannelId, Timeline>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         if std::mem::take(&mut self.waiting) == 0 {
             return Ok(());
         }
@@ -121,9 +120,9 @@ async fn read(
     channel: &ChannelId,
     epoch: Epoch,
     seqs: Vec<Seq>,
-) -> Result<(Seq, Vec<Entry>), Failure> {
+) -> Result<(Seq, Vec<Entry>), Error> {
     let page = client.messages(&stage.group, channel, epoch, seqs).await;
     let page =
-        page.map_err(|error| sdk::refused("quoted messages cannot be read", channel.as_str(), &error))?;
+        page.map_err(|error| Error::refused("quoted messages cannot be read", channel.as_str(), &error))?;
     Ok((page.head, page.entries))
 }

@@ -9,8 +9,7 @@ use throng_client::{ChannelId, Client, Epoch, RequestError, Seq};
 use super::reader::Reader;
 use super::recount::{Entrance, Span};
 use super::scene;
-use crate::cli::failure::Failure;
-use crate::cli::sdk;
+use crate::cli::replay::Error;
 
 /// Readers from this one on join late, leave and come back. The others stay: retention removes something every half a minute or so, and who
 /// has just come has nothing unread that it could remove.
@@ -21,7 +20,7 @@ const HIDDEN_AT_ONCE: u64 = 3;
 
 impl Reader {
     /// Makes the user a member before the first message, unless this is one who comes late.
-    pub(super) async fn enter(&mut self) -> Result<(), Failure> {
+    pub(super) async fn enter(&mut self) -> Result<(), Error> {
         let is_late = self.stage.scene.is_set() && self.number >= FIRST_TO_LEAVE;
         match is_late {
             // In a group that was there before, the user may be a member from then.
@@ -35,7 +34,7 @@ impl Reader {
     }
 
     /// Some of all this, by chance.
-    pub(super) async fn act(&mut self, random: &mut StdRng) -> Result<(), Failure> {
+    pub(super) async fn act(&mut self, random: &mut StdRng) -> Result<(), Error> {
         if self.here().next().is_none() {
             return Ok(());
         }
@@ -56,20 +55,20 @@ impl Reader {
         self.talk(random).await
     }
 
-    fn client(&self) -> Result<Client, Failure> {
+    fn client(&self) -> Result<Client, Error> {
         let client = self.here().next().cloned();
-        client.ok_or_else(|| Failure::new("a reader has no device", self.name.clone(), "report it"))
+        client.ok_or_else(|| Error::new("a reader has no device", self.name.clone(), "report it"))
     }
 
-    fn refused(&self, what: &str, error: &RequestError) -> Failure {
-        sdk::refused(
+    fn refused(&self, what: &str, error: &RequestError) -> Error {
+        Error::refused(
             &format!("{} cannot {what}", self.name),
             self.stage.group.as_str(),
             error,
         )
     }
 
-    async fn join(&mut self) -> Result<(), Failure> {
+    async fn join(&mut self) -> Result<(), Error> {
         let (client, asked_us) = (self.client()?, self.stage.now_us());
         let joined = client.join(&self.stage.group).await;
         joined.map_err(|error| self.refused("join", &error))?;
@@ -81,7 +80,7 @@ impl Reader {
         Ok(())
     }
 
-    async fn leave(&mut self) -> Result<(), Failure> {
+    async fn leave(&mut self) -> Result<(), Error> {
         let left = self.client()?.leave(&self.stage.group).await;
         left.map_err(|error| self.refused("leave", &error))?;
         self.standing.is_member = false;
@@ -90,10 +89,13 @@ impl Reader {
         Ok(())
     }
 
-    async fn get_access(&mut self) -> Result<(), Failure> {
-        let (private, asked_us) = (scene::private()?, self.stage.now_us());
-        let of = scene::of(&self.stage, &private);
-        self.stage.admin.let_in(of, &self.name).await?;
+    async fn get_access(&mut self) -> Result<(), Error> {
+        let (private, asked_us) = (scene::private(), self.stage.now_us());
+
+        self.stage
+            .host
+            .grant_access(&self.stage.group, &private, &self.name)
+            .await?;
         let entrance = Entrance {
             span: self.stage.since(asked_us),
             is_return: std::mem::replace(&mut self.was_let_in, true),
@@ -104,14 +106,18 @@ impl Reader {
 
     /// Takes the private channel from the reader. Where its shard has no quorum for a while, that holds once it has heard of it: asked again,
     /// the cluster answers when it has, or after two seconds.
-    async fn lose_access(&mut self) -> Result<(), Failure> {
-        let private = scene::private()?;
-        let of = scene::of(&self.stage, &private);
+    async fn lose_access(&mut self) -> Result<(), Error> {
+        let private = scene::private();
+
         let lost = async {
             loop {
-                let fencing = self.stage.admin.put_out(of, &self.name).await?;
-                if fencing.pending.is_empty() && fencing.more == 0 {
-                    return Ok::<_, Failure>(());
+                let fenced = self
+                    .stage
+                    .host
+                    .revoke_access(&self.stage.group, &private, &self.name)
+                    .await?;
+                if fenced.is_complete {
+                    return Ok::<_, Error>(());
                 }
             }
         };
@@ -119,7 +125,7 @@ impl Reader {
             Ok(lost) => lost?,
             Err(_) => {
                 let what = format!("{} could not be put out of a channel in time", self.name);
-                return Err(Failure::new(
+                return Err(Error::new(
                     what,
                     private.to_string(),
                     "look into the core nodes' logs",
@@ -131,7 +137,7 @@ impl Reader {
     }
 
     /// Hides some messages of a channel that are there.
-    async fn hide(&mut self, random: &mut StdRng) -> Result<(), Failure> {
+    async fn hide(&mut self, random: &mut StdRng) -> Result<(), Error> {
         let told = self.devices.iter().flat_map(|device| &device.told);
         let may_hide = |(channel, (head, _)): &(&ChannelId, &(u64, _))| *head > 0 && self.may_read(channel);
         let Some((channel, (head, place))) = told.filter(may_hide).choose(random) else {
@@ -152,8 +158,8 @@ impl Reader {
     }
 
     /// Says something, and takes some of it back.
-    async fn talk(&mut self, random: &mut StdRng) -> Result<(), Failure> {
-        let (client, open) = (self.client()?, scene::open()?);
+    async fn talk(&mut self, random: &mut StdRng) -> Result<(), Error> {
+        let (client, open) = (self.client()?, scene::open());
         let position = scene::say(&self.stage, &client, &self.name, &open, 1, random).await?;
         match random.random_range(0..5) == 0 {
             true => scene::take_back(&self.stage, &client, &open, position, false).await,

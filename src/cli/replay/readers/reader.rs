@@ -14,9 +14,8 @@ use tokio::time::Instant;
 use super::ask::{Heard, Standing, Told, ask, place};
 use super::place::{Mark, Place};
 use super::scene;
-use crate::cli::failure::Failure;
+use crate::cli::replay::Error;
 use crate::cli::replay::stage::Stage;
-use crate::cli::sdk::{self, Sdk};
 
 /// Devices of each: what one reads the other one has read.
 const DEVICES: usize = 2;
@@ -46,7 +45,7 @@ pub struct Reader {
     /// Which one it is: chances differ by it.
     pub(super) number: usize,
     pub(super) stage: Arc<Stage>,
-    sdk: Arc<Sdk>,
+
     seed: u64,
     pub(super) devices: [Device; DEVICES],
     pub(super) standing: Standing,
@@ -75,12 +74,12 @@ pub struct Device {
 
 impl Reader {
     /// Connects a reader's devices, and makes the user a member who reads from the first message on.
-    pub async fn come(stage: &Arc<Stage>, sdk: &Arc<Sdk>, number: usize, seed: u64) -> Result<Self, Failure> {
+    pub async fn come(stage: &Arc<Stage>, number: usize, seed: u64) -> Result<Self, Error> {
         let mut random = random_at(seed, number, usize::MAX);
         let device = |device: usize| Device {
             name: format!("device-{}", device + 1),
             client: None,
-            edge: device % sdk.edges(),
+            edge: device % stage.host.edges(),
             absences: absences(&mut random, stage.trace.lines.len()),
             told: BTreeMap::new(),
             list: ChannelList::default(),
@@ -89,7 +88,7 @@ impl Reader {
             name: super::name(number),
             number,
             stage: stage.clone(),
-            sdk: sdk.clone(),
+
             seed,
             devices: std::array::from_fn(device),
             standing: Standing::default(),
@@ -105,7 +104,7 @@ impl Reader {
     }
 
     /// Reads until the trace is over, and asks once more when everything is stored.
-    pub async fn read(mut self) -> Result<Vec<Heard>, Failure> {
+    pub async fn read(mut self) -> Result<Vec<Heard>, Error> {
         let messages = self.stage.trace.lines.len();
         let mut random = random_at(self.seed, self.number, messages);
         let mut turns: Vec<usize> = (0..TURNS).map(|_| random.random_range(0..messages)).collect();
@@ -148,7 +147,7 @@ impl Reader {
         told.any(|told| scene::is_short(&told.answer.channel) && told.answer.oldest <= Seq(1))
     }
 
-    async fn turn(&mut self, place: usize) -> Result<(), Failure> {
+    async fn turn(&mut self, place: usize) -> Result<(), Error> {
         let mut random = random_at(self.seed, self.number, place);
         for device in 0..DEVICES {
             self.come_or_go(device, place).await?;
@@ -167,15 +166,15 @@ impl Reader {
         self.devices.iter().filter_map(|device| device.client.as_ref())
     }
 
-    async fn connect(&mut self, device: usize) -> Result<(), Failure> {
+    async fn connect(&mut self, device: usize) -> Result<(), Error> {
         let Device { edge, name, .. } = &self.devices[device];
-        let client = self.sdk.connect_at(*edge, &self.name, name).await?;
+        let client = self.stage.host.connect_at(*edge, &self.name, name).await?;
         self.devices[device].client = Some(client);
         Ok(())
     }
 
     /// A device goes away or comes back, if a place of the trace is one where it does.
-    async fn come_or_go(&mut self, device: usize, place: usize) -> Result<(), Failure> {
+    async fn come_or_go(&mut self, device: usize, place: usize) -> Result<(), Error> {
         let Device { client, absences, .. } = &mut self.devices[device];
         let is_away = absences.iter().any(|(from, to)| (*from..*to).contains(&place));
         match client {
@@ -191,10 +190,10 @@ impl Reader {
     }
 
     /// A device comes back at another edge. If the other device is there, that one goes on where this one was.
-    async fn come_back(&mut self, device: usize) -> Result<(), Failure> {
+    async fn come_back(&mut self, device: usize) -> Result<(), Error> {
         let other = 1 - device;
         let before = self.devices[device].edge;
-        let next = (before + 1) % self.sdk.edges();
+        let next = (before + 1) % self.stage.host.edges();
         self.devices[device].edge = next;
         if next != before && self.devices[other].edge == next {
             self.devices[other].edge = before;
@@ -207,7 +206,7 @@ impl Reader {
     }
 
     /// Reads some channels up to random places, or marks what comes after one as unread again.
-    async fn mark(&mut self, random: &mut StdRng) -> Result<(), Failure> {
+    async fn mark(&mut self, random: &mut StdRng) -> Result<(), Error> {
         let channels: Vec<&ChannelId> = self.standing.places.keys().collect();
         let channels = channels.into_iter().enumerate();
         let is_read = |(place, channel): &(usize, &ChannelId)| {
@@ -227,7 +226,7 @@ impl Reader {
         });
         try_join_all(reports)
             .await
-            .map_err(|error| sdk::refused("what was read cannot be reported", &self.name, &error))?;
+            .map_err(|error| Error::refused("what was read cannot be reported", &self.name, &error))?;
         let read = marks.into_iter().map(|(channel, marks)| {
             let marks: Vec<Mark> = marks.into_iter().map(|(_, mark)| mark).collect();
             (channel.clone(), self.standing.places[channel].after(&marks))
@@ -254,7 +253,7 @@ impl Reader {
     }
 
     /// All devices that are there ask at once.
-    async fn ask(&mut self) -> Result<(), Failure> {
+    async fn ask(&mut self) -> Result<(), Error> {
         let (stage, user, standing) = (&self.stage, &self.name, &self.standing);
         let here = self.devices.iter_mut().filter_map(|device| {
             let Device {
@@ -264,7 +263,7 @@ impl Reader {
         });
         let heard = try_join_all(here)
             .await
-            .map_err(|error| sdk::refused("what is unread cannot be read", &self.name, &error))?;
+            .map_err(|error| Error::refused("what is unread cannot be read", &self.name, &error))?;
         for heard in &heard {
             let device = self.devices.iter_mut().find(|device| device.name == heard.device);
             let Some(device) = device else { continue };

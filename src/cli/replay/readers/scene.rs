@@ -12,10 +12,8 @@ use throng_protocol::cluster::Retention;
 
 use super::READERS;
 use super::recount::{Audience, Mentioned, Said};
-use crate::cli::admin::{Admin, ChannelOf};
-use crate::cli::failure::Failure;
+use crate::cli::replay::Error;
 use crate::cli::replay::stage::Stage;
-use crate::cli::sdk;
 
 /// The channel that everybody is in.
 const OPEN: &str = "unread-open";
@@ -52,10 +50,10 @@ pub struct Scene {
 
 impl Scene {
     /// One whose chances come from a seed, or none; refused if the trace has a channel of the same name.
-    pub fn new(seed: Option<u64>, channels: &[ChannelId]) -> Result<Self, Failure> {
+    pub fn new(seed: Option<u64>, channels: &[ChannelId]) -> Result<Self, Error> {
         let own = [OPEN, PRIVATE, SHORT];
         match channels.iter().find(|channel| own.contains(&channel.as_str())) {
-            Some(channel) if seed.is_some() => Err(Failure::usage(
+            Some(channel) if seed.is_some() => Err(Error::usage(
                 format!(
                     "the trace has a channel `{channel}`, which is one of those that are made for the cases"
                 ),
@@ -79,13 +77,13 @@ impl Scene {
 }
 
 /// The channel that everybody is in.
-pub fn open() -> Result<ChannelId, Failure> {
-    sdk::channel(OPEN)
+pub fn open() -> ChannelId {
+    channel(OPEN)
 }
 
 /// The channel that some are let into.
-pub fn private() -> Result<ChannelId, Failure> {
-    sdk::channel(PRIVATE)
+pub fn private() -> ChannelId {
+    channel(PRIVATE)
 }
 
 /// The channel that keeps little; nobody reads it, so that what it removes was unread.
@@ -107,34 +105,33 @@ pub fn is_private(channel: &ChannelId) -> bool {
 }
 
 /// The channels that every member is in, beside those of the trace.
-pub fn public() -> Result<[ChannelId; 2], Failure> {
-    Ok([open()?, sdk::channel(SHORT)?])
+pub fn public() -> [ChannelId; 2] {
+    [open(), channel(SHORT)]
 }
 
 /// Makes the channels.
-pub async fn set(stage: &Stage) -> Result<(), Failure> {
-    let (open, private, short) = (open()?, private()?, sdk::channel(SHORT)?);
+pub async fn set(stage: &Stage) -> Result<(), Error> {
+    let (open, private, short) = (open(), private(), channel(SHORT));
     for channel in [&open, &private, &short] {
         let made = stage.founder.create_channel(&stage.group, channel).await;
-        made.map_err(|error| sdk::refused("a channel cannot be made", channel.as_str(), &error))?;
+        made.map_err(|error| Error::refused("a channel cannot be made", channel.as_str(), &error))?;
     }
-    let admin: &Admin = &stage.admin;
-    admin.make_private(of(stage, &private)).await?;
-    admin.let_in(of(stage, &private), &founder(stage)).await?;
+    let (host, group) = (&stage.host, &stage.group);
+    host.make_private(group, &private).await?;
+    host.grant_access(group, &private, &founder(stage)).await?;
     let retention = Retention {
         max_bytes: Some(SHORT_BYTES),
         ..Retention::default()
     };
-    admin.keep(of(stage, &short), retention).await.map(drop)
+    host.set_retention(group, &short, retention).await
 }
 
-/// A channel as operators name it.
-pub fn of<'a>(stage: &'a Stage, channel: &'a ChannelId) -> ChannelOf<'a> {
-    ChannelOf {
-        app: &stage.app,
-        group: &stage.group,
-        channel,
-    }
+fn channel(name: &str) -> ChannelId {
+    ChannelId::new(name).expect("invariant: the names of these channels are valid constants")
+}
+
+fn reader_id(name: &str) -> UserId {
+    UserId::new(name).expect("invariant: `reader-N` is a valid name")
 }
 
 fn founder(stage: &Stage) -> String {
@@ -142,12 +139,12 @@ fn founder(stage: &Stage) -> String {
 }
 
 /// The founder talks while the trace is played.
-pub async fn talk(stage: Arc<Stage>) -> Result<(), Failure> {
+pub async fn talk(stage: Arc<Stage>) -> Result<(), Error> {
     let (messages, seed) = (stage.trace.lines.len(), stage.scene.seed.unwrap_or_default());
     let mut random = random_at(seed ^ 0x7a1c, messages);
     let mut places: Vec<usize> = (0..TALKS).map(|_| random.random_range(0..messages)).collect();
     places.sort_unstable();
-    let (open, private, short) = (open()?, private()?, sdk::channel(SHORT)?);
+    let (open, private, short) = (open(), private(), channel(SHORT));
     let user = founder(&stage);
     let mut said: Vec<(&ChannelId, Position)> = Vec::new();
     for _ in 0..SHORT_FIRST {
@@ -183,7 +180,7 @@ pub async fn say(
     channel: &ChannelId,
     bytes: usize,
     random: &mut StdRng,
-) -> Result<Position, Failure> {
+) -> Result<Position, Error> {
     let draft = Draft::from(vec![b'.'; bytes]);
     let readers: Vec<String> = (0..READERS).map(super::name).collect();
     let mut mentioned = Mentioned::Nobody;
@@ -192,14 +189,13 @@ pub async fn say(
         1 | 2 => {
             let some = random.random_range(1..=2);
             let targets: Vec<String> = readers.choose_multiple(random, some).cloned().collect();
-            let users = targets.iter().map(|target| sdk::user(target));
-            let users: Vec<UserId> = users.collect::<Result<_, _>>()?;
+            let users: Vec<UserId> = targets.iter().map(|target| reader_id(target)).collect();
             (draft.only_for(users), Audience::Only(targets))
         }
         3 => {
             let reader = super::name(random.random_range(0..READERS));
             let mentions = Mentions {
-                users: vec![sdk::user(&reader)?],
+                users: vec![reader_id(&reader)],
                 ..Mentions::default()
             };
             mentioned = Mentioned::One(reader);
@@ -210,7 +206,7 @@ pub async fn say(
     let asked_us = stage.now_us();
     let sent = client.send(&stage.group, channel, draft).await;
     let sent =
-        sent.map_err(|error| sdk::refused(&format!("{user} cannot talk"), channel.as_str(), &error))?;
+        sent.map_err(|error| Error::refused(&format!("{user} cannot talk"), channel.as_str(), &error))?;
     let said = Said {
         seq: sent.seq.0,
         sender: user.to_owned(),
@@ -232,14 +228,14 @@ pub async fn take_back(
     channel: &ChannelId,
     position: Position,
     deletes: bool,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let asked_us = stage.now_us();
     let taken = match deletes {
         true => client.delete(&stage.group, channel, position).await,
         false => client.recall(&stage.group, channel, position).await,
     };
     let taken =
-        taken.map_err(|error| sdk::refused("a message cannot be taken back", channel.as_str(), &error))?;
+        taken.map_err(|error| Error::refused("a message cannot be taken back", channel.as_str(), &error))?;
     let span = stage.since(asked_us);
     stage.ledger.removed(channel, position.seq.0, span);
     stage.ledger.no_message(channel, taken.position.seq.0, Some(span));

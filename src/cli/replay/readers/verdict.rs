@@ -10,7 +10,7 @@ use super::ask::{Answer, Heard, Told, place};
 use super::recount::{Count, Log, Question};
 use super::tally::{Case, Cases, Tally};
 use super::{Readers, scene};
-use crate::cli::failure::Failure;
+use crate::cli::replay::Error;
 use crate::cli::replay::stage::Stage;
 
 /// Wrong answers that are described: the first ones say what is wrong, and thousands may follow from it.
@@ -110,14 +110,14 @@ impl UnreadReport {
 
 impl Readers {
     /// Waits for the readers, and judges what they were told. Everything has to be acked by now.
-    pub async fn judged(self, stage: &Stage) -> Result<UnreadReport, Failure> {
+    pub async fn judged(self, stage: &Stage) -> Result<UnreadReport, Error> {
         let heard = self.finish().await?;
         let logs = stage.ledger.logs(stage);
         let mut public = stage.trace.channels();
         let mut report = UnreadReport::default();
         if stage.scene.is_set() {
             report.cases = Some(Tally::default());
-            public.extend(scene::public()?);
+            public.extend(scene::public());
         }
         for heard in &heard {
             for told in [&heard.first, &heard.second] {

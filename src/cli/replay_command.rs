@@ -1,0 +1,90 @@
+//! `throng replay`: the command around [`crate::cli::replay`]. Reads the trace, starts or finds the cluster and prints the report.
+
+mod host;
+mod system;
+mod trace;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::cli::replay::{Options, Replay, Report};
+
+use self::host::ClusterHost;
+use self::system::System;
+use super::cluster_file::ClusterFile;
+use super::failure::{Exit, Failure};
+use super::{sdk, tell, waiting};
+
+/// The arguments of `throng replay`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct ReplayArgs {
+    /// The trace: JSON lines, gzip or plain
+    trace: PathBuf,
+    /// Folder of a running cluster
+    #[arg(long, conflicts_with = "embedded", required_unless_present = "embedded")]
+    cluster: Option<PathBuf>,
+    /// Start a system for this replay, and stop it afterwards
+    #[arg(long)]
+    embedded: bool,
+    /// Edges of an embedded system
+    #[arg(long, default_value_t = 2, requires = "embedded", value_parser = clap::value_parser!(u8).range(1..=16))]
+    edges: u8,
+    /// Relays of an embedded system; this version runs none
+    #[arg(long, default_value_t = 0, requires = "embedded", value_parser = clap::value_parser!(u8).range(0..=0))]
+    relays: u8,
+    /// Play only so many messages
+    #[arg(long)]
+    limit: Option<usize>,
+    #[command(flatten)]
+    options: Options,
+    /// The group to play into
+    #[arg(long, default_value = "community")]
+    group: String,
+    /// One JSON object on stdout
+    #[arg(long)]
+    json: bool,
+}
+
+/// Runs the replay and prints its report.
+pub async fn run(args: ReplayArgs) -> Result<Exit, Failure> {
+    let began = Instant::now();
+    let replay = Replay::new(args.options.clone(), trace::read(&args.trace, args.limit)?)?;
+    let system = match &args.cluster {
+        Some(dir) => System::Running(dir.clone()),
+        None => System::embedded(args.edges).await?,
+    };
+    let outcome = play(&args, replay, system.dir()).await;
+    system.stop().await;
+    let mut report = outcome?;
+    report.wall_s = began.elapsed().as_secs_f64();
+    print(&report, args.json);
+    Ok(if report.passed() {
+        Exit::Holds
+    } else {
+        Exit::Broken
+    })
+}
+
+async fn play(args: &ReplayArgs, replay: Replay, dir: &Path) -> Result<Report, Failure> {
+    let file = ClusterFile::read(dir)?;
+    let host = ClusterHost::new(dir, &file, args.options.patience, args.embedded).await?;
+    let running = replay.run(Arc::new(host), sdk::group(&args.group)?);
+    Ok(waiting::or_say_why(&file, running).await?)
+}
+
+/// A replay may have taken hours, so the report goes to stderr if stdout cannot be written.
+fn print(report: &Report, json: bool) {
+    let text = if json {
+        report.to_json()
+    } else {
+        report.to_string()
+    };
+    tell::say(&text);
+    if tell::said().is_err() {
+        tell::note(text);
+    }
+    for failing in report.failings() {
+        tell::note(format_args!("does not hold: {failing}"));
+    }
+}

@@ -1,0 +1,200 @@
+//! Implements [`Host`] for a cluster that `cluster.json` describes, and converts between the errors of both sides.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::cli::replay::{Error, Fenced, Host, Login, Node};
+use async_trait::async_trait;
+use throng_client::{ChannelId, Client, GroupId};
+use throng_protocol::cluster::{FenceAt, NodeStatus, Permissions, Retention};
+use throng_protocol::ids::NodeId;
+use throng_protocol::model::Level;
+
+use crate::cli::admin::{Admin, ChannelOf, Fencing};
+use crate::cli::cluster_file::{ClusterFile, NodeRecord};
+use crate::cli::failure::Failure;
+use crate::cli::sdk::{self, Sdk};
+use crate::cli::{tell, token};
+
+/// Client and operator access to one cluster.
+#[derive(Debug)]
+pub struct ClusterHost {
+    dir: PathBuf,
+    app: String,
+    sdk: Sdk,
+    admin: Admin,
+    /// An embedded cluster is new, so it runs at the newest cluster version.
+    is_embedded: bool,
+}
+
+impl ClusterHost {
+    /// Loads the credentials that `file` names. Clients retry their requests for `patience`.
+    pub async fn new(
+        dir: &Path,
+        file: &ClusterFile,
+        patience: Duration,
+        is_embedded: bool,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            dir: dir.to_owned(),
+            app: file.app_id.clone(),
+            sdk: Sdk::new(file, patience)?,
+            admin: Admin::connect(file).await?,
+            is_embedded,
+        })
+    }
+
+    fn channel<'a>(&'a self, group: &'a GroupId, channel: &'a ChannelId) -> ChannelOf<'a> {
+        ChannelOf {
+            app: &self.app,
+            group,
+            channel,
+        }
+    }
+}
+
+#[async_trait]
+impl Host for ClusterHost {
+    fn note(&self, line: &str) {
+        tell::note(line);
+    }
+
+    fn log_dir(&self) -> PathBuf {
+        self.dir.join("logs")
+    }
+
+    fn nodes(&self) -> Result<Vec<Node>, Error> {
+        let node = |record: NodeRecord| Node {
+            core: record.core_id().map(NodeId),
+            id: record.id,
+            pid: record.pid,
+            observe: record.observe.map(|addr| addr.as_str().to_owned()),
+        };
+        Ok(ClusterFile::read(&self.dir)?
+            .nodes
+            .into_iter()
+            .map(node)
+            .collect())
+    }
+
+    fn login(&self, user: &str) -> Result<Login, Error> {
+        let file = ClusterFile::read(&self.dir)?;
+        Ok(Login {
+            token: token::sign(&file, user, token::LIFETIME)?,
+            edges: file.edges,
+            ca_cert: file.ca_cert,
+            page: file.page,
+        })
+    }
+
+    fn edges(&self) -> usize {
+        self.sdk.edges()
+    }
+
+    async fn connect(&self, user: &str, device: &str) -> Result<Client, Error> {
+        Ok(self.sdk.connect(user, device).await?)
+    }
+
+    async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error> {
+        Ok(self.sdk.connect_at(edge, user, device).await?)
+    }
+
+    async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error> {
+        Ok(sdk::found(client, group).await?)
+    }
+
+    async fn status(&self, node: NodeId) -> Option<NodeStatus> {
+        self.admin.status(node).await.ok()
+    }
+
+    async fn counts_unread(&self) -> bool {
+        if self.is_embedded {
+            return true;
+        }
+        let versions = self.admin.versions().await;
+        versions.is_ok_and(|versions| versions.level >= Level::SECOND.number())
+    }
+
+    async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {
+        Ok(fenced(&self.admin.kick(&self.app, group.as_str(), user).await?))
+    }
+
+    async fn fences(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<FenceAt>, Error> {
+        Ok(self
+            .admin
+            .fences(&self.app, group.as_str(), channel.as_str())
+            .await?)
+    }
+
+    async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error> {
+        self.admin
+            .put_role(&self.app, group.as_str(), role, permissions)
+            .await?;
+        Ok(())
+    }
+
+    async fn make_private(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Error> {
+        self.admin.make_private(self.channel(group, channel)).await?;
+        Ok(())
+    }
+
+    async fn grant_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<(), Error> {
+        self.admin.let_in(self.channel(group, channel), user).await?;
+        Ok(())
+    }
+
+    async fn revoke_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<Fenced, Error> {
+        Ok(fenced(
+            &self.admin.put_out(self.channel(group, channel), user).await?,
+        ))
+    }
+
+    async fn set_retention(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        retention: Retention,
+    ) -> Result<(), Error> {
+        self.admin.keep(self.channel(group, channel), retention).await?;
+        Ok(())
+    }
+}
+
+fn fenced(fencing: &Fencing) -> Fenced {
+    Fenced {
+        version: fencing.version,
+        is_complete: fencing.pending.is_empty() && fencing.more == 0,
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::Host(Box::new(failure))
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Usage { what, place, next } => Self::usage(what, place, next),
+            Error::Failed { what, place, next } => Self::new(what, place, next),
+            Error::Refused { what, place, source } => sdk::refused(&what, &place, &source),
+            Error::Io { doing, path, source } => Self::io(doing, &path, &source),
+            Error::Host(error) => match error.downcast::<Self>() {
+                Ok(failure) => *failure,
+                Err(other) => Self::new(other.to_string(), "replay", "report this as a bug"),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_passes_through_a_replay_with_its_reason_and_exit_code() {
+        let failure = Failure::usage("invalid value", "cluster.json", "correct it").because("it is empty");
+        assert_eq!(Failure::from(Error::from(failure.clone())), failure);
+    }
+}
