@@ -19,7 +19,6 @@ mod manual;
 mod nodes;
 mod own_folder;
 mod replay;
-mod replay_command;
 mod s3;
 mod sdk;
 mod server_api;
@@ -92,7 +91,7 @@ enum Command {
     /// Print the committed log of a channel, read from a quorum, as JSON lines
     Export(export::ExportArgs),
     /// Play a trace of real chat through a cluster and audit every delivery
-    Replay(Box<replay_command::ReplayArgs>),
+    Replay(Box<replay::ReplayArgs>),
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -184,7 +183,7 @@ async fn dispatch(command: Command) -> Result<Exit, Failure> {
         } => token::run(&cluster, &user, seconds).map(|()| Exit::Holds),
         Command::Chat(args) => chat::run(args).await,
         Command::Export(args) => export::run(args).await,
-        Command::Replay(args) => replay_command::run(*args).await,
+        Command::Replay(args) => replay::run(*args).await,
     }
 }
 

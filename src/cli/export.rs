@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use serde::Serialize;
 use throng_protocol::cluster::{ChannelInfo, Entry, FenceAt, Hole, Page};
 use throng_protocol::ids::{MessageId, Seq, Ts, UserNumber};
+use throng_replay::{as_text, hash};
 
 use super::admin::Admin;
 use super::cluster_file::ClusterFile;
 use super::failure::{Exit, Failure};
-use super::replay::{as_text, hash};
 use super::tell;
 
 /// The arguments of `throng export`.

@@ -1,116 +1,200 @@
-//! The boundary between a replay and the program that runs it.
-//!
-//! Clients use the public SDK. Everything that needs the cluster's files or an operator's credentials goes through [`Host`].
+//! Implements [`Host`] for a cluster that `cluster.json` describes, and converts between the errors of both sides.
 
-use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use throng_client::{ChannelId, Client, GroupId};
 use throng_protocol::cluster::{FenceAt, NodeStatus, Permissions, Retention};
 use throng_protocol::ids::NodeId;
+use throng_protocol::model::Level;
+use throng_replay::{Error, Fenced, Host, Login, Node};
 
-use crate::cli::replay::Error;
+use crate::cli::admin::{Admin, ChannelOf, Fencing};
+use crate::cli::cluster_file::{ClusterFile, NodeRecord};
+use crate::cli::failure::Failure;
+use crate::cli::sdk::{self, Sdk};
+use crate::cli::{tell, token};
 
-/// Access to the cluster under test, as a client and as its operator. All groups belong to one app, which the host chooses.
+/// Client and operator access to one cluster.
+#[derive(Debug)]
+pub struct ClusterHost {
+    dir: PathBuf,
+    app: String,
+    sdk: Sdk,
+    admin: Admin,
+    /// An embedded cluster is new, so it runs at the newest cluster version.
+    is_embedded: bool,
+}
+
+impl ClusterHost {
+    /// Loads the credentials that `file` names. Clients retry their requests for `patience`.
+    pub async fn new(
+        dir: &Path,
+        file: &ClusterFile,
+        patience: Duration,
+        is_embedded: bool,
+    ) -> Result<Self, Failure> {
+        Ok(Self {
+            dir: dir.to_owned(),
+            app: file.app_id.clone(),
+            sdk: Sdk::new(file, patience)?,
+            admin: Admin::connect(file).await?,
+            is_embedded,
+        })
+    }
+
+    fn channel<'a>(&'a self, group: &'a GroupId, channel: &'a ChannelId) -> ChannelOf<'a> {
+        ChannelOf {
+            app: &self.app,
+            group,
+            channel,
+        }
+    }
+}
+
 #[async_trait]
-pub trait Host: fmt::Debug + Send + Sync {
-    /// Prints a notice for the user.
-    fn note(&self, line: &str);
+impl Host for ClusterHost {
+    fn note(&self, line: &str) {
+        tell::note(line);
+    }
 
-    /// The directory of the nodes' logs, for error messages.
-    fn log_dir(&self) -> PathBuf;
+    fn log_dir(&self) -> PathBuf {
+        self.dir.join("logs")
+    }
 
-    /// The processes of the cluster as of now: a restarted node has a new pid.
-    fn nodes(&self) -> Result<Vec<Node>, Error>;
+    fn nodes(&self) -> Result<Vec<Node>, Error> {
+        let node = |record: NodeRecord| Node {
+            core: record.core_id().map(NodeId),
+            id: record.id,
+            pid: record.pid,
+            observe: record.observe.map(|addr| addr.as_str().to_owned()),
+        };
+        Ok(ClusterFile::read(&self.dir)?
+            .nodes
+            .into_iter()
+            .map(node)
+            .collect())
+    }
 
-    /// The addresses and credentials with which an external program connects as `user`.
-    fn login(&self, user: &str) -> Result<Login, Error>;
+    fn login(&self, user: &str) -> Result<Login, Error> {
+        let file = ClusterFile::read(&self.dir)?;
+        Ok(Login {
+            token: token::sign(&file, user, token::LIFETIME)?,
+            edges: file.edges,
+            ca_cert: file.ca_cert,
+            page: file.page,
+        })
+    }
 
-    /// The number of edges; at least 1.
-    fn edges(&self) -> usize;
+    fn edges(&self) -> usize {
+        self.sdk.edges()
+    }
 
-    /// Connects a device to any edge.
-    async fn connect(&self, user: &str, device: &str) -> Result<Client, Error>;
+    async fn connect(&self, user: &str, device: &str) -> Result<Client, Error> {
+        Ok(self.sdk.connect(user, device).await?)
+    }
 
-    /// Connects a device to the edge with this index, modulo [`Self::edges`], without failover to another.
-    async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error>;
+    async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error> {
+        Ok(self.sdk.connect_at(edge, user, device).await?)
+    }
 
-    /// Creates the group, or joins it if it exists.
-    async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error>;
+    async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error> {
+        Ok(sdk::found(client, group).await?)
+    }
 
-    /// The replicas of a core node; `None` if it does not respond.
-    async fn status(&self, node: NodeId) -> Option<NodeStatus>;
+    async fn status(&self, node: NodeId) -> Option<NodeStatus> {
+        self.admin.status(node).await.ok()
+    }
 
-    /// Whether the cluster version supports unread counts.
-    async fn counts_unread(&self) -> bool;
+    async fn counts_unread(&self) -> bool {
+        if self.is_embedded {
+            return true;
+        }
+        let versions = self.admin.versions().await;
+        versions.is_ok_and(|versions| versions.level >= Level::SECOND.number())
+    }
 
-    /// Kicks a member as the operator.
-    async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error>;
+    async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {
+        Ok(fenced(&self.admin.kick(&self.app, group.as_str(), user).await?))
+    }
 
-    /// The fences in a channel's committed log, in order.
-    async fn fences(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<FenceAt>, Error>;
+    async fn fences(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<FenceAt>, Error> {
+        Ok(self
+            .admin
+            .fences(&self.app, group.as_str(), channel.as_str())
+            .await?)
+    }
 
-    /// Creates a role or replaces its permissions.
-    async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error>;
+    async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error> {
+        self.admin
+            .put_role(&self.app, group.as_str(), role, permissions)
+            .await?;
+        Ok(())
+    }
 
-    /// Makes a channel private.
-    async fn make_private(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Error>;
+    async fn make_private(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Error> {
+        self.admin.make_private(self.channel(group, channel)).await?;
+        Ok(())
+    }
 
-    /// Adds a member to a channel's access list.
-    async fn grant_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<(), Error>;
+    async fn grant_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<(), Error> {
+        self.admin.let_in(self.channel(group, channel), user).await?;
+        Ok(())
+    }
 
-    /// Removes a member from a channel's access list.
-    async fn revoke_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<Fenced, Error>;
+    async fn revoke_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<Fenced, Error> {
+        Ok(fenced(
+            &self.admin.put_out(self.channel(group, channel), user).await?,
+        ))
+    }
 
-    /// Sets a channel's retention policy.
     async fn set_retention(
         &self,
         group: &GroupId,
         channel: &ChannelId,
         retention: Retention,
-    ) -> Result<(), Error>;
-}
-
-/// One process of the cluster.
-#[derive(Debug, Clone)]
-pub struct Node {
-    /// Its name, such as `core-1` or `edge-1`.
-    pub id: String,
-    /// Its node id if it is a core node.
-    pub core: Option<NodeId>,
-    /// Its pid if `throng up` started it, and so restarts it after a kill.
-    pub pid: Option<u32>,
-    /// The `host:port` of its `/readyz`.
-    pub observe: Option<String>,
-}
-
-/// Connection details for an external observer.
-pub struct Login {
-    /// The `host:port` of each edge.
-    pub edges: Vec<String>,
-    /// The CA certificate to trust.
-    pub ca_cert: PathBuf,
-    /// The URL of the web page, if the cluster serves one.
-    pub page: Option<String>,
-    /// The user's token.
-    pub token: String,
-}
-
-impl fmt::Debug for Login {
-    // The token and the page's URL are secrets.
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Login")
-            .field("edges", &self.edges)
-            .finish_non_exhaustive()
+    ) -> Result<(), Error> {
+        self.admin.keep(self.channel(group, channel), retention).await?;
+        Ok(())
     }
 }
 
-/// The result of revoking a right.
-#[derive(Debug, Clone, Copy)]
-pub struct Fenced {
-    /// The group version of the fence.
-    pub version: u64,
-    /// Whether every affected shard has acknowledged the fence.
-    pub is_complete: bool,
+fn fenced(fencing: &Fencing) -> Fenced {
+    Fenced {
+        version: fencing.version,
+        is_complete: fencing.pending.is_empty() && fencing.more == 0,
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::Host(Box::new(failure))
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Usage { what, place, next } => Self::usage(what, place, next),
+            Error::Failed { what, place, next } => Self::new(what, place, next),
+            Error::Refused { what, place, source } => sdk::refused(&what, &place, &source),
+            Error::Io { doing, path, source } => Self::io(doing, &path, &source),
+            Error::Host(error) => match error.downcast::<Self>() {
+                Ok(failure) => *failure,
+                Err(other) => Self::new(other.to_string(), "replay", "report this as a bug"),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_passes_through_a_replay_with_its_reason_and_exit_code() {
+        let failure = Failure::usage("invalid value", "cluster.json", "correct it").because("it is empty");
+        assert_eq!(Failure::from(Error::from(failure.clone())), failure);
+    }
 }

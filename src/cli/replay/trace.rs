@@ -1,86 +1,97 @@
-//! A trace of real chat: who spoke when, where, in reply to what, and how much.
+//! Reads and validates the trace file of `throng replay`: JSON lines, plain or gzip.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::btree_map::Entry;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
 
-use serde::Deserialize;
-use throng_client::ChannelId;
+use flate2::read::MultiGzDecoder;
+use throng_client::UserId;
+use throng_protocol::limits::BODY_BYTES_MAX;
+use throng_replay::{Line, Trace};
 
-/// One message of a trace; fields beyond these are not needed here.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct Line {
-    /// Position in the trace; the message's `client_id`.
-    pub n: u64,
-    /// The channel.
-    pub ch: ChannelId,
-    /// The sender.
-    pub u: String,
-    /// Length of the body in bytes.
-    pub len: usize,
-    /// `n` of an earlier message that this one quotes.
-    #[serde(default)]
-    pub q: Option<u64>,
+use crate::cli::failure::Failure;
+use crate::cli::{json, text};
+
+/// Where the fields of a trace are described.
+const DESCRIPTION: &str = "docs/develop/replay.md says what a trace has";
+
+/// Reads a trace (JSON lines, gzip by its magic number), at most `limit` messages.
+pub fn read(path: &Path, limit: Option<usize>) -> Result<Trace, Failure> {
+    let failed = |error| Failure::io("reading the trace", path, &error);
+    let mut reader = open(path).map_err(failed)?;
+    let (mut lines, mut seen) = (Vec::new(), BTreeMap::new());
+    let (mut number, mut text) = (0, Vec::new());
+    while lines.len() < limit.unwrap_or(usize::MAX) {
+        text.clear();
+        if reader.read_until(b'\n', &mut text).map_err(failed)? == 0 {
+            break;
+        }
+        number += 1;
+        let Some(line) = parse_line(&text, path, number)? else {
+            continue;
+        };
+        match seen.entry(line.n) {
+            Entry::Vacant(free) => drop(free.insert(number)),
+            Entry::Occupied(first) => {
+                return Err(Failure::usage(
+                    format!(
+                        "two messages have the `n` {}, by which they are told apart",
+                        line.n
+                    ),
+                    format!("{}, lines {} and {number}", path.display(), first.get()),
+                    "give each an `n` of its own; where two traces were joined, number one of them anew, with its `q`",
+                ));
+            }
+        }
+        lines.push(line);
+    }
+    if lines.is_empty() {
+        let place = path.display().to_string();
+        return Err(Failure::usage(
+            "there is no message to play",
+            place,
+            "give a trace, and a --limit of 1 or more",
+        ));
+    }
+    Ok(Trace::new(lines))
 }
 
-/// A trace, or its first part, with what must be acked before what.
-#[derive(Debug, Clone, Default)]
-pub struct Trace {
-    /// The messages, in order.
-    pub lines: Vec<Line>,
-    /// Per message: the place of the sender's previous message in the same channel.
-    pub previous: Vec<Option<usize>>,
-    /// Per message: the place of the message it quotes.
-    pub quoted: Vec<Option<usize>>,
-}
-
-impl Trace {
-    /// Finds what must be acked before what.
-    pub fn new(lines: Vec<Line>) -> Self {
-        let mut last: BTreeMap<(&str, &str), usize> = BTreeMap::new();
-        let mut place_of: BTreeMap<u64, usize> = BTreeMap::new();
-        let (mut previous, mut quoted) = (Vec::with_capacity(lines.len()), Vec::with_capacity(lines.len()));
-        for (place, line) in lines.iter().enumerate() {
-            previous.push(last.insert((&line.u, line.ch.as_str()), place));
-            // Only earlier messages of the part that is played can be waited for.
-            quoted.push(line.q.and_then(|q| place_of.get(&q).copied()));
-            place_of.insert(line.n, place);
-        }
-        Self {
-            lines,
-            previous,
-            quoted,
-        }
-    }
-
-    /// The channels, sorted.
-    pub fn channels(&self) -> Vec<ChannelId> {
-        let mut names: Vec<ChannelId> = self.lines.iter().map(|line| line.ch.clone()).collect();
-        names.sort();
-        names.dedup();
-        names
-    }
-
-    /// The senders, sorted, with how many messages each has.
-    pub fn users(&self) -> BTreeMap<String, usize> {
-        let mut users = BTreeMap::new();
-        for line in &self.lines {
-            *users.entry(line.u.clone()).or_default() += 1;
-        }
-        users
-    }
-
-    /// The place of every message, by its `n`.
-    pub fn place_of(&self) -> Arc<BTreeMap<u64, usize>> {
-        let places = self.lines.iter().enumerate();
-        Arc::new(places.map(|(place, line)| (line.n, place)).collect())
+/// The text of a trace, unpacked if it is packed.
+fn open(path: &Path) -> std::io::Result<Box<dyn BufRead>> {
+    let mut file = BufReader::new(File::open(path)?);
+    match file.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
+        true => text::utf8(BufReader::new(MultiGzDecoder::new(file))),
+        false => text::utf8(file),
     }
 }
 
-impl Line {
-    /// The body: the message's own number, repeated to its length, so that no two long bodies are alike.
-    pub fn body(&self) -> Vec<u8> {
-        let unit = format!("{} ", self.n);
-        unit.bytes().cycle().take(self.len).collect()
+/// Reads a line of a trace; an empty one is no message.
+fn parse_line(text: &[u8], path: &Path, number: usize) -> Result<Option<Line>, Failure> {
+    let Ok(text) = str::from_utf8(text) else {
+        return Err(text::not_text(path, number));
+    };
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    let broken = |why: &str| {
+        Failure::usage(
+            format!("the trace has a line that is no message: {why}"),
+            format!("{}, line {number}", path.display()),
+            format!("a message is one JSON object in one line, with n, ch, u and len; {DESCRIPTION}"),
+        )
+    };
+    let line: Line = json::parse(text.as_bytes()).map_err(|why| {
+        // Its line is always the first, since it is given one.
+        broken(why.split(" at line ").next().unwrap_or(&why))
+    })?;
+    UserId::new(&line.u).map_err(|error| broken(&format!("`u` names no user: {error}")))?;
+    match line.len {
+        0..=BODY_BYTES_MAX => Ok(Some(line)),
+        other => Err(broken(&format!(
+            "`len` is {other}, and a body has at most {BODY_BYTES_MAX} bytes"
+        ))),
     }
 }
 
@@ -88,48 +99,83 @@ impl Line {
 mod tests {
     use super::*;
 
-    fn line(n: u64, ch: &str, u: &str, q: Option<u64>) -> Line {
-        Line {
-            n,
-            ch: ChannelId::new(ch).expect("valid"),
-            u: u.to_owned(),
-            len: 5,
-            q,
+    fn read(bytes: impl AsRef<[u8]>, limit: Option<usize>) -> Result<Trace, Failure> {
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("t.jsonl");
+        std::fs::write(&path, bytes).expect("written");
+        super::read(&path, limit).map_err(|failure| Failure {
+            place: failure.place.replace(&path.display().to_string(), "t.jsonl"),
+            ..failure
+        })
+    }
+
+    const TWO: &str = "{\"n\":0,\"ch\":\"a\",\"u\":\"zoë\",\"len\":1,\"t\":5}\n{\"n\":1,\"ch\":\"a\",\"u\":\"x\",\"len\":2}\n";
+
+    #[test]
+    fn a_trace_is_the_same_however_it_was_saved() {
+        let lines = read(TWO, None).expect("a trace").lines;
+        assert_eq!((lines.len(), &*lines[0].u), (2, "zoë"));
+        let windows = TWO.replace('\n', "\r\n");
+        let utf16: Vec<u8> = format!("\u{feff}{windows}")
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect();
+        for saved in [
+            format!("\u{feff}{TWO}").into_bytes(),
+            windows.into_bytes(),
+            utf16,
+            format!("\n{TWO}\n  \n").into_bytes(),
+            TWO.trim_end().as_bytes().to_vec(),
+        ] {
+            assert_eq!(read(&saved, None).map(|trace| trace.lines), Ok(lines.clone()));
+            let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+            std::io::Write::write_all(&mut packed, &saved).expect("packed");
+            let packed = packed.finish().expect("packed");
+            assert_eq!(read(packed, None).map(|trace| trace.lines), Ok(lines.clone()));
         }
     }
 
     #[test]
-    fn a_message_waits_for_its_senders_last_in_the_channel_and_for_what_it_quotes() {
-        let trace = Trace::new(vec![
-            line(10, "a", "ann", None),
-            line(11, "b", "ann", Some(10)),
-            line(12, "a", "bob", Some(99)),
-            line(13, "a", "ann", Some(12)),
-        ]);
-        assert_eq!(trace.previous, [None, None, None, Some(0)]);
-        assert_eq!(trace.quoted, [None, Some(0), None, Some(2)]);
+    fn a_line_that_cannot_be_played_is_named_with_the_reason() {
+        let after = |line: &str| read(format!("{TWO}\n{line}\n"), None).expect_err("refused");
+        for (line, why) in [
+            ("{}", "missing field `n`"),
+            (r#"{"n":"2","ch":"a","u":"x","len":1}"#, "`n`: invalid type"),
+            (r#"{"n":2,"ch":"","u":"x","len":1}"#, "`ch`: "),
+            (r#"{"n":2,"ch":"a","u":7,"len":1}"#, "`u`: invalid type"),
+            (r#"{"n":2,"ch":"a","u":"x","len":1.0}"#, "`len`: invalid type"),
+            (r#"{"n":2,"ch":"a","u":"x","len":1,"q":-1}"#, "`q`: invalid value"),
+            ("[1]", "line that is no message"),
+            (r#"{"n":2,"ch":"a","u":"x","len":131073}"#, "`len` is 131073"),
+            (r#"{"n":2,"ch":"a","u":"","len":1}"#, "`u` names no user"),
+        ] {
+            let failure = after(line);
+            assert!(failure.what.contains(why), "{failure}");
+            assert_eq!(failure.place, "t.jsonl, line 4");
+            assert!(failure.next.contains("docs/develop/replay.md"), "{failure}");
+        }
         assert_eq!(
-            trace.channels().iter().map(ChannelId::as_str).collect::<Vec<_>>(),
-            ["a", "b"]
+            read(format!("{TWO}{{}}"), Some(2)).map(|trace| trace.lines.len()),
+            Ok(2)
         );
-        assert_eq!(
-            trace.users(),
-            [("ann".to_owned(), 3), ("bob".to_owned(), 1)].into()
-        );
+        let latin = [
+            TWO.as_bytes(),
+            b"{\"n\":2,\"ch\":\"a\",\"u\":\"Jos\xe9\",\"len\":1}",
+        ]
+        .concat();
+        assert_eq!(read(latin, None).expect_err("refused").place, "t.jsonl, line 3");
     }
 
     #[test]
-    fn a_body_has_its_length_and_is_the_same_every_time() {
-        let line = line(1234, "a", "ann", None);
-        assert_eq!(line.body(), b"1234 ");
-        assert_eq!(
-            Line {
-                len: 1,
-                ..line.clone()
-            }
-            .body(),
-            b"1"
+    fn two_messages_with_one_number_are_refused_with_their_lines() {
+        let failure = read(format!("{TWO}\n{TWO}"), None).expect_err("two traces");
+        assert!(
+            failure.what.starts_with("two messages have the `n` 0"),
+            "{failure}"
         );
-        assert_eq!(Line { len: 12, ..line }.body(), b"1234 1234 12");
+        assert_eq!(
+            (failure.place.as_str(), failure.exit),
+            ("t.jsonl, lines 1 and 4", crate::cli::failure::Exit::Usage)
+        );
     }
 }

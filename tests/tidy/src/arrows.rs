@@ -48,8 +48,11 @@ pub const ALLOWED: &[(&str, &[&str])] = &[
             "throng-server-api",
             "throng-gateway",
             "throng-client",
+            "throng-replay",
         ],
     ),
+    // The audit is independent of the servers that it checks.
+    ("throng-replay", &["throng-protocol", "throng-client"]),
     (
         "throng-cluster",
         // It reads what nodes that are gone have left on disk; a running system it knows from outside.
@@ -137,7 +140,7 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
 ];
 
 /// Packages of the outer side and what they must not reach, even through others.
-const APART: &[&str] = &["throng-gateway", "throng-client"];
+const APART: &[&str] = &["throng-gateway", "throng-client", "throng-replay"];
 const INNER: &[&str] = &["throng-core", "throng-state", "throng-raft-store"];
 
 /// Arrows that are not in the table, packages the table does not know, and ways from the edge or a

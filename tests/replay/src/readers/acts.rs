@@ -9,7 +9,7 @@ use throng_client::{ChannelId, Client, Epoch, RequestError, Seq};
 use super::reader::Reader;
 use super::recount::{Entrance, Span};
 use super::scene;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Readers from this one on join late, leave and come back. The others stay: retention removes something every half a minute or so, and who
 /// has just come has nothing unread that it could remove.

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::{Serialize, Serializer};
 use sha2::{Digest, Sha256};
 
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Bytes gathered before a write; a record of a year has gigabytes.
 const BUFFER_BYTES: usize = 256 * 1024;

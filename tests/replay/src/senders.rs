@@ -16,7 +16,7 @@ use super::audit::Acked;
 use super::members::Member;
 use super::record::{Record, SendLine, now_us};
 use super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Messages under way at once: enough to keep every shard's group commit full, few enough that a
 /// fault does not find thousands.

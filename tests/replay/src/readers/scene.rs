@@ -12,8 +12,8 @@ use throng_protocol::cluster::Retention;
 
 use super::READERS;
 use super::recount::{Audience, Mentioned, Said};
-use crate::cli::replay::Error;
-use crate::cli::replay::stage::Stage;
+use crate::Error;
+use crate::stage::Stage;
 
 /// The channel that everybody is in.
 const OPEN: &str = "unread-open";

@@ -7,7 +7,7 @@ use throng_client::{ChannelId, Client, Delivery, Entry, Epoch, Original, Origina
 use throng_protocol::ids::MessageId;
 
 use super::super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Places read at once, as many as the protocol allows.
 const READ_AT_ONCE: usize = 300;

@@ -19,7 +19,7 @@ use super::record::{DeliveryLine, JoinLine, Record, hash, now_us, write_line};
 use super::senders::histogram;
 use super::stage::Stage;
 use super::trace::Line;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Quoted messages that wait until they are read together.
 const READ_QUOTED_AT: usize = 50;
@@ -139,7 +139,7 @@ pub async fn watch(
             _ => None,
         };
         let positions = observer.drink(&client, subscriptions, leave_at).await?;
-        observer.seen.resumes += crate::cli::replay::resumes(&client);
+        observer.seen.resumes += crate::resumes(&client);
         if positions.is_none() {
             observer.refresh(&client).await?;
         }

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use super::ask::{Heard, Standing, Told, ask, place};
 use super::place::{Mark, Place};
 use super::scene;
-use crate::cli::replay::Error;
-use crate::cli::replay::stage::Stage;
+use crate::Error;
+use crate::stage::Stage;
 
 /// Devices of each: what one reads the other one has read.
 const DEVICES: usize = 2;

@@ -20,7 +20,7 @@ use super::fences::Kick;
 use super::members::Member;
 use super::record::{KickLine, Record, now_us};
 use super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Members who are kicked in turn. Each has two devices that watch every channel, so that more would
 /// measure fan-out instead of fences.

@@ -9,7 +9,7 @@ use throng_client::{
 
 use super::place::Place;
 use super::recount::{Entrance, Span};
-use crate::cli::replay::stage::Stage;
+use crate::stage::Stage;
 
 /// What is known of a reader when its devices ask.
 #[derive(Debug, Clone, Default)]

@@ -22,7 +22,7 @@ use super::readers::ledger::Ledger;
 use super::readers::recount::Span;
 use super::readers::scene::Scene;
 use super::trace::Trace;
-use crate::cli::replay::Host;
+use crate::Host;
 
 /// What a stage is set with.
 #[derive(Debug)]

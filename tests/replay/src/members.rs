@@ -17,7 +17,7 @@ use super::fences::Stay;
 use super::observers::{delivered, write_delivery};
 use super::record::{JoinLine, Record};
 use super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Devices of a member who is kicked.
 pub const DEVICES: usize = 2;

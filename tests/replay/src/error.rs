@@ -1,4 +1,4 @@
-//! Errors that stop a replay before it has a result. A failed check is not an error: it is part of the [`Report`](crate::cli::replay::Report).
+//! Errors that stop a replay before it has a result. A failed check is not an error: it is part of the [`Report`](crate::Report).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -48,7 +48,7 @@ pub enum Error {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// An error of the [`Host`](crate::cli::replay::Host), passed through unchanged.
+    /// An error of the [`Host`](crate::Host), passed through unchanged.
     #[error("{0}")]
     Host(Box<dyn std::error::Error + Send + Sync>),
 }

@@ -27,7 +27,7 @@ use self::reader::Reader;
 use self::recount::Mentioned;
 use super::died;
 use super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Users who read. A few are enough for reports of several users to meet at an edge, and cost nothing beside hundreds of senders.
 const READERS: usize = 4;

@@ -23,7 +23,7 @@ use super::audit::{Delivered, Watched};
 use super::observers::Seen;
 use super::record::hash;
 use super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// How long a program may take to end after its stdin has.
 const END: Duration = Duration::from_secs(10);

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::outsiders::Fault;
 use super::report::Chaos;
 use super::stage::Stage;
-use crate::cli::replay::{Error, Host, Node};
+use crate::{Error, Host, Node};
 
 /// Between two looks at a system that is not whole yet; a restart takes seconds.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);

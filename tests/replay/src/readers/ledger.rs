@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use throng_client::ChannelId;
 
 use super::recount::{Audience, Log, Mentioned, Said, Span};
-use crate::cli::replay::stage::Stage;
+use crate::stage::Stage;
 
 /// Written by all who store something, and read when everything is acked.
 #[derive(Debug, Default)]

@@ -10,8 +10,8 @@ use super::ask::{Answer, Heard, Told, place};
 use super::recount::{Count, Log, Question};
 use super::tally::{Case, Cases, Tally};
 use super::{Readers, scene};
-use crate::cli::replay::Error;
-use crate::cli::replay::stage::Stage;
+use crate::Error;
+use crate::stage::Stage;
 
 /// Wrong answers that are described: the first ones say what is wrong, and thousands may follow from it.
 const DESCRIBED_MAX: usize = 3;

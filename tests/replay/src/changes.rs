@@ -24,7 +24,7 @@ use super::observers::Seen;
 use super::readers;
 use super::readers::recount::{Audience, Mentioned, Said};
 use super::stage::Stage;
-use crate::cli::replay::Error;
+use crate::Error;
 
 /// Ids of changes: above those of messages, which are numbers of lines.
 const FIRST_ID: u64 = 1 << 40;

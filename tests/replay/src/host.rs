@@ -1,0 +1,116 @@
+//! The boundary between a replay and the program that runs it.
+//!
+//! Clients use the public SDK. Everything that needs the cluster's files or an operator's credentials goes through [`Host`].
+
+use std::fmt;
+use std::path::PathBuf;
+
+use async_trait::async_trait;
+use throng_client::{ChannelId, Client, GroupId};
+use throng_protocol::cluster::{FenceAt, NodeStatus, Permissions, Retention};
+use throng_protocol::ids::NodeId;
+
+use crate::Error;
+
+/// Access to the cluster under test, as a client and as its operator. All groups belong to one app, which the host chooses.
+#[async_trait]
+pub trait Host: fmt::Debug + Send + Sync {
+    /// Prints a notice for the user.
+    fn note(&self, line: &str);
+
+    /// The directory of the nodes' logs, for error messages.
+    fn log_dir(&self) -> PathBuf;
+
+    /// The processes of the cluster as of now: a restarted node has a new pid.
+    fn nodes(&self) -> Result<Vec<Node>, Error>;
+
+    /// The addresses and credentials with which an external program connects as `user`.
+    fn login(&self, user: &str) -> Result<Login, Error>;
+
+    /// The number of edges; at least 1.
+    fn edges(&self) -> usize;
+
+    /// Connects a device to any edge.
+    async fn connect(&self, user: &str, device: &str) -> Result<Client, Error>;
+
+    /// Connects a device to the edge with this index, modulo [`Self::edges`], without failover to another.
+    async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error>;
+
+    /// Creates the group, or joins it if it exists.
+    async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error>;
+
+    /// The replicas of a core node; `None` if it does not respond.
+    async fn status(&self, node: NodeId) -> Option<NodeStatus>;
+
+    /// Whether the cluster version supports unread counts.
+    async fn counts_unread(&self) -> bool;
+
+    /// Kicks a member as the operator.
+    async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error>;
+
+    /// The fences in a channel's committed log, in order.
+    async fn fences(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<FenceAt>, Error>;
+
+    /// Creates a role or replaces its permissions.
+    async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error>;
+
+    /// Makes a channel private.
+    async fn make_private(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Error>;
+
+    /// Adds a member to a channel's access list.
+    async fn grant_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<(), Error>;
+
+    /// Removes a member from a channel's access list.
+    async fn revoke_access(&self, group: &GroupId, channel: &ChannelId, user: &str) -> Result<Fenced, Error>;
+
+    /// Sets a channel's retention policy.
+    async fn set_retention(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        retention: Retention,
+    ) -> Result<(), Error>;
+}
+
+/// One process of the cluster.
+#[derive(Debug, Clone)]
+pub struct Node {
+    /// Its name, such as `core-1` or `edge-1`.
+    pub id: String,
+    /// Its node id if it is a core node.
+    pub core: Option<NodeId>,
+    /// Its pid if `throng up` started it, and so restarts it after a kill.
+    pub pid: Option<u32>,
+    /// The `host:port` of its `/readyz`.
+    pub observe: Option<String>,
+}
+
+/// Connection details for an external observer.
+pub struct Login {
+    /// The `host:port` of each edge.
+    pub edges: Vec<String>,
+    /// The CA certificate to trust.
+    pub ca_cert: PathBuf,
+    /// The URL of the web page, if the cluster serves one.
+    pub page: Option<String>,
+    /// The user's token.
+    pub token: String,
+}
+
+impl fmt::Debug for Login {
+    // The token and the page's URL are secrets.
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Login")
+            .field("edges", &self.edges)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The result of revoking a right.
+#[derive(Debug, Clone, Copy)]
+pub struct Fenced {
+    /// The group version of the fence.
+    pub version: u64,
+    /// Whether every affected shard has acknowledged the fence.
+    pub is_complete: bool,
+}
