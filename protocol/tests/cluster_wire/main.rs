@@ -1,0 +1,72 @@
+//! Golden bytes of the cluster wire: every request, reply and event, for each wire version from 10 on.
+//!
+//! `protocol/golden/wire-N.txt` has the messages that version N introduced or encodes differently from its predecessor. A line of a
+//! released version never changes. `THRONG_WRITE_GOLDEN=1` rewrites the file of the newest version.
+
+#![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
+
+mod events;
+mod replies;
+mod requests;
+mod sample;
+mod values;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs;
+use std::path::PathBuf;
+
+use throng_protocol::cluster::{NEWEST_VERSION, VERSIONS};
+
+use sample::Samples;
+
+/// The oldest version with a golden file. The unit tests of `cluster/wire8` cover the first release.
+const OLDEST: u16 = 10;
+
+fn path(version: u16) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("golden/wire-{version}.txt"))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The lines that the file of `version` must have, given the encodings of the version before it.
+fn changes(now: &BTreeMap<String, String>, before: &BTreeMap<String, String>) -> String {
+    let changed = now.iter().filter(|(name, hex)| before.get(*name) != Some(hex));
+    changed.fold(String::new(), |mut text, (name, hex)| {
+        writeln!(text, "{name}: {hex}").expect("writing to a string");
+        text
+    })
+}
+
+#[test]
+fn every_message_matches_its_golden_bytes() {
+    let mut before = BTreeMap::new();
+    for &version in VERSIONS.iter().rev().filter(|version| **version >= OLDEST) {
+        let mut samples = Samples::at(version);
+        requests::add(&mut samples);
+        replies::add(&mut samples);
+        events::add(&mut samples);
+        let now = samples.finish().into_iter();
+        let now: BTreeMap<_, _> = now.map(|(name, bytes)| (name, hex(&bytes))).collect();
+        let actual = changes(&now, &before);
+        if version == NEWEST_VERSION && std::env::var_os("THRONG_WRITE_GOLDEN").is_some() {
+            fs::write(path(version), &actual).unwrap();
+        }
+        let golden = fs::read_to_string(path(version)).unwrap();
+        let only_in = |one: &str, other: &str| {
+            let lines = one.lines().filter(|line| !other.lines().any(|of| of == *line));
+            lines.collect::<Vec<_>>().join("\n")
+        };
+        assert!(
+            actual == golden,
+            "wire {version} differs from {}. A released version must not change; see docs/internals/versioning.md.\n\
+             expected:\n{}\nencoded:\n{}",
+            path(version).display(),
+            only_in(&golden, &actual),
+            only_in(&actual, &golden),
+        );
+        before = now;
+    }
+}

@@ -1,0 +1,534 @@
+//! A sample of every reply and refusal.
+
+use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
+use throng_protocol::cluster::*;
+use throng_protocol::ids::*;
+use throng_protocol::listing::{LastContent, LastMessage, NewsItem, NewsRow};
+use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, ShardInfo};
+
+use crate::sample::Samples;
+use crate::values::*;
+
+pub fn add(samples: &mut Samples) {
+    let refusals = vec![
+        Refusal::NotLeader {
+            leader: Some(NodeId(3)),
+        },
+        refusal(),
+        Refusal::GrantStale,
+        Refusal::NoAccess,
+    ];
+    samples.answers(refusals, Err);
+    let replies = [
+        meta(),
+        node(),
+        management(),
+        members(),
+        writes(),
+        log_reads(),
+        sessions(),
+        list_updates(),
+    ];
+    samples.answers(replies.concat(), Ok);
+    samples.answers(access(), |answer| Ok(Reply::Access(answer)));
+    samples.answers(unread_counts(), |count| {
+        Ok(Reply::Unread {
+            index: 20,
+            counts: vec![count],
+        })
+    });
+    samples.answers(upgrades(), |reply| Ok(Reply::Upgrade(reply)));
+    samples.answers(nodes(), |reply| Ok(Reply::Nodes(reply)));
+}
+
+fn meta() -> Vec<Reply> {
+    let shard = |(id, plane)| ShardInfo {
+        id: ShardId(id),
+        plane,
+        voters: vec![NodeId(2), NodeId(1)],
+    };
+    let planes = [
+        (0, Plane::Meta),
+        (1, Plane::Management),
+        (101, Plane::Message),
+        (201, Plane::Session),
+    ];
+    let nodes = vec![NodeInfo {
+        id: NodeId(1),
+        address: "core-1:7600".into(),
+    }];
+    vec![
+        Reply::Map(ClusterMap {
+            version: 3,
+            nodes,
+            shards: planes.map(shard).into(),
+        }),
+        Reply::App(Some(vec![app_key()])),
+        Reply::ApiKeys(vec![api_key()]),
+        Reply::Leased { start: 10, end: 20 },
+        Reply::Done,
+    ]
+}
+
+fn node() -> Vec<Reply> {
+    let shard = ShardStatus {
+        shard: SHARD,
+        leader: Some(NodeId(2)),
+        term: 3,
+        last_log: 5,
+        applied: 4,
+        failed: Some("why".into()),
+    };
+    let too_far = TooFar {
+        node: NodeId(2),
+        round_trip_ms: 90,
+        round_trip_ms_max: 50,
+        heartbeat_ms: 100,
+        election_min_ms: 500,
+        election_max_ms: 1_000,
+    };
+    let leader = LeaderNode {
+        node: NodeId(1),
+        region: edge_place().region,
+        rank: Some(2),
+        round_trip_ms: Some(3),
+    };
+    vec![
+        Reply::Status(NodeStatus {
+            node: NodeId(1),
+            shards: vec![shard],
+        }),
+        Reply::DeliverFrom { expected: 4 },
+        Reply::Clock(NOW_MS),
+        Reply::Leads(vec![SHARD]),
+        Reply::Leaders(LeadersStatus {
+            nodes: vec![leader],
+            shards: vec![(SHARD, Some(NodeId(1)))],
+            kept: vec![(SHARD, "why".into())],
+            too_far: Some(too_far),
+        }),
+        Reply::Upgrade(UpgradeReply::Held),
+        Reply::Nodes(NodesReply::MapVersion(3)),
+    ]
+}
+
+fn listed_channel() -> ListedChannel {
+    ListedChannel {
+        info: info(),
+        archived: true,
+        retention: retention(),
+        private: false,
+    }
+}
+
+fn member() -> MemberInfo {
+    MemberInfo {
+        user: user(),
+        number: NUMBER,
+        since: 6,
+        muted_until: NOW_MS,
+        roles: vec![role()],
+    }
+}
+
+fn management() -> Vec<Reply> {
+    vec![
+        Reply::Channel {
+            info: info(),
+            private: true,
+        },
+        Reply::Fenced {
+            version: 9,
+            pending: vec![channel()],
+            more: 2,
+        },
+        Reply::Group(GroupInfo {
+            since: 1,
+            version: 9,
+            creator: Some(user()),
+            members: 30,
+            channels: 4,
+            default_channel: Some(channel()),
+            limits: limits(),
+            closed: true,
+        }),
+        Reply::Groups(vec![group()]),
+        Reply::Channels(vec![listed_channel()]),
+        Reply::Roles(vec![RoleInfo {
+            role: role(),
+            permissions: Permissions(5),
+        }]),
+        Reply::Extent {
+            version: 9,
+            shards: vec![SHARD],
+        },
+        Reply::Access(AccessAnswer::UserGroups(Vec::new())),
+        Reply::Accessible(vec![info()]),
+        Reply::MemberChannels {
+            channels: vec![listed_channel()],
+            default_channel: Some(channel()),
+            more: true,
+        },
+    ]
+}
+
+fn members() -> Vec<Reply> {
+    let place = ChannelPlace {
+        channel: channel(),
+        number: CHANNEL,
+        shard: SHARD,
+        private: true,
+        since_ms: 5,
+    };
+    let open = Some(OpenGroup {
+        grant: grant(),
+        channels: vec![place],
+    });
+    let found = FoundChannel {
+        info: info(),
+        private: true,
+    };
+    vec![
+        Reply::User(NUMBER),
+        Reply::KnownUser(Some(NUMBER)),
+        Reply::Grant(grant()),
+        Reply::Members(vec![member()]),
+        Reply::Joined { joined: 2 },
+        Reply::MembersAmong {
+            version: 9,
+            members: vec![NUMBER, UserNumber(0)],
+        },
+        Reply::Arrived(Arrival {
+            number: Some(NUMBER),
+            grants: vec![grant()],
+            channels: vec![found],
+        }),
+        Reply::Memberships(Memberships {
+            groups: vec![Membership {
+                group: group(),
+                since_ms: NOW_MS,
+                open,
+            }],
+            more: true,
+        }),
+    ]
+}
+
+fn writes() -> Vec<Reply> {
+    let (epoch, seq, ts) = (EPOCH, Seq(401), Ts(5_000));
+    vec![
+        Reply::Appended {
+            epoch,
+            seq,
+            ts,
+            repeat: true,
+        },
+        Reply::Changed {
+            epoch,
+            seq,
+            ts,
+            repeat: true,
+            before: Seq(7),
+        },
+    ]
+}
+
+fn page() -> Page {
+    let fence = |kind| FenceAt {
+        after: Seq(400),
+        version: 8,
+        number: NUMBER,
+        user: user(),
+        kind,
+        at_ms: NOW_MS,
+    };
+    let kinds = [
+        FenceKind::Kick,
+        FenceKind::Left,
+        FenceKind::Mute,
+        FenceKind::Rights,
+        FenceKind::Access,
+        FenceKind::Channel(CHANNEL),
+    ];
+    Page {
+        epoch: EPOCH,
+        prev: Seq(400),
+        entries: entries(),
+        head: Seq(500),
+        fenced: 9,
+        fences: kinds.map(fence).into(),
+        oldest: Seq(3),
+    }
+}
+
+fn log_reads() -> Vec<Reply> {
+    let (epoch, head, oldest, version) = (EPOCH, Seq(500), Seq(3), Seq(7));
+    let blocks = || {
+        vec![BlockState {
+            block: Block(4),
+            version,
+            ts: Ts(5_000),
+        }]
+    };
+    let place = PagePlace {
+        epoch,
+        head,
+        oldest,
+        fenced: 9,
+        from: Seq(400),
+        to: Seq(450),
+        last: vec![(Seq(449), Ts(5_000))],
+        blocks: blocks(),
+    };
+    let how = How {
+        all: true,
+        role: false,
+        user_group: true,
+        user: true,
+    };
+    let mention = Mention {
+        channel: channel(),
+        number: CHANNEL,
+        position: POSITION,
+        ts: Ts(5_000),
+        sender: user(),
+        sender_number: NUMBER,
+        how,
+    };
+    let changed = vec![ChangedBlock {
+        block: Block(4),
+        version,
+    }];
+    let refusals = vec![None, Some(Refusal::NoAccess)];
+    vec![
+        Reply::Page(page()),
+        Reply::Expansion {
+            epoch,
+            version,
+            expansion: expansion(),
+            more: true,
+        },
+        Reply::Mentions(MentionsPage {
+            mentions: vec![(4, mention)],
+            newest: 6,
+            looked: 5,
+            more: true,
+        }),
+        Reply::Versions(BlockVersions {
+            epoch,
+            head,
+            oldest,
+            through: Seq(450),
+            changed,
+        }),
+        Reply::Stretch(Stretch {
+            page: page(),
+            blocks: blocks(),
+        }),
+        Reply::Pages(vec![Ok(PageAnswer { place, refusals }), Err(refusal())]),
+    ]
+}
+
+fn sessions() -> Vec<Reply> {
+    let kept = KeptChannel {
+        pinned: true,
+        hidden: POSITION,
+        draft: false,
+    };
+    let read = ChannelRead {
+        read: Some(READ),
+        all: true,
+        hidden_epoch: EPOCH,
+        hidden: vec![Seq(5)],
+        hidden_last: vec![Seq(6)],
+        kept,
+        changed: 19,
+    };
+    vec![
+        Reply::Hidden {
+            seqs: vec![Seq(5)],
+            more: true,
+        },
+        Reply::Online(Some(vec![OnlineAt {
+            edge: EdgeId(7),
+            place: Some(edge_place()),
+        }])),
+        Reply::Read(vec![READ]),
+        Reply::Reads(UserReads {
+            index: 20,
+            all: vec![(SHARD, 21)],
+            channels: vec![read],
+        }),
+        Reply::Unread {
+            index: 20,
+            counts: Vec::new(),
+        },
+        Reply::Draft(body()),
+    ]
+}
+
+fn list_updates() -> Vec<Reply> {
+    let item = NewsItem {
+        seq: Seq(401),
+        removes: Seq(5),
+        sender: NUMBER,
+        mentions_all: true,
+        uncounted: false,
+    };
+    let content = Some(LastContent {
+        sender: user(),
+        content_type: "text".into(),
+        body: body(),
+    });
+    let last = Some(LastMessage {
+        seq: Seq(401),
+        at_s: 1_700_000_000,
+        gone: false,
+        content,
+    });
+    let row = NewsRow {
+        channel: channel(),
+        epoch: EPOCH,
+        from: Seq(400),
+        head: Seq(500),
+        oldest: Seq(3),
+        items: vec![item],
+        last,
+        gone: true,
+    };
+    let update = |gone| GroupNews {
+        mark: 21,
+        group: group(),
+        rows: vec![row.clone()],
+        ask: vec![22],
+        all_ask: true,
+        gone,
+    };
+    let updates = vec![update(Gone::Users(vec![(NUMBER, 9)])), update(Gone::All)];
+    vec![
+        Reply::News {
+            index: 20,
+            groups: Some(vec![21]),
+        },
+        Reply::GroupNews {
+            index: 20,
+            groups: Some(updates),
+        },
+    ]
+}
+
+fn access() -> Vec<AccessAnswer> {
+    vec![
+        AccessAnswer::List(AccessList {
+            private: true,
+            roles: vec![role()],
+            user_groups: vec![user_group()],
+        }),
+        AccessAnswer::Members {
+            members: vec![member()],
+            next: Some(OTHER),
+        },
+        AccessAnswer::UserGroups(vec![UserGroupInfo {
+            user_group: user_group(),
+            members: 30,
+        }]),
+        AccessAnswer::Channel(listed_channel()),
+    ]
+}
+
+fn unread_counts() -> Vec<Counted> {
+    let last = Some(LastEntry {
+        seq: Seq(499),
+        ts: Ts(5_000),
+        sender: user(),
+        content_type: "text".into(),
+        gone: false,
+        body: Some(body()),
+    });
+    let unread = ChannelUnread {
+        epoch: EPOCH,
+        head: Seq(500),
+        oldest: Seq(3),
+        read: Seq(400),
+        count: 90,
+        mentions: 4,
+        last,
+    };
+    vec![Counted::Closed, Counted::Same, Counted::Unread(Box::new(unread))]
+}
+
+fn upgrades() -> Vec<UpgradeReply> {
+    let edge = EdgeVersions {
+        edge: EdgeId(7),
+        build: Some("0.1.0".into()),
+        wire: 9,
+        connected: true,
+    };
+    let known = |peer, holds_back| KnownNode {
+        peer,
+        build: Some("0.1.0".into()),
+        wire: Some(10),
+        format: Some(2),
+        level: Some(1),
+        holds_back,
+    };
+    let nodes = vec![
+        known(PeerId::Core(NodeId(1)), Some(HoldsBack::Older)),
+        known(PeerId::Edge(EdgeId(7)), Some(HoldsBack::Away)),
+        known(PeerId::Admin, None),
+    ];
+    vec![
+        UpgradeReply::Level(2),
+        UpgradeReply::Node(NodeVersions {
+            node: NodeId(4),
+            build: "0.1.0".into(),
+            wire: 10,
+            newest: 3,
+            format: 2,
+            level: 1,
+            edges: vec![edge],
+        }),
+        UpgradeReply::Held,
+        UpgradeReply::Cluster(ClusterVersions {
+            level: 1,
+            newest: 2,
+            nodes,
+        }),
+    ]
+}
+
+fn nodes() -> Vec<NodesReply> {
+    let group = GroupMembers {
+        shard: SHARD,
+        term: 3,
+        leads: true,
+        voters: vec![NodeId(1), NodeId(2)],
+        is_changing: false,
+    };
+    let node = NodeStanding {
+        node: NodeId(1),
+        address: Some("core-1:7600".into()),
+        answers: true,
+        takes_part: false,
+        votes: 7,
+        leads: 2,
+    };
+    vec![
+        NodesReply::Node(NodeGroups {
+            holds: true,
+            takes_part: false,
+            groups: vec![group],
+        }),
+        NodesReply::MapVersion(3),
+        NodesReply::Drained(vec![SHARD]),
+        NodesReply::Cluster(ClusterNodes {
+            version: 3,
+            shards: 7,
+            nodes: vec![node],
+        }),
+        NodesReply::Hindered(Hindrance {
+            what: "cause".into(),
+            next: "advice".into(),
+        }),
+    ]
+}

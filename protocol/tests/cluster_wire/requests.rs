@@ -1,0 +1,508 @@
+//! A sample of every request.
+
+use throng_protocol::block::Block;
+use throng_protocol::cluster::*;
+use throng_protocol::ids::*;
+
+use crate::sample::Samples;
+use crate::values::*;
+
+pub fn add(samples: &mut Samples) {
+    let of_group = |request: GroupRequest| request.of(&app(), &group());
+    let of_node = |request| Request::Node(NodeRequest::Nodes(request));
+    samples.requests(meta(), Request::Meta);
+    samples.requests(groups(), of_group);
+    samples.requests(access_questions(), |question| {
+        of_group(GroupRequest::ReadAccess { question })
+    });
+    samples.requests([fences(), access_changes()].concat(), |request| {
+        request.of(&app(), &group())
+    });
+    samples.requests(channels(), |request| request.of(SHARD, CHANNEL));
+    samples.requests([writes(), shard_reads()].concat(), |request| request.to(SHARD));
+    samples.requests(users(), Request::User);
+    let changes = vec![
+        KeepChange::Pin(true),
+        KeepChange::Hide(POSITION),
+        KeepChange::Draft(body()),
+    ];
+    samples.requests(changes, |change| {
+        UserRequest::Keep {
+            grant: grant(),
+            channel: CHANNEL,
+            change,
+        }
+        .into()
+    });
+    samples.requests(node(), Request::Node);
+    samples.requests(upgrades(), |request| NodeRequest::Upgrade(request).into());
+    samples.requests(nodes(), of_node);
+    let new = || NewNode {
+        node: NodeId(4),
+        address: "core-4:7600".into(),
+    };
+    let changes = vec![
+        NodesChange::Add(new()),
+        NodesChange::Replace {
+            old: NodeId(2),
+            new: new(),
+        },
+        NodesChange::Remove(NodeId(2)),
+    ];
+    samples.requests(changes, |change| {
+        of_node(NodesRequest::Change {
+            change,
+            dry_run: false,
+            force: true,
+        })
+    });
+}
+
+fn meta() -> Vec<MetaRequest> {
+    vec![
+        MetaRequest::Map,
+        MetaRequest::App { app: app() },
+        MetaRequest::PutApp {
+            app: app(),
+            keys: vec![app_key()],
+        },
+        MetaRequest::AddApiKey {
+            app: app(),
+            key: api_key(),
+        },
+        MetaRequest::RemoveApiKey {
+            app: app(),
+            kid: "two".into(),
+        },
+        MetaRequest::ApiKeys { app: app() },
+    ]
+}
+
+fn groups() -> Vec<GroupRequest> {
+    let (number, after) = (NUMBER, || Some(channel()));
+    vec![
+        GroupRequest::CreateGroup { user: user(), number },
+        GroupRequest::CreateChannel {
+            channel: channel(),
+            by: Some(number),
+            private: true,
+        },
+        GroupRequest::Join { user: user(), number },
+        GroupRequest::Leave { number },
+        GroupRequest::Grant { user: user(), number },
+        GroupRequest::Channel { channel: channel() },
+        GroupRequest::Info,
+        GroupRequest::Members {
+            after: number,
+            limit: 10,
+        },
+        GroupRequest::Channels {
+            after: after(),
+            limit: 10,
+        },
+        GroupRequest::JoinAll {
+            members: vec![(user(), number)],
+        },
+        GroupRequest::Roles,
+        GroupRequest::Extent { user: Some(user()) },
+        GroupRequest::ReadAccess {
+            question: AccessQuestion::UserGroups,
+        },
+        GroupRequest::Accessible {
+            number,
+            channels: vec![channel()],
+        },
+        GroupRequest::MemberChannels {
+            number,
+            after: after(),
+        },
+        GroupRequest::MembersAmong {
+            users: vec![number, OTHER],
+        },
+        GroupRequest::Membership {
+            number,
+            after: after(),
+        },
+    ]
+}
+
+fn access_questions() -> Vec<AccessQuestion> {
+    let (after, limit) = (NUMBER, 10);
+    vec![
+        AccessQuestion::List { channel: channel() },
+        AccessQuestion::Listed {
+            channel: channel(),
+            after,
+            limit,
+        },
+        AccessQuestion::UserGroups,
+        AccessQuestion::UserGroup {
+            user_group: user_group(),
+            after,
+            limit,
+        },
+        AccessQuestion::Channel { channel: channel() },
+    ]
+}
+
+fn fences() -> Vec<FenceRequest> {
+    let (number, by) = (NUMBER, Some(OTHER));
+    vec![
+        FenceRequest::Kick {
+            user: user(),
+            number,
+            by,
+            since: Some(6),
+        },
+        FenceRequest::Mute {
+            user: user(),
+            number,
+            until_ms: NOW_MS,
+            by,
+        },
+        FenceRequest::ArchiveChannel {
+            channel: channel(),
+            archived: true,
+            by,
+        },
+        FenceRequest::PutRole {
+            role: role(),
+            permissions: Permissions(5),
+        },
+        FenceRequest::RemoveRole { role: role() },
+        FenceRequest::AssignRoles {
+            user: user(),
+            number,
+            roles: vec![role()],
+        },
+        FenceRequest::SetRetention {
+            channel: channel(),
+            retention: retention(),
+            by,
+        },
+        FenceRequest::SetLimits { limits: limits() },
+    ]
+}
+
+fn access_changes() -> Vec<FenceRequest> {
+    let (number, members) = (NUMBER, || vec![(user(), NUMBER)]);
+    let changes = [
+        AccessChange::SetList {
+            channel: channel(),
+            private: true,
+            roles: vec![role()],
+            user_groups: vec![user_group()],
+        },
+        AccessChange::LetIn {
+            channel: channel(),
+            members: members(),
+        },
+        AccessChange::PutOut {
+            channel: channel(),
+            user: user(),
+            number,
+        },
+        AccessChange::PutUserGroup {
+            user_group: user_group(),
+        },
+        AccessChange::RemoveUserGroup {
+            user_group: user_group(),
+        },
+        AccessChange::Fill {
+            user_group: user_group(),
+            members: members(),
+        },
+        AccessChange::TakeOut {
+            user_group: user_group(),
+            user: user(),
+            number,
+        },
+        AccessChange::DeleteChannel {
+            channel: channel(),
+            number: CHANNEL,
+        },
+        AccessChange::SetDefault {
+            channel: Some(channel()),
+        },
+        AccessChange::SetClosed { closed: true },
+        AccessChange::DeleteGroup { since: 6 },
+    ];
+    let by = Some(OTHER);
+    changes
+        .map(|change| FenceRequest::ChangeAccess { change, by })
+        .into()
+}
+
+fn channels() -> Vec<ChannelRequest> {
+    let (from, to, since) = (POSITION, Seq(500), Seq(450));
+    let page = |anchor, direction, grant: Option<Grant>| ChannelRequest::Page {
+        anchor,
+        direction,
+        limit: 50,
+        fences: grant.is_none(),
+        grant,
+    };
+    vec![
+        page(Anchor::Seq(Seq(5)), Direction::After, Some(grant())),
+        page(Anchor::Ts(Ts(5_000)), Direction::Before, None),
+        ChannelRequest::Changes {
+            from,
+            to,
+            since,
+            grant: grant(),
+        },
+        ChannelRequest::Expansion {
+            target: POSITION,
+            after: "key".into(),
+            grant: Some(grant()),
+        },
+        ChannelRequest::Sent {
+            client_message_id: ClientMessageId(9),
+            grant: grant(),
+        },
+        ChannelRequest::Messages {
+            epoch: EPOCH,
+            seqs: vec![since, to],
+            grant: Some(grant()),
+        },
+        ChannelRequest::Versions {
+            from,
+            to,
+            since,
+            grant: grant(),
+        },
+        ChannelRequest::Stretch {
+            epoch: EPOCH,
+            from: since,
+            to,
+        },
+    ]
+}
+
+fn writes() -> Vec<ShardRequest> {
+    let append = |by, qualities| {
+        ShardRequest::Append(Append {
+            channel: CHANNEL,
+            by,
+            client_message_id: ClientMessageId(9),
+            first_attempt_ms: NOW_MS,
+            body: body(),
+            qualities,
+            expansion: expansion(),
+        })
+    };
+    let change = |change| {
+        ShardRequest::Change(AppendChange {
+            channel: CHANNEL,
+            by: By::Member(grant()),
+            client_message_id: ClientMessageId(9),
+            first_attempt_ms: NOW_MS,
+            target: POSITION,
+            change,
+        })
+    };
+    let modify = Change::Modify {
+        body: body(),
+        mentions: Some(Box::new(mentions())),
+    };
+    let expand = Change::Expand {
+        set: expansion(),
+        remove: vec!["old".into()],
+    };
+    let read = UserRead {
+        app: app(),
+        user: user(),
+        number: NUMBER,
+        channel: CHANNEL,
+        read: READ,
+        back: true,
+    };
+    vec![
+        append(By::Member(grant()), qualities()),
+        append(
+            By::App {
+                app: app(),
+                group: group(),
+            },
+            None,
+        ),
+        change(KeptChange {
+            said: modify,
+            found: found(),
+        }),
+        change(Change::Recall.into()),
+        change(Change::Delete.into()),
+        change(expand.into()),
+        ShardRequest::Signal(Signal {
+            id: 8,
+            channel: Some(CHANNEL),
+            by: By::Member(grant()),
+            content: signal_content(),
+        }),
+        ShardRequest::Read { reads: vec![read] },
+        ShardRequest::Listed { users: vec![NUMBER] },
+    ]
+}
+
+fn shard_reads() -> Vec<ShardRequest> {
+    let unread = UnreadAsk {
+        channel: CHANNEL,
+        position: Some(POSITION),
+        again: true,
+        all: 4,
+        since_ms: NOW_MS,
+        hidden_epoch: EPOCH,
+        hidden: vec![Seq(5)],
+        hidden_last: vec![Seq(6)],
+        known: 7,
+        last: false,
+    };
+    let page = PageQuestion {
+        channel: CHANNEL,
+        anchor: Anchor::Seq(Seq(5)),
+        direction: Direction::Before,
+        limit: 50,
+        beside: vec![Block(3)],
+        readers: vec![Some(grant()), None],
+    };
+    vec![
+        ShardRequest::Groups {
+            app: app(),
+            after: Some(group()),
+            limit: 10,
+        },
+        ShardRequest::Mentions {
+            after: 1,
+            before: 9,
+            limit: 5,
+            grant: grant(),
+        },
+        ShardRequest::Memberships {
+            app: app(),
+            number: NUMBER,
+            after: Some(group()),
+            limit: 10,
+            open: true,
+        },
+        ShardRequest::Unread {
+            groups: vec![GroupAsk {
+                grant: grant(),
+                channels: vec![unread],
+            }],
+        },
+        ShardRequest::News { since: 20 },
+        ShardRequest::GroupNews {
+            since: 20,
+            groups: vec![21],
+        },
+        ShardRequest::Pages {
+            questions: vec![page],
+        },
+    ]
+}
+
+fn users() -> Vec<UserRequest> {
+    let (number, epoch) = (NUMBER, EPOCH);
+    vec![
+        UserRequest::Number {
+            app: app(),
+            user: user(),
+        },
+        UserRequest::KnownNumber {
+            app: app(),
+            user: user(),
+        },
+        UserRequest::Hide {
+            grant: grant(),
+            channel: CHANNEL,
+            epoch,
+            seqs: vec![Seq(5)],
+        },
+        UserRequest::Hidden {
+            grant: grant(),
+            channel: CHANNEL,
+            epoch,
+            after: Seq(5),
+        },
+        UserRequest::Online {
+            app: app(),
+            user: user(),
+            number,
+        },
+        UserRequest::Arrive {
+            app: app(),
+            user: user(),
+            registers: true,
+            opens: vec![(group(), Some(channel())), (group(), None)],
+        },
+        UserRequest::Reads {
+            app: app(),
+            user: user(),
+            channels: vec![CHANNEL],
+        },
+        UserRequest::ReadAll {
+            app: app(),
+            user: user(),
+            number,
+            shards: vec![(SHARD, 20)],
+        },
+        UserRequest::Keep {
+            grant: grant(),
+            channel: CHANNEL,
+            change: KeepChange::Pin(false),
+        },
+        UserRequest::Draft {
+            grant: grant(),
+            channel: CHANNEL,
+        },
+    ]
+}
+
+fn node() -> Vec<NodeRequest> {
+    vec![
+        NodeRequest::Status,
+        NodeRequest::Deliver {
+            shard: SHARD,
+            source: ShardId(1),
+            number: 4,
+            delivery: body(),
+        },
+        NodeRequest::LeaseNumbers {
+            shard: ShardId(1),
+            count: 8,
+            request: 2,
+        },
+        NodeRequest::Clock,
+        NodeRequest::Leads,
+        NodeRequest::Leaders {
+            hand_over: Some((vec![SHARD], NodeId(2))),
+        },
+        NodeRequest::Upgrade(UpgradeRequest::Level),
+        NodeRequest::Nodes(NodesRequest::Look),
+    ]
+}
+
+fn upgrades() -> Vec<UpgradeRequest> {
+    let without = || vec![EdgeId(7)];
+    vec![
+        UpgradeRequest::Level,
+        UpgradeRequest::Look,
+        UpgradeRequest::Hold { level: 2 },
+        UpgradeRequest::Survey { without: without() },
+        UpgradeRequest::Finish { without: without() },
+    ]
+}
+
+fn nodes() -> Vec<NodesRequest> {
+    vec![
+        NodesRequest::Look,
+        NodesRequest::MapVersion,
+        NodesRequest::Drain,
+        NodesRequest::Survey,
+        NodesRequest::Change {
+            change: NodesChange::Remove(NodeId(2)),
+            dry_run: true,
+            force: false,
+        },
+    ]
+}
