@@ -1,34 +1,34 @@
-//! Blocks: a channel's log in parts of equal length, each with a version.
+//! Blocks: fixed-size ranges of a channel's log, each with a version.
 //!
-//! The version of a block is the last change of any message in it. A client that has been away compares a few numbers
-//! with what it knows, and asks for changes only where there are any.
+//! A block's version is the seq of the latest change to any of its messages. A returning client compares
+//! block versions with its cache and fetches changes only for the blocks that differ.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{Epoch, Seq};
 use crate::limits::BLOCK_ENTRIES;
 
-/// The number of a block: 0 holds the entries 1 to [`BLOCK_ENTRIES`], 1 those that follow, and so on.
+/// A block index: block 0 holds entries 1 to [`BLOCK_ENTRIES`], block 1 the next ones, and so on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Block(pub u64);
 
 impl Block {
-    /// The block that an entry is in.
+    /// The block that contains `seq`.
     pub fn of(seq: Seq) -> Self {
         Self(seq.0.saturating_sub(1) / BLOCK_ENTRIES)
     }
 
-    /// Its first entry. Of a number beyond the longest log it is the last one there could be.
+    /// The block's first seq. Saturates for a block beyond the longest possible log.
     pub fn first(self) -> Seq {
         Seq(self.0.saturating_mul(BLOCK_ENTRIES).saturating_add(1))
     }
 
-    /// Its last entry; likewise.
+    /// The block's last seq. Saturates like [`Self::first`].
     pub fn last(self) -> Seq {
         Seq(self.0.saturating_add(1).saturating_mul(BLOCK_ENTRIES))
     }
 
-    /// The block after it.
+    /// The next block.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
@@ -37,22 +37,22 @@ impl Block {
 /// A block in which messages have changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedBlock {
-    /// The block.
+    /// The block's index.
     pub block: Block,
-    /// The last change of any message in it.
+    /// Seq of the latest change to any message in the block.
     pub version: Seq,
 }
 
-/// Which blocks of a range have changed after an entry.
+/// The blocks of a range that have changed since a given seq.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockVersions {
-    /// The incarnation of the log.
+    /// The log's epoch.
     pub epoch: Epoch,
     /// The last entry of the log when it was read.
     pub head: Seq,
-    /// The oldest entry kept then.
+    /// The oldest retained entry at that time.
     pub oldest: Seq,
-    /// Up to here every block is named that has changed; what lies after is to be asked for.
+    /// The result is complete up to this seq; the rest of the range needs another request.
     pub through: Seq,
     /// The blocks, ascending, at most [`VERSIONS_MAX`](crate::limits::VERSIONS_MAX).
     pub changed: Vec<ChangedBlock>,

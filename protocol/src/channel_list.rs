@@ -1,4 +1,5 @@
-//! The list of all channels, as a client holds it: built from the first answer, and kept current by what changes afterwards.
+//! The client-side channel list (conversation list): built from a full response and then updated
+//! incrementally.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -17,7 +18,7 @@ const TOMBSTONES_MAX: usize = 256;
 /// [`Known::counted`] of a row that no `List` has confirmed. A sentinel instead of a field, so that stored lists keep their encoding.
 const UNCONFIRMED: Seq = Seq(u64::MAX);
 
-/// The channels of a user, of all groups.
+/// A user's channel list (conversation list) across all groups, with unread counts and last messages.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelList {
     version: Bytes,
@@ -71,7 +72,7 @@ pub enum Taken {
 }
 
 impl ChannelList {
-    /// What to ask the cluster: everything at first, and then what has changed.
+    /// The next request to send: for the full list at first, then for the changes since the last response.
     pub fn question(&self) -> ReadList {
         ReadList {
             request: UNSENT,
@@ -80,7 +81,7 @@ impl ChannelList {
         }
     }
 
-    /// The same of a client that wants to be told when something changes.
+    /// Like [`Self::question`], but also subscribes to live updates.
     pub fn live_question(&self) -> ReadList {
         ReadList {
             live: true,
@@ -88,17 +89,17 @@ impl ChannelList {
         }
     }
 
-    /// The last thing that the list has taken in of what a client has heard; 0 for nothing.
+    /// The sequence number of the last client-side update applied to this list; 0 if none.
     pub fn heard(&self) -> u64 {
         self.heard
     }
 
-    /// Takes note up to where it has taken that in.
+    /// Records the sequence number of the last update applied.
     pub fn has_heard(&mut self, last: u64) {
         self.heard = last;
     }
 
-    /// Says that the user has read everything that the list shows.
+    /// The request that marks everything in this list as read.
     pub fn mark_all_read(&self) -> MarkAllRead {
         MarkAllRead {
             request: UNSENT,
@@ -107,12 +108,12 @@ impl ChannelList {
         }
     }
 
-    /// Up to where the last answer knew it; opaque, and empty before the first one.
+    /// The opaque sync token of the last response; empty before the first one.
     pub fn version(&self) -> &Bytes {
         &self.version
     }
 
-    /// Takes an answer to the last [`Self::question`]; whether to ask again at once.
+    /// Applies the response to the last [`Self::question`]. Returns whether to send another request at once.
     pub fn apply(&mut self, list: List) -> bool {
         if list.others {
             self.remove(|group, _| !list.all.contains(group));
@@ -152,7 +153,7 @@ impl ChannelList {
         }
     }
 
-    /// Takes in what has come to channels of a group, as the user of this number.
+    /// Applies a group's list update for the user with this number.
     pub fn take(&mut self, news: &ListNews, user: UserNumber) -> Taken {
         let Some(rows) = self.groups.get_mut(&news.group) else {
             return Taken::Stale;
@@ -168,8 +169,8 @@ impl ChannelList {
         taken
     }
 
-    /// Takes note that another device of the user has read a channel up to a place. What is read is counted by the next answer, unless it is
-    /// everything.
+    /// Applies a read position from another device of the user. Unless the channel is now fully read, the
+    /// counts change only with the next response.
     pub fn has_read(&mut self, told: &ListRead) {
         let rows = self.groups.get_mut(&told.group);
         let row = rows.and_then(|rows| Some(&mut rows.get_mut(&told.channel)?.row));
@@ -183,12 +184,12 @@ impl ChannelList {
         }
     }
 
-    /// The channel of a name in a group.
+    /// Looks up a channel's row.
     pub fn get(&self, group: &GroupId, channel: &ChannelId) -> Option<&ListRow> {
         self.groups.get(group)?.get(channel).map(|known| &known.row)
     }
 
-    /// All channels, also those that are not to be shown, in the order of their names.
+    /// All rows, including hidden channels, ordered by name.
     pub fn rows(&self) -> impl Iterator<Item = (&GroupId, &ListRow)> {
         let of_group = |(group, rows)| -> Box<dyn Iterator<Item = (&GroupId, &ListRow)>> {
             let rows: &BTreeMap<ChannelId, Known> = rows;
@@ -197,7 +198,7 @@ impl ChannelList {
         self.groups.iter().flat_map(of_group)
     }
 
-    /// The channels as people want to see them: pinned ones first, then by their last messages, the newest first.
+    /// The visible rows in display order: pinned channels first, then by last message, newest first.
     pub fn shown(&self) -> Vec<(&GroupId, &ListRow)> {
         let mut shown: Vec<_> = self.rows().filter(|(_, row)| !row.hidden).collect();
         shown.sort_by_key(|(_, row)| {
@@ -207,7 +208,7 @@ impl ChannelList {
         shown
     }
 
-    /// How many messages are unread in all channels, and how many of them mention the user.
+    /// The total number of unread messages, and how many of them mention the user.
     pub fn unread(&self) -> (u64, u64) {
         let sum =
             |(unread, mentions), (_, row): (_, &ListRow)| (unread + row.unread, mentions + row.mentions);

@@ -1,12 +1,12 @@
-//! Numbered error codes: what went wrong, and what to do next.
+//! Numbered error codes, each with a class that determines whether to retry.
 //!
-//! Numbers are part of the wire and are never reused; SPEC.md §8 has the same table, and tests pin
-//! both. 1xx: framing and order, 2xx: authentication, 3xx: addressing and rights, 4xx: sends,
-//! 5xx: the cluster.
+//! The numbers are part of the wire protocol and are never reused; SPEC.md §8 has the same table, and tests
+//! pin both. 1xx: framing and order, 2xx: authentication, 3xx: addressing and permissions, 4xx: sends, 5xx:
+//! the cluster.
 
 use serde::{Deserialize, Serialize};
 
-/// What the receiver of an error can do about it.
+/// How the receiver of an error should react.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Class {
     /// The same request may succeed later, after `retry_after_ms` if given.
@@ -19,13 +19,13 @@ pub enum Class {
 
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $number:literal, $text:literal, $class:ident, $closes:literal;)*) => {
-        /// An error code of the protocol.
+        /// A protocol error code.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Code { $($(#[$doc])* $name,)* }
 
         impl Code {
-            /// All codes, in the order of their numbers.
+            /// All codes, in numeric order.
             pub const ALL: &'static [Self] = &[$(Self::$name,)*];
 
             /// The number on the wire.
@@ -33,17 +33,17 @@ macro_rules! codes {
                 match self { $(Self::$name => $number,)* }
             }
 
-            /// The code of a number, `None` for one this version does not know.
+            /// Looks up a code by number; `None` if this version does not know it.
             pub fn from_number(number: u16) -> Option<Self> {
                 match number { $($number => Some(Self::$name),)* _ => None }
             }
 
-            /// The stable name, as SPEC.md writes it.
+            /// The stable name used in SPEC.md.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)* }
             }
 
-            /// What the receiver can do.
+            /// Whether to retry, redirect or give up.
             pub fn class(self) -> Class {
                 match self { $(Self::$name => Class::$class,)* }
             }
@@ -61,26 +61,25 @@ codes! {
     MalformedFrame = 100, "malformed_frame", Fatal, true;
     /// A frame's payload is over the limit.
     FrameTooLarge = 101, "frame_too_large", Fatal, true;
-    /// A frame of a known type came where its order forbids it.
+    /// A frame of a known type is not allowed in the current state.
     OutOfOrder = 102, "out_of_order", Fatal, true;
     /// A frame type that must not be skipped is unknown.
     UnknownCriticalFrame = 103, "unknown_critical_frame", Fatal, true;
-    /// No version in common.
+    /// The two sides share no protocol version.
     VersionUnsupported = 104, "version_unsupported", Fatal, true;
-    /// A field is outside its range; the message says which.
+    /// A field is out of range; the error message names it.
     InvalidField = 105, "invalid_field", Fatal, false;
     /// More requests in flight than allowed.
     TooManyRequests = 106, "too_many_requests", Retryable, false;
-    /// The client was silent for longer than the idle timeout, slow to authenticate, or slow to finish
-    /// a frame.
+    /// The client exceeded the idle timeout, or took too long to authenticate or to finish a frame.
     Timeout = 107, "timeout", Retryable, true;
-    /// The client floods the edge with signals of the carrier.
+    /// The client floods the edge with transport-level control frames.
     Flooding = 108, "flooding", Fatal, true;
-    /// The token is not a token, or its signature is wrong.
+    /// The token is malformed, or its signature is invalid.
     TokenInvalid = 200, "token_invalid", Fatal, true;
     /// The token has expired.
     TokenExpired = 201, "token_expired", Fatal, true;
-    /// The token is of an app this cluster does not know.
+    /// The token's app is unknown to this cluster.
     AppUnknown = 202, "app_unknown", Fatal, true;
     /// The group does not exist.
     GroupUnknown = 300, "group_unknown", Fatal, false;
@@ -88,51 +87,51 @@ codes! {
     ChannelUnknown = 301, "channel_unknown", Fatal, false;
     /// The user is not a member of the group.
     NotMember = 302, "not_member", Fatal, false;
-    /// The user may not do this.
+    /// The user lacks permission.
     Forbidden = 303, "forbidden", Fatal, false;
-    /// A group or channel of this name exists already.
+    /// A group or channel with this name already exists.
     AlreadyExists = 304, "already_exists", Fatal, false;
-    /// The session is subscribed to as many channels as allowed.
+    /// The session has reached its subscription limit.
     TooManySubscriptions = 305, "too_many_subscriptions", Fatal, false;
     /// The session is not subscribed to that channel.
     NotSubscribed = 306, "not_subscribed", Fatal, false;
-    /// The user may not send in the group until a moment, which the message names.
+    /// The user is muted in the group; the error message gives the end time.
     Muted = 307, "muted", Fatal, false;
     /// The group has no such role.
     RoleUnknown = 308, "role_unknown", Fatal, false;
-    /// The channel is archived: it is read, and nothing is written to it.
+    /// The channel is archived and therefore read-only.
     ChannelArchived = 309, "channel_archived", Fatal, false;
     /// The group has no such user group.
     UserGroupUnknown = 310, "user_group_unknown", Fatal, false;
     /// The body is over 128 KiB.
     MessageTooLarge = 400, "message_too_large", Fatal, false;
-    /// The same key was used for another message.
+    /// The idempotency key was already used for a different message.
     IdempotencyConflict = 401, "idempotency_conflict", Fatal, false;
     /// The first attempt is older than the idempotency window.
     RetryTooOld = 402, "retry_too_old", Fatal, false;
-    /// The entry to change does not exist, is of another epoch, or is no message.
+    /// The target entry does not exist, belongs to another epoch, or is not a message.
     TargetUnknown = 403, "target_unknown", Fatal, false;
     /// The message to change was recalled or deleted.
     TargetGone = 404, "target_gone", Fatal, false;
     /// The message's expansion would have more keys than allowed.
     ExpansionFull = 405, "expansion_full", Fatal, false;
-    /// Nothing is stored under the key that was asked about.
+    /// No send is stored under the queried idempotency key.
     SendUnknown = 406, "send_unknown", Fatal, false;
-    /// It is over a limit that the group has of its own.
+    /// The request exceeds one of the group's own limits.
     GroupLimit = 407, "group_limit", Fatal, false;
     /// No leader could be reached; retry.
     Unavailable = 500, "unavailable", Retryable, false;
-    /// The shard has stopped: its disk is full or its store fails its checks.
+    /// The shard has stopped: its disk is full or its store failed an integrity check.
     StoreFailed = 501, "store_failed", Retryable, false;
     /// The edge is draining; connect to another.
     Draining = 502, "draining", Redirect, true;
-    /// The edge or node is over a limit; retry after the time given.
+    /// The edge or node is overloaded; retry after the given delay.
     Overloaded = 503, "overloaded", Retryable, false;
-    /// Something of ours failed.
+    /// An internal error in the cluster.
     Internal = 504, "internal", Retryable, false;
 }
 
-/// Application code with which a connection is closed for no error.
+/// The application close code for a normal shutdown.
 pub const CLOSE_NORMAL: u32 = 0;
 
 #[cfg(test)]

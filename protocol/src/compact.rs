@@ -1,4 +1,4 @@
-//! How values become bytes: a prefix, then postcard.
+//! Compact serialisation: a prefix followed by postcard.
 
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;

@@ -1,8 +1,8 @@
-//! Framing: `varint length · u8 type · payload`.
+//! Length-prefixed framing: `varint length · u8 type · payload`.
 //!
-//! The length is that of the payload alone, as an unsigned LEB128 varint of at most three bytes
-//! (2^21 > [`FRAME_BYTES_MAX`]) in its shortest form. The codec is incremental: [`decode`] says how
-//! much it needs, and looks at no payload.
+//! The length counts only the payload. It is an unsigned LEB128 varint in its shortest form, of at most three
+//! bytes (2^21 > [`FRAME_BYTES_MAX`]). Decoding is incremental: [`decode`] reports how many bytes it needs
+//! and does not inspect the payload.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

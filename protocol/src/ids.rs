@@ -1,9 +1,8 @@
-//! Identifiers, one type per idea.
+//! Identifiers, each with its own newtype so that arguments cannot be swapped.
 //!
-//! Names that apps choose ([`AppId`], [`UserId`], [`GroupId`], [`ChannelId`], [`RoleId`],
-//! [`UserGroupId`], [`DeviceId`]) are
-//! case-sensitive UTF-8 of 1 to [`NAME_BYTES_MAX`] bytes and are always scoped by their app.
-//! Numbers are issued by the cluster. No function takes two bare integers that could be swapped.
+//! Names chosen by apps ([`AppId`], [`UserId`], [`GroupId`], [`ChannelId`], [`RoleId`], [`UserGroupId`],
+//! [`DeviceId`]) are case-sensitive UTF-8 of 1 to [`NAME_BYTES_MAX`] bytes and are always scoped to their
+//! app. Numbers are issued by the cluster.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -14,7 +13,7 @@ use smol_str::SmolStr;
 
 use crate::limits::NAME_BYTES_MAX;
 
-/// Why a name was refused.
+/// Why a name is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name is empty.
@@ -23,7 +22,7 @@ pub enum NameError {
     /// The name is longer than [`NAME_BYTES_MAX`].
     #[error("a name has at most {NAME_BYTES_MAX} bytes, this one has {0}")]
     TooLong(usize),
-    /// The name holds a control character.
+    /// The name contains a control character.
     #[error("a name holds no control characters")]
     Control,
 }
@@ -64,7 +63,7 @@ macro_rules! name {
         pub struct $name(SmolStr);
 
         impl $name {
-            /// Takes a name as an app gave it; 1 to [`NAME_BYTES_MAX`] bytes, no control characters.
+            /// Validates a name: 1 to [`NAME_BYTES_MAX`] bytes, no control characters.
             pub fn new(text: &str) -> Result<Self, NameError> {
                 name(text).map(Self)
             }
@@ -122,7 +121,7 @@ macro_rules! name {
 }
 
 name!(
-    /// An app: the tenant every other id is scoped by.
+    /// An app: the tenant that scopes every other id.
     AppId
 );
 name!(
@@ -142,7 +141,7 @@ name!(
     RoleId
 );
 name!(
-    /// A named set of members of a group, which may be mentioned and let into channels together.
+    /// A named set of a group's members, which can be mentioned or given channel access as a unit.
     UserGroupId
 );
 name!(
@@ -150,7 +149,8 @@ name!(
     DeviceId
 );
 name!(
-    /// Where nodes and edges stand, as their operator calls it. Not scoped by an app, and nothing is looked up by it.
+    /// The operator's label for the location of nodes and edges. It is not scoped to an app and is never a
+    /// lookup key.
     Region
 );
 
@@ -169,41 +169,43 @@ macro_rules! number {
 }
 
 number!(
-    /// A user's number, unique in its app, issued once. Logs, sets and member lists hold it.
+    /// A user's numeric id, unique within the app and never reused. Logs, sets and member lists store it.
     UserNumber(u64)
 );
 number!(
-    /// A channel's number, unique in its app, issued when the channel is created.
+    /// A channel's numeric id, unique within the app and issued when the channel is created.
     ChannelNumber(u64)
 );
 number!(
-    /// Position of an entry in a channel's log: dense, from 1. 0 stands before the first entry.
+    /// The sequence number of an entry in a channel's log: consecutive from 1. 0 means before the first
+    /// entry.
     Seq(u64)
 );
 number!(
-    /// Incarnation of a channel's log; changes only when a log was rebuilt without its acked tail.
+    /// The incarnation of a channel's log. It increases when the log is rebuilt without its acknowledged
+    /// tail, or when a deleted channel's name is reused.
     Epoch(u32)
 );
 number!(
-    /// The key a sender gives a message; a retry carries the same.
+    /// The idempotency key that a sender gives a message; a retry uses the same key.
     ClientMessageId(u64)
 );
 
 impl ClientMessageId {
-    /// A new one, from the time in Unix milliseconds and a random number. Ids that mostly grow are the quickest to be found new. The time
-    /// begins anew after 49 days, long after ids are forgotten.
+    /// Builds a key from the time in Unix milliseconds and a random number. Roughly increasing keys are the
+    /// cheapest to deduplicate. The time part wraps after 49 days, long after keys expire.
     pub fn new(now_ms: u64, random: u32) -> Self {
         Self(now_ms << u32::BITS | u64::from(random))
     }
 }
 
 number!(
-    /// One Raft-replicated unit.
+    /// A shard: one Raft group.
     ShardId(u32)
 );
 number!(
-    /// A role or a user group as grants and access lists name it: the version of its group that made it, which no other
-    /// has. One that is made anew under the same name has another badge.
+    /// The numeric id of a role or user group in grants and access lists: the group version that created it,
+    /// which is unique. Recreating one under the same name gives it a new id.
     Badge(u64)
 );
 number!(
@@ -215,48 +217,48 @@ number!(
     EdgeId(u64)
 );
 number!(
-    /// A session at an edge; survives nothing, positions do.
+    /// A session at an edge. It ends with its connection; only positions carry over.
     SessionId(u64)
 );
 
 impl Seq {
-    /// The position after this one.
+    /// The next seq.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 }
 
-/// A channel's time stamp: 48 bits of Unix milliseconds and 16 bits of counter, strictly increasing
-/// inside a channel.
+/// A hybrid logical timestamp: 48 bits of Unix milliseconds and a 16-bit counter, strictly increasing within
+/// a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Ts(pub u64);
 
 impl Ts {
-    /// The first stamp of a millisecond.
+    /// The first timestamp of a millisecond.
     pub fn from_millis(unix_ms: u64) -> Self {
         Self(unix_ms.min((1 << 48) - 1) << 16)
     }
 
-    /// Unix milliseconds of this stamp.
+    /// The time in Unix milliseconds.
     pub fn millis(self) -> u64 {
         self.0 >> 16
     }
 
-    /// The smallest stamp after both this one and `proposed`: what `apply` gives an entry.
+    /// The timestamp that `apply` gives the next entry: after this one, and not before `proposed`.
     pub fn advance(self, proposed: Self) -> Self {
         Self(proposed.0.max(self.0.saturating_add(1)))
     }
 }
 
-/// The unique value of a message: channel, epoch and position. Text form `channel-epoch-seq`, in
-/// lower-case hexadecimal.
+/// A message's unique id: channel, epoch and seq. Its text form is `channel-epoch-seq` in lower-case
+/// hexadecimal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MessageId {
     /// The channel whose log holds the message.
     pub channel: ChannelNumber,
-    /// The incarnation of that log.
+    /// The epoch of that log.
     pub epoch: Epoch,
-    /// The position in that log.
+    /// The message's seq in that log.
     pub seq: Seq,
 }
 
@@ -266,30 +268,30 @@ impl fmt::Display for MessageId {
     }
 }
 
-/// A position in a channel's log that a client holds: everything up to and including `seq`.
+/// A client's position in a channel's log: everything up to and including `seq`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Position {
-    /// The incarnation the position belongs to; [`Epoch`] 0 means "none yet".
+    /// The epoch that the position belongs to; [`Epoch`] 0 means "none yet".
     pub epoch: Epoch,
-    /// The last entry held.
+    /// The last entry received.
     pub seq: Seq,
 }
 
-/// A group by its full name: two apps may give groups the same one.
+/// A fully qualified group name. Two apps may use the same group name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct GroupRef<'a> {
-    /// The app.
+    /// The app that owns the group.
     pub app: &'a AppId,
-    /// The group's name in it.
+    /// The group's name within the app.
     pub group: &'a GroupId,
 }
 
-/// A user by the full name: two apps may give users the same one.
+/// A fully qualified user name. Two apps may use the same user name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct UserRef<'a> {
-    /// The app.
+    /// The app that owns the user.
     pub app: &'a AppId,
-    /// The user's name in it.
+    /// The user's name within the app.
     pub user: &'a UserId,
 }
 
@@ -298,7 +300,7 @@ pub struct UserRef<'a> {
 pub struct LogRef {
     /// The channel.
     pub channel: ChannelNumber,
-    /// Which of its logs, if it was made anew.
+    /// The log's epoch, which changes when the log is rebuilt.
     pub epoch: Epoch,
 }
 

@@ -1,10 +1,9 @@
-//! The throng protocol: what goes over the wire, and the rules both sides keep.
+//! The throng protocol: wire formats and the rules for both sides.
 //!
-//! This crate is pure. It holds ids, limits, error codes, frames, the typed messages over the
-//! FlatBuffers schema, and the sans-IO session machines of client and server. It refuses to know
-//! sockets, clocks, randomness, threads and files: time comes in as an argument, bytes go out as
-//! values. `SPEC.md` beside this crate is normative for everything a client sees; [`cluster`] is
-//! the wire between our own nodes.
+//! This crate contains ids, limits, error codes, frames, typed messages over the FlatBuffers schema, and the
+//! sans-IO session state machines of client and server. It uses no sockets, clocks, randomness, threads or
+//! files: time is an argument, and bytes are return values. The crate's `SPEC.md` is normative for the client
+//! protocol; [`cluster`] is the protocol between nodes.
 
 pub mod block;
 pub mod channel_list;

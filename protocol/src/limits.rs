@@ -1,6 +1,6 @@
-//! Every bound of the protocol, with the reason or the source of its value.
+//! The limits of the protocol, each with its rationale or source.
 //!
-//! SPEC.md §9 lists the same figures; a test holds the two together.
+//! SPEC.md §9 lists the same values; a test keeps the two in sync.
 
 /// Longest name (app, user, group, channel, device) in bytes. RongCloud and Matrix use 64 to 255;
 /// 64 keeps a grant and a log entry small.
@@ -39,8 +39,8 @@ pub const TEXT_BYTES_MAX: usize = 1024;
 /// edge to about 100 KiB; a phone shows far fewer.
 pub const SUBSCRIPTIONS_MAX: usize = 1_000;
 
-/// Most requests of one session that may wait for an answer at once; the next one is refused with
-/// `too_many_requests`. Bounds the memory one client can pin to this many bodies.
+/// Most requests in flight per session; the next one is rejected with `too_many_requests`. Bounds the memory
+/// that one client can pin to this many bodies.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 64;
 
 /// Milliseconds within which a retry of a send is recognised: 48 h, twice Matrix's transaction
@@ -50,14 +50,14 @@ pub const IDEMPOTENCY_WINDOW_MS: u64 = 48 * 3_600 * 1_000;
 /// Milliseconds between a client's pings: Centrifugo's 25 s, below common NAT timeouts of 30 s.
 pub const PING_INTERVAL_MS: u32 = 25_000;
 
-/// Milliseconds of silence after which a connection is given up: two pings and some slack.
+/// Idle timeout of a connection in milliseconds: two ping intervals and some slack.
 pub const IDLE_TIMEOUT_MS: u32 = 60_000;
 
 /// Milliseconds a client has from the handshake to its `authenticate`; slow-loris guard.
 pub const AUTHENTICATE_TIMEOUT_MS: u64 = 5_000;
 
-/// Milliseconds from the first byte of a frame on the control stream to its last: the largest one takes
-/// 26 s at 64 kbit/s. A frame that trickles for ever would hold its session open without a word.
+/// Milliseconds from the first byte of a frame on the control stream to its last. The largest frame takes 26
+/// s at 64 kbit/s. Without this limit, a trickling frame could keep a session open indefinitely.
 pub const FRAME_TIMEOUT_MS: u64 = 30_000;
 
 /// Live lanes a server opens; a channel hashes to one of them, so that one lost packet does not
@@ -79,74 +79,76 @@ pub const EXPANSION_KEY_BYTES_MAX: usize = 32;
 /// Longest value of an expansion in bytes: RongCloud's limit.
 pub const EXPANSION_VALUE_BYTES_MAX: usize = 4_096;
 
-/// Most bytes of keys and values with which a message's expansion is a part of its entry; a larger one is
-/// read by itself. Half of what a page aims at, so that every entry of a page fits into a frame.
+/// Most bytes of keys and values for which an expansion is inlined in its entry; a larger one is fetched
+/// separately. Half the target page size, so that every entry of a page fits in a frame.
 pub const EXPANSION_INLINE_BYTES_MAX: usize = 16 * 1024;
 
-/// Longest type of a message's content in bytes: as long as a name.
+/// Longest content type in bytes, the same as for a name.
 pub const CONTENT_TYPE_BYTES_MAX: usize = 64;
 
 /// Most roles, user groups and users that one message mentions together: Discord's limit for either.
 pub const MENTIONS_MAX: usize = 100;
 
-/// Most members a message may be for alone: RongCloud's limit.
+/// Most recipients of a targeted message: RongCloud's limit.
 pub const TARGETS_MAX: usize = 300;
 
-/// Longest body of a signal in bytes: with its names it fits into one datagram of most paths.
+/// Longest body of a signal in bytes. With its names, it fits in one datagram on most paths.
 pub const SIGNAL_BODY_BYTES_MAX: usize = 1_024;
 
-/// Most entries of a range whose changes are asked for at once: a page.
+/// Most entries in the range of one request for changes: one page.
 pub const CHANGES_RANGE_MAX: u64 = 300;
 
-/// Most entries that a client which comes back takes one after the other; if more are missing, it begins at the head. One
-/// page brings as many: whoever was away for longer wants the newest first, and may never read the rest.
+/// Largest backlog that a returning client receives in full; beyond it, the client skips to the head. This is
+/// one page: after a longer absence, users want the newest messages first and may never read the rest.
 pub const ABSENCE_ENTRIES_MAX: u64 = PAGE_ENTRIES_MAX as u64;
 
-/// Most mentions in one answer: RongCloud's limit.
+/// Most mentions in one response: RongCloud's limit.
 pub const MENTIONS_PAGE_MAX: u32 = 50;
 
-/// Longest cursor of a client through its mentions, in bytes: some 500 shards that hold channels of its group.
+/// Longest mention cursor in bytes: enough for a group with channels on about 500 shards.
 pub const MENTIONS_CURSOR_BYTES_MAX: usize = 16 * 1024;
 
-/// Entries of a block, whose last change is kept as one number: one request for changes brings all of it.
+/// Entries per block, the unit of change tracking. One request for changes covers a whole block.
 pub const BLOCK_ENTRIES: u64 = CHANGES_RANGE_MAX;
 
-/// Most blocks in one answer, which says of 300,000 entries at least what has changed, in 16 KiB at most.
+/// Most blocks in one response, which thus covers at least 300,000 entries in at most 16 KiB.
 pub const VERSIONS_MAX: usize = 1_000;
 
-/// Most messages that one request hides, or one answer tells to be hidden: a page.
+/// Most hidden messages in one request or response: one page.
 pub const HIDDEN_SEQS_MAX: usize = PAGE_ENTRIES_MAX as usize;
 
-/// Most channels in one answer: some 10 KiB with the longest names.
+/// Most channels in one response: about 10 KiB with the longest names.
 pub const CHANNELS_LISTED_MAX: usize = 100;
 
-/// Most groups that one answer names: some 6 KiB if all names are long.
+/// Most groups in one response: about 6 KiB with the longest names.
 pub const GROUPS_LISTED_MAX: usize = 100;
 
-/// Most channels in the list of a user, in one answer: ten times those of the busiest people, in a frame at some twenty bytes each.
+/// Most rows in one channel list response: ten times the channels of the busiest users. At about twenty bytes
+/// each they fit in a frame.
 pub const LIST_ROWS_MAX: usize = 10_000;
 
-/// Most groups in one answer about a user's list: as many as tables that a receiver verifies.
+/// Most groups in one channel list response, bounded by the verifier's table limit.
 pub const LIST_GROUPS_MAX: usize = 1_000;
 
-/// Most shards whose news `MarkAllRead` names: as many message shards as a cluster has at most.
+/// Most shards in the `news` of a `MarkAllRead`: the maximum number of message shards in a cluster.
 pub const LIST_NEWS_SHARDS_MAX: usize = 1_024;
 
-/// Most messages and removals of one channel that news of a list tell one by one: some 6 bytes each, and more than come to a channel within
-/// a second. Whoever has missed more asks.
+/// Most messages and removals per channel in a list update: about 6 bytes each, and more than a channel
+/// receives in a second. A client that has missed more requests the list.
 pub const NEWS_ITEMS_MAX: usize = 1_000;
 
-/// Longest version of a list in bytes: some ten bytes for each shard, and six for each group.
+/// Longest list version (sync token) in bytes: about ten bytes per shard and six per group.
 pub const LIST_VERSION_BYTES_MAX: usize = 16 * 1024;
 
-/// Longest body of a last message that a list shows: two lines on a phone. Longer ones are read by themselves.
+/// Longest body of a last-message preview in bytes: two lines on a phone. Longer bodies are fetched
+/// separately.
 pub const LIST_BODY_BYTES_MAX: usize = 200;
 
 /// Longest draft in bytes: more than two pages of text.
 pub const DRAFT_BYTES_MAX: usize = 4 * 1024;
 
-/// Most groups and channels that a client names while it opens its session: more than a person looks at first, and
-/// few enough to look up before the first request comes.
+/// Most prefetch hints (groups and channels) in `Authenticate`: more than a user sees at first, and few
+/// enough to resolve before the first request arrives.
 pub const INTENTS_MAX: usize = 16;
 
 /// FlatBuffers verifier: nesting of tables. The schema's deepest is 4.

@@ -1,7 +1,8 @@
-//! The list of a user's channels, as it goes to clients: some twenty bytes a channel, so that thousands fit into one answer.
+//! Packed encoding of the channel list: about twenty bytes per channel, so that thousands fit in one
+//! response.
 //!
-//! Rows are packed into bytes. Numbers are unsigned LEB128, as lengths of frames are; a name leaves out what it begins with like the one
-//! before it; places are told by how far they lie before the end of the log.
+//! Numbers are unsigned LEB128 varints, names are prefix-compressed against the previous row, and seqs are
+//! stored as offsets from the head of the log.
 
 mod news;
 
@@ -22,54 +23,54 @@ const LAST: u64 = 1 << 4;
 const GONE: u64 = 1 << 5;
 const CONTENT: u64 = 1 << 6;
 
-/// A channel in the list of a user.
+/// One channel in a user's channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListRow {
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// Whether only members on its access list get in.
+    /// Whether only members on its access list can enter.
     pub private: bool,
-    /// Whether the user wants it before others.
+    /// Whether the user has pinned it to the top.
     pub pinned: bool,
-    /// Whether the user wants it not shown until there is another message.
+    /// Whether the user has hidden it until the next message.
     pub hidden: bool,
-    /// Whether the user has begun to write something.
+    /// Whether the user has a saved draft.
     pub draft: bool,
-    /// The incarnation of its log.
+    /// The log's epoch.
     pub epoch: Epoch,
-    /// The last entry that the counts know of.
+    /// The last entry included in the counts.
     pub head: Seq,
-    /// The oldest entry that there is.
+    /// The oldest retained entry.
     pub oldest: Seq,
-    /// How many messages count as unread.
+    /// The number of unread messages.
     pub unread: u64,
-    /// How many of them mention the user.
+    /// The number of unread messages that mention the user.
     pub mentions: u64,
-    /// Up to where the user has read; seq 0 if nothing of this log.
+    /// The user's read position; seq 0 if nothing in this epoch was read.
     pub read: ReadUpTo,
     /// The last message that the user may see, if there is one.
     pub last: Option<LastMessage>,
 }
 
-/// The last message of a channel, as lists show it.
+/// The preview of a channel's last message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastMessage {
-    /// Its place.
+    /// The message's seq.
     pub seq: Seq,
     /// When it was stored, Unix seconds.
     pub at_s: u64,
     /// Whether it was recalled or deleted.
     pub gone: bool,
-    /// What it says; only for rows that stand first, and for short messages.
+    /// The content; present only for short messages in the top-ranked rows.
     pub content: Option<LastContent>,
 }
 
-/// What a message says.
+/// The content of a last-message preview.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastContent {
-    /// Who sent it.
+    /// The sender's name.
     pub sender: UserId,
-    /// The type of its content.
+    /// The application-defined content type.
     pub content_type: String,
     /// Its body, at most [`LIST_BODY_BYTES_MAX`].
     pub body: Bytes,
@@ -149,19 +150,19 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RowsError {
     /// They end within a row.
-    #[error("they end within a row")]
+    #[error("the packed rows are truncated")]
     Short,
     /// A number has more than 64 bits.
     #[error("a number has more than 64 bits")]
     Number,
     /// A name is none, or does not come after the one before it.
-    #[error("a name is none, or does not come after the one before it")]
+    #[error("a name is invalid or out of order")]
     Name,
     /// A field is outside its limits.
     #[error("a field is outside its limits")]
     Field,
     /// There are more than [`LIST_ROWS_MAX`].
-    #[error("there are more than {LIST_ROWS_MAX}")]
+    #[error("more than {LIST_ROWS_MAX} rows")]
     Many,
 }
 

@@ -1,8 +1,9 @@
-//! The mentions of a member, from all shards that know of some, as one list that is read page by page.
+//! Merges a member's mentions from several shards into one list with cursor pagination.
 //!
-//! Each shard numbers what it records in the order in which it records it, and a [`Cursor`] holds for each of them up to
-//! where everything was told and what is left below. Clocks play no part in that: a mention that reaches its shard late is
-//! told all the same, and none is told twice. Pure: who asks the shards puts its answers in here.
+//! Each shard numbers its mentions in the order it records them. For each shard, a [`Cursor`] holds the
+//! high-water mark and the range still to be returned below it. This does not depend on clocks: a mention
+//! that reaches its shard late is still returned, and none is returned twice. The module is pure; the caller
+//! queries the shards and passes in the results.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
@@ -22,7 +23,7 @@ const END: u64 = u64::MAX;
 
 /// Somebody gave a text as a cursor that is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("this is not what an earlier answer gave as `next`")]
+#[error("invalid cursor: use the `next` of an earlier response")]
 pub struct NoCursor;
 
 /// How far a member's mentions were read.

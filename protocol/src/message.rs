@@ -1,8 +1,8 @@
-//! The typed messages of the client wire.
+//! Typed messages of the client protocol.
 //!
-//! [`Message`] is what both sides handle; `encode` gives a whole frame, `decode` takes one and
-//! verifies it with tight limits before any field is read. Bodies are slices of the frame they came
-//! in. Semantics (who may send what, when) are not here but in [`crate::session`].
+//! Both sides work with [`Message`]: `encode` produces a whole frame, and `decode` verifies a frame against
+//! tight limits before reading any field. Bodies are zero-copy slices of the received frame.
+//! [`crate::session`] enforces which message is allowed when.
 
 // The files of messages, whose lists `kinds` joins.
 #[macro_use]

@@ -1,8 +1,10 @@
-//! The words of throng: what people, groups and messages are, for both wires, the SDK and the state.
+//! Domain types for users, groups and messages, shared by both wire protocols, the SDK and the state
+//! machines.
 //!
-//! A word knows nothing of how it travels or is stored, and cannot be written by itself: [`shapes`](crate::shapes) say how. So a word that
-//! gets a field changes no wire and no folder. Nothing here imports anything from another part of the crate but names, numbers, limits
-//! and codes.
+//! Domain types are separate from their encodings and cannot be serialised directly;
+//! [`shapes`](crate::shapes) defines the versioned formats. Adding a field to a domain type therefore changes
+//! no wire or storage format. This module imports only ids, limits and error codes from the rest of the
+//! crate.
 
 mod access;
 mod change;

@@ -1,12 +1,12 @@
-//! What a client holds of messages in other channels that those it follows quote.
+//! Client-side cache of quoted messages (originals) from other channels.
 //!
-//! A quote names its original and holds nothing of it. An original of the same channel is in its
-//! [`Timeline`](crate::timeline::Timeline) and changes there. One of another channel is read by its place, and an
-//! entry of the kind `Quoted` in the quoting channel tells when that has changed: it is then read again. One
-//! original is held once, however often it is quoted.
+//! A quote holds only the position of its original. An original in the same channel is kept current by that
+//! channel's [`Timeline`](crate::timeline::Timeline). One in another channel is fetched by position, and
+//! fetched again when a `Quoted` entry in the quoting channel reports a change. Each original is cached once,
+//! however often it is quoted.
 //!
-//! It refuses to know connections and users, and what an application shows: whoever reads only what is on the
-//! screen asks for little.
+//! The cache does no IO and is independent of users and the UI; an application saves requests by fetching
+//! only the originals on screen.
 
 use std::collections::BTreeMap;
 
@@ -18,29 +18,29 @@ use crate::model::EntryKind;
 /// Holes that stand for what a reader may not read: nothing is told of its changes.
 const WITHHELD: [u8; 2] = [4, 5];
 
-/// Messages of one channel that are to be read.
+/// A batch of quoted messages to fetch from one channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
     /// The channel, by name.
     pub channel: ChannelId,
-    /// Its number; a channel that answers under another one is not the one that was quoted.
+    /// The channel's numeric id. A channel that responds with another id is not the one that was quoted.
     pub number: ChannelNumber,
-    /// The incarnation of its log.
+    /// The log's epoch.
     pub epoch: Epoch,
     /// The messages, ascending; at most [`PAGE_ENTRIES_MAX`].
     pub seqs: Vec<Seq>,
-    /// The last change of each that was told before they are read.
+    /// For each message, the latest change announced before this fetch.
     pub versions: Vec<Seq>,
 }
 
-/// What is known of an original.
+/// The cached state of a quoted message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Original {
-    /// It was not read yet.
+    /// Not fetched yet.
     NotRead,
-    /// It is as it was read last; [`Entry::hole`] says whether anything is left of it for this user to read.
+    /// The message as last fetched; [`Entry::hole`] indicates whether this user can see its content.
     Message(Box<Entry>),
-    /// There is no such message any more.
+    /// The message no longer exists.
     Gone,
 }
 
@@ -64,12 +64,12 @@ impl HeldOriginal {
     }
 }
 
-/// Messages of other channels, by where they are.
+/// A cache of quoted messages from other channels, keyed by position.
 #[derive(Debug, Clone, Default)]
 pub struct Originals(BTreeMap<(ChannelNumber, Epoch, Seq), HeldOriginal>);
 
 impl Originals {
-    /// Takes entries of the channel `own`: what they quote of others, and what of that has changed.
+    /// Processes entries of the channel `own`: records their cross-channel quotes and change notices.
     pub fn follow(&mut self, own: ChannelNumber, entries: &[Entry]) {
         for entry in entries {
             let quote = entry
@@ -96,7 +96,7 @@ impl Originals {
         }
     }
 
-    /// What is to be read, or read again, a channel and epoch at a time.
+    /// The originals to fetch or refetch, batched by channel and epoch.
     pub fn wanted(&self) -> Vec<Wanted> {
         let mut all: Vec<Wanted> = Vec::new();
         for ((number, epoch, seq), held) in self.0.iter().filter(|(_, held)| held.is_wanted()) {
@@ -120,8 +120,8 @@ impl Originals {
         all
     }
 
-    /// Takes a page that was read for `wanted`: what it leaves out before its last entry is gone, and all that is left
-    /// when it is empty.
+    /// Applies the page fetched for `wanted`. Messages omitted before its last entry are gone; if the page is
+    /// empty, all remaining ones are.
     pub fn read(&mut self, wanted: &Wanted, entries: &[Entry]) {
         let last = entries.last().map_or(Seq(u64::MAX), |entry| entry.seq);
         let asked = wanted.seqs.iter().zip(&wanted.versions);
@@ -147,7 +147,7 @@ impl Originals {
         }
     }
 
-    /// Where each message is, and its last change as far as anything that was read or followed tells.
+    /// The location of each original, with its latest known change.
     pub fn known(&self) -> impl Iterator<Item = (&ChannelId, Seq, Seq)> {
         self.0.iter().map(|((_, _, seq), held)| {
             let read = match &held.original {
@@ -158,7 +158,7 @@ impl Originals {
         })
     }
 
-    /// What is known of a message.
+    /// The cached state of an original.
     pub fn get(&self, channel: ChannelNumber, epoch: Epoch, seq: Seq) -> &Original {
         let held = self.0.get(&(channel, epoch, seq));
         held.map_or(&Original::NotRead, |held| &held.original)

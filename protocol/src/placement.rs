@@ -1,8 +1,8 @@
-//! Where things live: slots, shards and nodes.
+//! Sharding and replica placement: slots, shards and nodes.
 //!
-//! Keys hash to one of [`SLOTS`] slots per plane; the [`ClusterMap`], kept in the meta shard, maps a
-//! slot to a shard and a shard to its nodes. Nodes are chosen by rendezvous hashing, so that adding
-//! a node moves only what it takes over. Pure: the map is data, deciding to change it is not.
+//! Keys hash to one of [`SLOTS`] slots per plane. The [`ClusterMap`], stored in the meta shard, maps slots to
+//! shards and shards to nodes. Nodes are chosen by rendezvous hashing, so adding a node moves only the
+//! replicas that it takes over. The map is plain data; decisions to change it are made elsewhere.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Token buckets: how often something may happen, with room for a burst.
+//! Token buckets for rate limiting with bursts.
 //!
-//! Pure and small: two integers a bucket, whole milliseconds in, no floats. A bucket holds what was
-//! taken and not yet given back, so that the empty value is a bucket nobody has taken from.
+//! A bucket is two integers, with time in whole milliseconds and no floating point. It stores the tokens
+//! consumed and not yet refilled, so the zero value is a full bucket.
 
 /// How often something may happen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,8 @@
-//! The sans-IO session machines of both sides.
+//! The sans-IO session state machines of client and server.
 //!
-//! A machine takes frames and the time in, and gives frames, events and its next wake-up out. It
-//! owns the order of frames, the limits of a session and the bookkeeping of requests; it refuses to
-//! know where frames come from, who a token belongs to, and what is in a log.
+//! A machine takes frames and the current time, and returns frames, events and its next timer. It enforces
+//! frame order and session limits and tracks requests. Transport, token verification and log contents are
+//! left to the IO layer that drives it (the *shell*).
 
 pub mod client;
 pub mod server;

@@ -1,9 +1,8 @@
-//! A clock without leaps.
+//! A wall clock that filters out sudden jumps.
 //!
-//! The clock of a machine is set now and then: by a time server that is wrong for a moment, by a boot with an empty battery, by
-//! hand. Messages of three days ahead stay in their channels for good, and whoever was muted for an hour would speak at once. So what a
-//! process takes for the time goes on as time passes, and a machine's clock that says something else is believed only when it has
-//! said so for a while.
+//! A system clock can be stepped by a faulty time server, a boot with a dead battery or an operator. A jump
+//! of three days would permanently misdate messages and end a one-hour mute at once. This clock advances with
+//! elapsed time and adopts a differing system time only after the difference has persisted for a while.
 
 use throng_planted::planted;
 

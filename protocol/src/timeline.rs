@@ -1,27 +1,30 @@
-//! What a client holds of one channel: messages as they are now, and which stretches of the log it has.
+//! The client-side cache of one channel: the current state of its messages, and which ranges of the log are
+//! loaded.
 //!
 //! ```text
 //!  seq   1 ........ 40 41 ......... 60 61 ......... 99
 //!        │ page, 1–40 │  not loaded   │ live, 61–99 ──►
-//!        └ head 70    └               └ tells of every change after 60
+//!        └ head 70    └               └ has every change after 60
 //! ```
 //!
-//! Deliveries and pages may come in any order and overlap. Three rules make what is shown exact. A message
-//! that comes again replaces what is held if it has a higher version. A change is made to a message that is
-//! held with the version the change names as the one before it, or a later one that is not behind the
-//! change; one that came too early is kept. And a stretch is up to
-//! date with the changes up to the head its page was read at, and on from there as far as the log is held
-//! without a gap: what lies after that is asked for ([`Timeline::stale`]). Whoever holds much asks first where in the
-//! log there are changes at all ([`Timeline::versions_wanted`]).
+//! Deliveries and pages may overlap and arrive in any order. Three rules keep the result exact:
 //!
-//! After a long absence the newest page follows what was held before, and what lies between is not loaded
-//! ([`Timeline::begins_at_head`], [`Timeline::not_loaded`]). Pages fill such a gap from either end, when its user scrolls there.
+//! - A message received again replaces the cached one if its version is higher.
+//! - A change applies if the cached version is at least the change's predecessor version and below the
+//!   change's seq. A change that arrives too early is buffered.
+//! - A range includes all changes up to the head at which its page was read, and beyond that as far as the
+//!   log is loaded without a gap. Later changes must be fetched ([`Timeline::stale`]); for a large cache,
+//!   block versions narrow the search first ([`Timeline::versions_wanted`]).
 //!
-//! What its user has hidden for themselves ([`Timeline::hide`]) follows the log as well, and is never shown.
+//! After a long absence the client loads the newest page and leaves a gap before it
+//! ([`Timeline::begins_at_head`], [`Timeline::not_loaded`]). Pages fill the gap from either end as the user
+//! scrolls.
 //!
-//! It refuses to know time, connections and users, and to forget anything by itself: changes to messages that are
-//! not held are kept as well, so an application that follows a channel for long lets go of what lies far
-//! back ([`Timeline::forget_before`]).
+//! Messages that the user has hidden ([`Timeline::hide`]) are kept current too, but never shown.
+//!
+//! The timeline is independent of clocks, connections and users, and evicts nothing by itself: it even keeps
+//! changes to messages that are not loaded. A long-running application should evict old entries with
+//! [`Timeline::forget_before`].
 
 mod absence;
 mod stretches;
@@ -38,33 +41,33 @@ use stretches::Stretch;
 pub use absence::{NotLoaded, Row, begins_at_head};
 pub use stretches::{Held, Stretches};
 
-/// What is at a position of the log.
+/// The cached state of one position in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shown<'a> {
-    /// Nothing is known of it; a page of history brings it.
+    /// Not loaded; a history page loads it.
     NotLoaded,
-    /// It is gone by retention, for good; nothing brings it.
+    /// Permanently removed by retention.
     Gone,
-    /// A message as it is now; [`Entry::hole`] says whether anything is left of it.
+    /// A message in its current state; [`Entry::hole`] indicates whether it still has content.
     Message(&'a Entry),
-    /// An entry that is no message, and shows in what it changed.
+    /// A change entry, which is visible only through the message that it changed.
     Change,
-    /// The user has hidden it for themselves: it shows as if it had been deleted, to this user alone.
+    /// Hidden by the user: it appears deleted, to this user only.
     Hidden,
 }
 
-/// A stretch whose messages may have changed meanwhile.
+/// A loaded range whose messages may have changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stale {
-    /// Its first entry.
+    /// The first seq of the range.
     pub from: Seq,
-    /// Its last one.
+    /// The last seq of the range.
     pub to: Seq,
-    /// Changes up to this entry are in what is held.
+    /// The cached messages include all changes up to this seq.
     pub since: Seq,
 }
 
-/// What a client holds of one channel.
+/// The client-side cache of one channel.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
     epoch: Epoch,
@@ -81,7 +84,7 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Nothing of a log.
+    /// An empty timeline for this epoch.
     pub fn new(epoch: Epoch) -> Self {
         Self {
             epoch,
@@ -89,28 +92,28 @@ impl Timeline {
         }
     }
 
-    /// The incarnation of the log.
+    /// The log's epoch.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
-    /// Takes entries that follow `prev` without a gap, as a delivery brings them: they are of the moment of
-    /// their last one. Entries of another epoch void everything that is held.
+    /// Applies delivered entries that follow `prev` without a gap; they are current as of the last one.
+    /// Entries of another epoch clear the cache.
     pub fn deliver(&mut self, epoch: Epoch, prev: Seq, entries: &[Entry]) {
         let Some(last) = entries.last() else { return };
         self.enter(epoch);
         self.take(prev, last.seq, last.seq, entries);
     }
 
-    /// Takes a page of history or of a sync, which is of the moment when the log ended at `head`. A page of another epoch
-    /// voids everything that is held, also an empty one.
+    /// Applies a history or sync page that was read when the log ended at `head`. A page of another epoch
+    /// clears the cache, even if it is empty.
     pub fn page(&mut self, epoch: Epoch, prev: Seq, head: Seq, entries: &[Entry]) {
         self.enter(epoch);
         let Some(last) = entries.last() else { return };
         self.take(prev, last.seq, head, entries);
     }
 
-    /// Takes the changed messages of a stretch, all of them, read when the log ended at `head`.
+    /// Applies the complete set of changed messages in a stale range, read when the log ended at `head`.
     pub fn changes(&mut self, epoch: Epoch, stale: Stale, head: Seq, entries: &[Entry]) {
         if epoch != self.epoch {
             return;
@@ -119,9 +122,9 @@ impl Timeline {
         self.note(stale.from, stale.to, head);
     }
 
-    /// Takes messages that were read by their places when the log ended at `head`, such as those that others quote:
-    /// each is held by itself, and follows the log like any other. What its reader may not read is not taken: that says
-    /// nothing of the message, and a reader who is let in later finds it.
+    /// Applies messages fetched by position, such as quoted ones, when the log ended at `head`. Each is
+    /// cached individually and then kept current like any other. A no-permission hole is not cached, because
+    /// the reader may gain access later.
     pub fn messages_at(&mut self, epoch: Epoch, head: Seq, entries: &[Entry]) {
         if epoch != self.epoch {
             return;
@@ -199,8 +202,8 @@ impl Timeline {
         self.stretches.note(from.max(self.forgotten), to, since);
     }
 
-    /// Takes the whole expansion of a message that has it elsewhere, read with this version. Says whether it was of
-    /// the version that is held; if not, it is read again.
+    /// Applies a message's separately fetched expansion, read at `version`. Returns whether that matches the
+    /// cached version; if not, fetch it again.
     pub fn expansion(&mut self, seq: Seq, version: Seq, mut expansion: Vec<(String, String)>) -> bool {
         let held = self.messages.get_mut(&seq);
         let Some(held) = held.filter(|held| held.version == version && held.hole == 0) else {
@@ -211,8 +214,8 @@ impl Timeline {
         true
     }
 
-    /// The log begins with this entry: what was before it is gone by retention, and goes here too. Pages say it
-    /// (`oldest`), and subscriptions where they go on after what is gone.
+    /// Drops the entries before `oldest`, which retention has removed. Pages report `oldest`, and so do
+    /// subscriptions that skip removed entries.
     pub fn kept_from(&mut self, epoch: Epoch, oldest: Seq) {
         if epoch == self.epoch && oldest > self.oldest {
             self.oldest = oldest;
@@ -220,8 +223,8 @@ impl Timeline {
         }
     }
 
-    /// The user has hidden these messages: none of them is shown from here on, whatever is delivered or read of them. Places
-    /// of another log than the one that is held say nothing; for a new one the cluster is asked anew.
+    /// Marks messages as hidden by the user; they are never shown again, even if received again. Seqs of
+    /// another epoch are ignored, so fetch the hidden set again when the epoch changes.
     pub fn hide(&mut self, epoch: Epoch, seqs: &[Seq]) {
         if epoch == self.epoch {
             let kept = seqs.iter().filter(|seq| **seq >= self.forgotten);
@@ -229,7 +232,7 @@ impl Timeline {
         }
     }
 
-    /// Lets go of everything before a position. Changes to what was let go are not kept from then on.
+    /// Evicts everything before `seq`. Later changes to evicted messages are not kept.
     pub fn forget_before(&mut self, seq: Seq) {
         self.forgotten = self.forgotten.max(seq);
         let forgotten = self.forgotten;
@@ -239,7 +242,7 @@ impl Timeline {
         self.stretches.forget_before(forgotten);
     }
 
-    /// What is at a position.
+    /// The cached state at `seq`.
     pub fn get(&self, seq: Seq) -> Shown<'_> {
         match self.messages.get(&seq) {
             _ if seq < self.oldest => Shown::Gone,
@@ -255,13 +258,14 @@ impl Timeline {
         before.is_some_and(|(_, stretch)| stretch.to >= seq)
     }
 
-    /// The messages that are held, ascending, without those that the user has hidden.
+    /// The loaded messages in ascending order, excluding those that the user has hidden.
     pub fn messages(&self) -> impl Iterator<Item = &Entry> {
         let held = self.messages.values();
         held.filter(|entry| !self.hidden.contains(&entry.seq))
     }
 
-    /// Between which positions nothing is loaded, within `from..=to`, ascending. What is gone for good is no gap.
+    /// The ranges within `from..=to` that are not loaded, ascending. Entries removed by retention are not a
+    /// gap.
     pub fn gaps(&self, from: Seq, to: Seq) -> Vec<(Seq, Seq)> {
         let mut gaps = Vec::new();
         let mut next = from.max(self.oldest);
@@ -280,8 +284,8 @@ impl Timeline {
         gaps
     }
 
-    /// The stretches whose messages may have changed up to `head` without this being known, ascending: for
-    /// each, the log after what it knows is not held up to there.
+    /// The ranges that may have missed changes up to `head`, ascending. A range is stale if the log is not
+    /// fully loaded from its last known change to `head`.
     pub fn stale(&self, head: Seq) -> Vec<Stale> {
         let of = |(&from, stretch): (&Seq, &Stretch)| Stale {
             from,

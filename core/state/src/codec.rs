@@ -1,6 +1,7 @@
-//! How commands, replies and records are written: one version byte, then postcard.
+//! Encoding of commands, replies and records: one version byte, then postcard.
 //!
-//! What is stored has its shapes in [`format`](crate::format). Leftover bytes and unknown versions are refused.
+//! The stored encodings are defined in [`format`](crate::format). Trailing bytes and unknown versions are
+//! rejected.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -11,10 +12,10 @@ use throng_protocol::compact;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// There are no bytes, not even a version.
-    #[error("it is empty")]
+    #[error("the input is empty")]
     Empty,
     /// Another build wrote it.
-    #[error("its version is {found}, this build knows {known}")]
+    #[error("unsupported encoding version {found}; this build supports {known}")]
     Version {
         /// The version found.
         found: u8,
@@ -22,10 +23,10 @@ pub enum DecodeError {
         known: u8,
     },
     /// The bytes after the version are not what the version says.
-    #[error("it is malformed: {0}")]
+    #[error("malformed encoding: {0}")]
     Malformed(String),
     /// It ends before its bytes do.
-    #[error("{0} bytes are left over")]
+    #[error("{0} trailing bytes")]
     LeftOver(usize),
 }
 

@@ -1,4 +1,4 @@
-//! Everything a state machine can ask of the outside, as one enum.
+//! The side effects that a state machine can request, as one enum.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

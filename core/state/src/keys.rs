@@ -1,8 +1,7 @@
-//! The keys of all records: one byte for the table, then the parts.
+//! The key layout of all records: a one-byte table tag, then the key's parts.
 //!
-//! Numbers are big-endian, so that byte order is number order. Names end with a zero byte, which no
-//! name holds (names have no control characters), so that no key is a prefix of another and a scan
-//! of a table is in the order of the names.
+//! The encoding preserves order. Numbers are big-endian. Names end with a zero byte, which cannot occur in a
+//! name, so no key is a prefix of another and a table scan returns names in order.
 //!
 //! | tag  | plane      | parts                        | record                  | table |
 //! |------|------------|------------------------------|-------------------------|-------|
@@ -18,52 +17,52 @@
 //! | 0x23 | management | app, group, user number u64  | `MemberRecord`          | members |
 //! | 0x24 | management | app, group, channel          | `ChannelRecord`         | channels by name |
 //! | 0x25 | management |                              | `ChannelCounterRecord`  | the last channel number issued |
-//! | 0x26 | management | app, group, user number u64  | `LedgerRecord`          | what fences have taken from users |
+//! | 0x26 | management | app, group, user number u64  | `LedgerRecord`          | rights revoked by fences, per user |
 //! | 0x27 | management | app, group, shard u32        | `GroupShardRecord`      | message shards with channels of a group |
 //! | 0x28 | management | app, group, role             | `RoleRecord`            | roles |
 //! | 0x29 | management | app, group, user number u64  | `MemberRolesRecord`     | roles of members |
 //! | 0x2b | management | app, group, channel u64, user number u64 | `ListedRecord` | members on access lists |
 //! | 0x2c | management | app, group, user group       | `UserGroupRecord`       | user groups |
 //! | 0x2d | management | app, group, user number u64  | `MemberUserGroupsRecord` | user groups of members |
-//! | 0x2e | management | app, group, badge u64, user number u64 | `ListedRecord` | members of user groups |
-//! | 0x2f | management | app, group, version u64      | `DoomedRecord`          | what is to be removed |
+//! | 0x2e | management | app, group, user group id u64, user number u64 | `ListedRecord` | members of user groups |
+//! | 0x2f | management | app, group, version u64      | `DoomedRecord`          | key ranges queued for purging |
 //! | 0x30 | management | app, group                   | `GoneGroupRecord`       | groups that were deleted |
 //! | 0x31 | management | user number u64, app, group  | `MembershipRecord`      | the groups of users |
-//! | 0x32 | management |                              | `MembershipsRecord`     | how far these are from before the second level |
+//! | 0x32 | management |                              | `MembershipsRecord`     | backfill progress of that index |
 //! | 0x40 | message    | channel u64                  | `LogRecord`             | channels whose log is here |
 //! | 0x41 | message    | channel u64                  | `TailRecord`            | the end of a channel's log |
 //! | 0x42 | message    | channel u64, seq u64         | `EntryRecord`           | the log |
 //! | 0x43 | message    | channel u64, sender u64, client message id u64 | `SentRecord` | idempotency |
-//! | 0x44 | message    | app, group                   | `FencesRecord`          | the ends of a group's fences |
+//! | 0x44 | message    | app, group                   | `FencesRecord`          | the bounds of a group's fence history |
 //! | 0x45 | message    | app, group, version u64      | `FenceRecord`           | fences in their order |
 //! | 0x46 | message    | app, group, user number u64  | `FencedUserRecord`      | the last fences of a user |
 //! | 0x47 | message    | channel u64, seq u64, key    | `ExpansionRecord`       | expansions of messages |
 //! | 0x48 | message    | channel u64, seq u64         | `ChangedRecord`         | messages that were changed |
 //! | 0x49 | message    | channel u64, channel u64, epoch u32, seq u64 | `QuotesRecord` | messages of other channels that a channel quotes |
 //! | 0x4a | message    | channel u64, seq u64, channel u64 | `QuotedByRecord` | other channels that quote a message |
-//! | 0x4b | message    | channel u64                  | `RetainedRecord`        | channels that do not keep everything |
-//! | 0x4e | message    | app, group, log index u64    | `MentionRecord`         | messages that mention many |
+//! | 0x4b | message    | channel u64                  | `RetainedRecord`        | channels with a retention policy |
+//! | 0x4e | message    | app, group, log index u64    | `MentionRecord`         | wide mentions |
 //! | 0x4c | message    | channel u64, user number u64 | `ListedRecord`          | members on access lists |
-//! | 0x4d | message    | channel u64                  | `DoomedRecord`          | what is to be removed |
+//! | 0x4d | message    | channel u64                  | `DoomedRecord`          | key ranges queued for purging |
 //! | 0x4f | message    | channel u64, block u64       | `BlockRecord`           | blocks in which messages have changed |
-//! | 0x50 | message    |                              | `ClockRecord`           | how long the shard has lived |
-//! | 0x51 | message    | channel u64, user number u64, seq u64 | `ExceptionRecord` | messages that count otherwise for a user |
-//! | 0x52 | message    | channel u64, user number u64, level u8, stretch u64 | `SumsRecord` | removed messages and mentions of everybody, summed up for a user or (0) for all |
-//! | 0x53 | message    | channel u64, whom it mentions, seq u64 | `MentioningRecord` | messages that mention somebody and count as unread |
-//! | 0x54 | message    | channel u64                  | `UpgradedRecord`        | where logs ended when the shard rose to the second level |
-//! | 0x55 | message    |                              | `RecountRecord`         | how far their messages are recorded as unread |
+//! | 0x50 | message    |                              | `ClockRecord`           | the monotonic shard clock |
+//! | 0x51 | message    | channel u64, user number u64, seq u64 | `ExceptionRecord` | per-user corrections of unread counts |
+//! | 0x52 | message    | channel u64, user number u64, level u8, range u64 | `SumsRecord` | removed messages and mentions of everybody, summed up for a user or (0) for all |
+//! | 0x53 | message    | channel u64, audience, seq u64 | `MentioningRecord` | messages that mention somebody and count as unread |
+//! | 0x54 | message    | channel u64                  | `UpgradedRecord`        | log heads at the upgrade to cluster version 2 |
+//! | 0x55 | message    |                              | `RecountRecord`         | backfill progress of the unread index |
 //! | 0x60 | any        | target shard u32, number u64 | `OutgoingRecord`        | outbox |
 //! | 0x61 | any        | target shard u32             | `OutboxRecord`          | last number issued and acknowledged |
 //! | 0x62 | any        | source shard u32             | `InboxRecord`           | last number received |
 //! | 0x80 | session    | app, user, group             | `MentionsRecord`        | how often a user was mentioned by name |
-//! | 0x81 | session    | app, user, group, log index u64 | `MentionRecord`      | where |
-//! | 0x82 | session    | app, user, channel u64, epoch u32, seq u64 | `MentionedRecord` | the same by message |
+//! | 0x81 | session    | app, user, group, log index u64 | `MentionRecord`      | mentions by name |
+//! | 0x82 | session    | app, user, channel u64, epoch u32, seq u64 | `MentionedRecord` | the same, indexed by message |
 //! | 0x83 | session    | app, user, channel u64, epoch u32, block u64 | `HiddenRecord` | messages that a user has hidden, by blocks of the log |
-//! | 0x84 | session    | app, user, channel u64       | `HiddenBlocksRecord`    | how many blocks have some |
-//! | 0x85 | session    | app, user, channel u64       | `ReadRecord`            | up to where users have read channels |
-//! | 0x86 | session    | app, user                    | `ReadAllRecord`         | up to where users have read everything |
-//! | 0x87 | session    | app, user, channel u64       | `KeptChannelRecord`     | what users keep of channels in their lists |
-//! | 0xf0 | any        |                              | `LevelRecord`           | the level of the shard, above the first |
+//! | 0x84 | session    | app, user, channel u64       | `HiddenBlocksRecord`    | number of blocks with hidden messages |
+//! | 0x85 | session    | app, user, channel u64       | `ReadRecord`            | read positions |
+//! | 0x86 | session    | app, user                    | `ReadAllRecord`         | "mark all as read" positions |
+//! | 0x87 | session    | app, user, channel u64       | `KeptChannelRecord`     | pins, hidden channels and drafts |
+//! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
 mod management;
 mod message;

@@ -1,9 +1,9 @@
-//! The replicated state machines: what one committed command does to one shard.
+//! The deterministic replicated state machines: applying one committed command to one shard.
 //!
-//! A shard's state is a set of ordered key/value records. [`apply`] is a pure function: it reads
-//! through a [`View`], and everything it wants done is a list of [`Effect`]s. The same log gives the
-//! same records, byte for byte, on every replica: time and randomness arrive inside commands, put
-//! there by the leader that proposed them. This crate refuses to know disks, Raft, sockets, clocks.
+//! A shard's state is a set of ordered key/value records. [`apply`] is a pure function: it reads through a
+//! [`View`] and returns a list of [`Effect`]s. The same log produces the same records, byte for byte, on
+//! every replica, because the proposing leader puts time and randomness into the commands. This crate has no
+//! access to disks, Raft, sockets or clocks.
 
 pub mod codec;
 pub mod command;
@@ -107,7 +107,11 @@ pub fn apply_within(
             session::apply(view, index, bounds, command, &mut effects)
         }
         // Refusing would be a decision that a build with more commands takes differently.
-        _ => return Err(unreadable(format!("it is not for a shard of plane {plane:?}"))),
+        _ => {
+            return Err(unreadable(format!(
+                "the command is not valid on a shard of plane {plane:?}"
+            )));
+        }
     };
     match outcome {
         Ok(reply) => Ok(effects.finish(&reply)),

@@ -1,5 +1,5 @@
-//! The bounds of the replicated state, with their reasons. Changing one changes what replicas
-//! decide: it needs the same care as a new command version.
+//! Limits of the replicated state, each with its rationale. Changing one changes the result of applying
+//! commands, so it needs the same care as a new command version.
 
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 

@@ -1,5 +1,6 @@
-//! Management shards: the user directory, groups, their channels and members. Everything here is
-//! judged on the state of one shard; what a message shard must know of it goes through the outbox.
+//! State machine of management shards: the user directory, groups, channels and members. Every command is
+//! validated against the state of one shard; changes that concern message shards reach them through the
+//! outbox.
 
 pub(crate) mod access;
 mod channel;

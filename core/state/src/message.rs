@@ -1,6 +1,5 @@
-//! Message shards: the logs of channels, and the fences of their groups. Everything that decides
-//! what becomes an entry is judged here, when the command is applied: the order of the log is the
-//! only clock there is.
+//! State machine of message shards: channel logs and the fences of their groups. Every check that decides
+//! whether an entry is appended runs when the command is applied, so log order alone decides the outcome.
 
 pub(crate) mod access;
 mod admit;

@@ -1,5 +1,5 @@
-//! The meta shard: the cluster's map and keys, apps, and leases of user numbers. It refuses to take
-//! part in anything that happens per message or per user.
+//! State machine of the meta shard: the cluster map, cluster keys, apps and leases of user numbers. It is on
+//! no per-message or per-user path.
 
 mod api_keys;
 mod app;

@@ -1,9 +1,9 @@
-//! The outbox: the one way a shard tells another something.
+//! The transactional outbox, the only way that shards communicate.
 //!
-//! A record is committed with its cause and numbered densely from 1 for each pair of source and
-//! target: the receiver takes exactly the number after the last one it has, which a numbering over
-//! all targets would not allow it to check. The leader sends from the store, in order, until the
-//! target has committed; what was acknowledged is deleted. This module refuses to know who sends.
+//! A record is committed together with the change that caused it. Records are numbered consecutively from 1
+//! per source and target pair, so the receiver can accept exactly the next number; one sequence for all
+//! targets would not allow that check. The leader sends stored records in order until the target has
+//! committed them, and acknowledged records are deleted. Sending is implemented outside this crate.
 
 use bytes::Bytes;
 use throng_planted::planted;

@@ -1,4 +1,4 @@
-//! How a command ends before it has done anything.
+//! Early exits of a command, before it has had any effect.
 
 use throng_protocol::code::Code;
 

@@ -1,5 +1,5 @@
-//! What was deleted and is too much for one command. The record that others find it by goes at once; the rest is
-//! noted as ranges of keys, which the leader has purged in steps whenever there are any.
+//! Incremental deletion of data too large for one command. The record that makes the data reachable is
+//! removed at once; the remaining key ranges are queued, and the leader purges them in batches.
 
 use bytes::Bytes;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef};

@@ -1,6 +1,5 @@
-//! Reading a shard's state: what a node answers requests from. These functions judge nothing that a
-//! command depends on, and refuse to know whether the view is fresh: the caller confirms that with a
-//! quorum where the answer must be linearizable.
+//! Read-only queries, from which a node answers requests. No command depends on them. They do not check that
+//! the view is current: the caller confirms that with a quorum when the read must be linearizable.
 
 mod access;
 mod feed;

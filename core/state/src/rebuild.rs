@@ -1,9 +1,11 @@
-//! What changes in the records of a cluster of which only one node is left, or a copy of one.
+//! Disaster recovery: rewrites the records of a cluster's last surviving node, or of a backup.
 //!
-//! Its last commands may be lost, and others remember them: clients the places of messages, edges the grants of members, shards what they
-//! were told by each other. Whatever is numbered goes on far above all that may be lost, so that nothing new is taken for something
-//! old. Logs get another epoch, by which clients learn that theirs are not the same any more. Pure: reads record after record, first
-//! all of them with [`Remains::add`], and then all again with [`Rebuild::record`].
+//! The latest commands may be lost while others still remember their results: clients hold message positions,
+//! edges hold grants, and shards hold records from each other. All counters therefore advance far beyond any
+//! value that may have been lost, so no identifier is reused. Logs get a new epoch, which makes clients
+//! discard their cached entries.
+//!
+//! The rewrite is pure and takes two passes over all records: [`Remains::add`], then [`Rebuild::record`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
-//! The records of a shard's state, each under a key of [`keys`].
+//! The records of a shard's state, each stored under a key from [`keys`].
 //!
-//! A record that cannot be read stops the replica: guessing would let replicas drift apart.
+//! A record that cannot be decoded stops the replica, because guessing would let replicas diverge.
 //!
 //! [`keys`]: crate::keys
 
@@ -55,7 +55,7 @@ pub fn read<R: Record>(view: &dyn View, key: &[u8]) -> Result<Option<R>, ApplyEr
 
 /// The record under a key that another record says is there.
 pub(crate) fn read_present<R: Record>(view: &dyn View, key: &[u8]) -> Result<R, ApplyError> {
-    read(view, key)?.ok_or_else(|| corrupt(key, "it is missing".to_owned()))
+    read(view, key)?.ok_or_else(|| corrupt(key, "the record is missing".to_owned()))
 }
 
 /// The error for a record that is not what it must be.
@@ -68,7 +68,7 @@ pub(crate) fn corrupt(key: &[u8], reason: String) -> ApplyError {
 pub(crate) fn one_more(key: &[u8], count: u64) -> Result<u64, ApplyError> {
     count
         .checked_add(1)
-        .ok_or_else(|| corrupt(key, "a count has come to its end".to_owned()))
+        .ok_or_else(|| corrupt(key, "a counter overflowed".to_owned()))
 }
 
 /// Management: a member on the access list of a channel, or in a user group. Message: a member on the access list

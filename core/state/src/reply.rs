@@ -1,8 +1,8 @@
-//! What the proposer of a command is answered.
+//! Replies to the proposer of a command.
 //!
-//! Replies leave the state machine encoded, `[version u8][postcard]`, because the store between it
-//! and the proposer carries bytes. They are not stored. Refusals are values, never errors: every
-//! replica comes to the same one.
+//! Replies leave the state machine encoded as `[version u8][postcard]`, because the store passes opaque bytes
+//! to the proposer. They are not persisted. A rejection is a value, not an error: every replica computes the
+//! same one.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,6 @@
-//! Session shards: what users keep on the server beside the groups and their logs. What they were told comes from the outboxes
-//! of other shards, which wait for this plane and never stop for it; what they hide they say themselves.
+//! State machine of session shards: per-user state outside groups and their logs. Mentions arrive through the
+//! outboxes of other shards, which queue them while this plane is unavailable and never block on it. Other
+//! commands, such as hiding messages, come from the users.
 
 pub(crate) mod hidden;
 mod kept;

@@ -1,4 +1,4 @@
-//! A shard in memory, for the tests of this crate and of those that use it.
+//! An in-memory shard for the tests of this crate and its dependants.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

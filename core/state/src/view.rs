@@ -1,4 +1,4 @@
-//! What a state machine may read: the records of its own shard, and nothing else.
+//! The state machine's read interface, limited to the records of its own shard.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Who gets into private channels: access lists and user groups, as back ends of apps change and read them.
+//! Server API operations on the access lists and user groups of private channels, as sent between nodes.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! What an edge learns of a user who comes to it for the first time, in one answer.
+//! The data that an edge fetches, in one response, when a user first connects to it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! A copy of a core node's store, made while it serves, on its way to an operator's machine.
+//! Online backup: streaming a running core node's store to an operator's machine.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

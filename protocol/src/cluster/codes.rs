@@ -1,4 +1,5 @@
-//! Codes between nodes: by number and class, so that a node may hear of one that came after it.
+//! Error codes between nodes, encoded as number and class so that a node can handle codes from newer
+//! releases.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,5 +1,5 @@
-//! Fences as nodes tell each other of them: marks in a group's history behind which a user's right
-//! is gone. A fence takes no position in a channel's log; its place is between two entries.
+//! Fences on the cluster wire. A fence marks the point in a group's history at which a user's right is
+//! revoked. It takes no seq in a channel's log; it lies between two entries.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! Who leads, who is to lead, and whether the timings of elections fit the distances between nodes: what operators are told.
+//! Leader status for operators: current and preferred leaders, and whether the election timeouts suit the
+//! round-trip times between nodes.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Up to where a client knows the list of its user's channels. Clients keep it as it is, and any edge takes it; nothing of it is stored.
+//! The sync token (`version`) of a user's channel list. It is opaque to clients, valid at any edge and not
+//! stored by the cluster.
 
 use std::collections::BTreeMap;
 

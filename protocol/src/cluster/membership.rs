@@ -1,4 +1,4 @@
-//! The groups of a user, as management shards tell them.
+//! Responses of management shards that list a user's groups.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! What shards tell of mentions.
+//! Responses of shards to mention queries.
 
 use serde::{Deserialize, Serialize};
 

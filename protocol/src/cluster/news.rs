@@ -1,5 +1,5 @@
-//! What has come to channels, for the lists of all members of their groups. An edge is told once for each group, whatever number of its
-//! members is online there.
+//! Channel list updates on the cluster wire. An edge receives each update once per group, regardless of how
+//! many members are connected to it.
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -1,7 +1,7 @@
-//! Which core nodes a cluster has, and changing that while it serves.
+//! Cluster membership: listing, adding and removing core nodes while the cluster runs.
 //!
-//! A change is one new map. The leaders of the shards then take nodes into their groups and out of them by themselves, so that a change
-//! that was interrupted goes on, and may be asked for again.
+//! A change is one new cluster map. Shard leaders then reconcile their Raft membership with the map, so an
+//! interrupted change continues and the request can be retried.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! How edges read logs of which they keep parts: they ask where a page lies now, who may read it, and when its blocks changed last. One question
-//! serves everybody who wants to read at that moment, and the entries cross the link once.
+//! Revalidation of an edge's history cache. The edge queries a page's current range, who may read it, and the
+//! versions of its blocks. Concurrent readers share one query, and entries cross the link only once.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
-//! Who is online: what an edge tells the leader of a session shard, and what that has for them.
+//! Presence: the messages between an edge and the leader of a session shard about online users.
 //!
-//! A lane is about one shard. It ends when the node leads the shard no more; the edge then opens another at whoever
-//! does and says everything anew, so that nothing has to be stored.
+//! Each lane serves one shard and ends when the node loses leadership. The edge then opens a lane to the new
+//! leader and resends its full state, so nothing needs to be persisted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

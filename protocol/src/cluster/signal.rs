@@ -1,4 +1,5 @@
-//! Signals between nodes: what an edge asks the leader of a message shard to pass on, and what feeds bring.
+//! Signals on the cluster wire: from an edge to the leader of a message shard, and from there to edges
+//! through feeds.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

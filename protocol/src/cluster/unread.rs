@@ -1,4 +1,4 @@
-//! Up to where users have read channels, and what they have not.
+//! Read positions and unread counts on the cluster wire.
 
 use std::collections::BTreeMap;
 
@@ -20,12 +20,12 @@ pub const HIDDEN_UNREAD_MAX: usize = 1_000;
 /// between.
 pub const UNREAD_CHANNELS_MAX: usize = LIST_ROWS_MAX;
 
-/// Up to where a user has read a channel, on whichever device.
+/// A user's read position in a channel, shared by all devices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReadUpTo {
     /// The last entry that was read.
     pub position: Position,
-    /// How often the user has marked messages as unread again.
+    /// Incremented each time the user marks messages as unread.
     pub generation: u32,
 }
 

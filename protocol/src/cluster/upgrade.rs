@@ -1,6 +1,8 @@
-//! What all nodes of a cluster run, and raising its level when all of them know as much.
+//! Rolling upgrades: surveying the releases that nodes run, and raising the cluster version (`level`) once
+//! all support it.
 //!
-//! A core node is asked by an operator's tool and asks the others itself. Every step may be interrupted and asked for again.
+//! The operator's tool contacts one core node, which queries the others. Every step can be interrupted and
+//! retried.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! What has come to channels since their list was told last. It is the same for all members of a group, so it is made once for all of them,
-//! and each client works out what it means for its user.
+//! Packed encoding of list updates (`ListNews`). An update is identical for all members of a group, so it is
+//! encoded once; each client derives the effect for its own user.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Messages about changes to messages: making one, and learning of those that were made.
+//! Frames for changing a message and for querying changes.
 
 use std::ops::RangeInclusive;
 
@@ -278,7 +278,7 @@ impl Table for ReadMessages {
         let fields = payload.request(t.request())?;
         let seqs = places(&fields, t.seqs().iter().flatten(), 1..=PAGE_ENTRIES_MAX as usize)?;
         if t.epoch() == 0 {
-            return Err(fields.error("epoch", "0 is no epoch"));
+            return Err(fields.error("epoch", "the epoch must not be 0"));
         }
         Ok(Self {
             request: t.request(),
@@ -335,7 +335,7 @@ impl Table for QuerySend {
 /// A message is named by an epoch and a seq, of which none is 0.
 fn target(fields: &Fields<'_>, field: &'static str, at: Position) -> Result<Position, DecodeError> {
     if at.epoch.0 == 0 || at.seq.0 == 0 {
-        return Err(fields.error(field, "neither epoch nor seq is 0"));
+        return Err(fields.error(field, "epoch and seq must not be 0"));
     }
     Ok(at)
 }
@@ -349,11 +349,11 @@ pub(super) fn places(
     let seqs: Vec<Seq> = seqs.map(Seq).collect();
     if !count.contains(&seqs.len()) {
         let (least, most) = (count.start(), count.end());
-        let reason = format!("{} places are not in {least} to {most}", seqs.len());
+        let reason = format!("got {} seqs, expected {least} to {most}", seqs.len());
         return Err(fields.error("seqs", reason));
     }
     if seqs.first() == Some(&Seq(0)) || seqs.windows(2).any(|pair| pair[0] >= pair[1]) {
-        return Err(fields.error("seqs", "places ascend from 1"));
+        return Err(fields.error("seqs", "seqs must be ascending and at least 1"));
     }
     Ok(seqs)
 }
@@ -370,7 +370,7 @@ fn mentions(fields: &Fields<'_>, table: Option<v1::Qualities<'_>>) -> Result<Opt
     };
     match said == alone {
         true => Ok(Some(said.mentions)),
-        false => Err(fields.error("qualities", "a modification changes mentions alone")),
+        false => Err(fields.error("qualities", "a modification can change only the mentions")),
     }
 }
 
@@ -387,7 +387,7 @@ fn change(fields: &Fields<'_>, t: &v1::Change<'_>) -> Result<cluster::Change, De
             let remove = fields.keys("removed", t.removed())?;
             cluster::Change::Expand { set, remove }
         }
-        other => return Err(fields.error("kind", format!("{other} is no change"))),
+        other => return Err(fields.error("kind", format!("{other} is not a valid kind of change"))),
     };
     match change.check() {
         Ok(()) => Ok(change),

@@ -1,4 +1,4 @@
-//! Asking which channels there are, on the client wire.
+//! Frames for listing a group's channels.
 
 use super::fields::Fields;
 use super::table::{Builder, Payload, Table};
@@ -32,13 +32,13 @@ pub struct ReadChannels {
 /// A channel that the user is in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedChannel {
-    /// Its name.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// Its number.
+    /// The channel's numeric id.
     pub number: ChannelNumber,
     /// Whether only members on its access list are in it.
     pub private: bool,
-    /// Whether members may not write to it any more.
+    /// Whether it is read-only for members.
     pub archived: bool,
 }
 
@@ -92,7 +92,7 @@ impl Table for Channels {
         for listed in t.channels().iter().flatten() {
             let channel = fields.name("channel", listed.channel(), ChannelId::new)?;
             if channels.last().is_some_and(|last| last.channel >= channel) {
-                return Err(fields.error("channels", "the names do not ascend"));
+                return Err(fields.error("channels", "names must be in ascending order"));
             }
             channels.push(ListedChannel {
                 channel,

@@ -1,4 +1,4 @@
-//! Why a frame is no message.
+//! Errors from decoding a frame.
 
 use crate::code::Code;
 
@@ -6,7 +6,7 @@ use crate::code::Code;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The payload does not verify as the table of its type.
-    #[error("the payload of frame type {kind} does not verify")]
+    #[error("the payload of frame type {kind} failed verification")]
     Malformed {
         /// The frame type.
         kind: u8,

@@ -1,4 +1,4 @@
-//! The fields of a message while they are read: the checks that many types share.
+//! Field validation shared by the message decoders.
 
 use bytes::Bytes;
 use flatbuffers::{ForwardsUOffset, Vector};
@@ -45,7 +45,7 @@ impl Fields<'_> {
     /// A place in a log is named by a position or by a time stamp.
     pub fn one_place(&self, by_position: bool, ts: u64) -> Result<Ts, DecodeError> {
         if by_position && ts != 0 {
-            return Err(self.error("ts", "a position is given as well"));
+            return Err(self.error("ts", "cannot be combined with a position"));
         }
         Ok(Ts(ts))
     }
@@ -171,7 +171,7 @@ impl Fields<'_> {
             });
         }
         if out.windows(2).any(|pair| pair[0].seq >= pair[1].seq) {
-            return Err(self.error("entries", "positions do not ascend"));
+            return Err(self.error("entries", "positions must be in ascending order"));
         }
         Ok(out)
     }

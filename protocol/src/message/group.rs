@@ -1,4 +1,4 @@
-//! Groups, their channels, and being a member.
+//! Frames for creating groups and channels, joining and leaving.
 
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};

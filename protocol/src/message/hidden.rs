@@ -1,4 +1,4 @@
-//! Hiding messages from oneself, on the client wire.
+//! Frames for hiding messages ("delete for me").
 
 use super::change::places;
 use super::table::{Builder, Payload, Table};
@@ -68,7 +68,7 @@ impl Table for Hide {
         let t = payload.table::<v1::Hide<'_>>()?;
         let fields = payload.request(t.request())?;
         if t.epoch() == 0 {
-            return Err(fields.error("epoch", "0 is no epoch"));
+            return Err(fields.error("epoch", "the epoch must not be 0"));
         }
         Ok(Self {
             request: t.request(),

@@ -1,4 +1,4 @@
-//! What a client is about to ask for, told while it opens its session.
+//! Prefetch hints that a client sends while opening its session.
 
 use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
 
@@ -23,7 +23,7 @@ pub(super) type Intents<'a> = Vector<'a, ForwardsUOffset<v1::Intent<'a>>>;
 pub(super) fn decode(fields: &Fields<'_>, intents: Option<Intents<'_>>) -> Result<Vec<Intent>, DecodeError> {
     let count = intents.map_or(0, |intents| intents.len());
     if count > INTENTS_MAX {
-        let reason = format!("{count} are over the limit of {INTENTS_MAX}");
+        let reason = format!("{count} hints are over the limit of {INTENTS_MAX}");
         return Err(fields.error("opens", reason));
     }
     let mut out = Vec::with_capacity(count);

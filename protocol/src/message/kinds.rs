@@ -1,11 +1,13 @@
-//! What follows from the list of messages: which there are, which of them a client asks with, and what answers each.
+//! Code generated from the message list: the frame types, which of them are requests, and the response to
+//! each.
 //!
-//! Each file of messages lists its own, in a macro of the file's name. A message says after its number what it is for:
+//! Each message file lists its frames in a macro named after the file. After its type number, a frame
+//! declares its role:
 //!
-//! - `asks ANSWER of PLACE`: a request that applications make. PLACE is what must be there for it: a `channel`, a `group`,
-//!   `either` of them, or `nothing`.
-//! - `follows ANSWER`: a request by which a client keeps its subscriptions.
-//! - `answers FIELD`: an answer; the field names the request.
+//! - `asks ANSWER of PLACE`: a request made by applications. PLACE is the scope that must exist: a `channel`,
+//!   a `group`, `either` of them, or `nothing`.
+//! - `follows ANSWER`: a request by which the client maintains its subscriptions.
+//! - `answers FIELD`: a response; the field holds the request id.
 
 use bytes::Bytes;
 

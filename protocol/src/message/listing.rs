@@ -1,4 +1,4 @@
-//! The list of all channels of a user on the client wire, and what the user keeps in it.
+//! Frames for the channel list and the user's per-channel settings.
 
 use bytes::Bytes;
 
@@ -207,7 +207,7 @@ impl Table for List {
             let rows = unpack(&packed, t.now_s()).map_err(|error| fields.error("rows", error.to_string()))?;
             rows_in_all += rows.len();
             if rows_in_all > LIST_ROWS_MAX {
-                return Err(fields.error("rows", format!("there are more than {LIST_ROWS_MAX}")));
+                return Err(fields.error("rows", format!("more than {LIST_ROWS_MAX} rows")));
             }
             groups.push(ListGroup {
                 group: fields.name("group", told.group(), GroupId::new)?,
@@ -266,7 +266,7 @@ impl Table for KeepChannel {
             UNPIN => KeepChange::Pin(false),
             HIDE => KeepChange::Hide(position(t.epoch(), t.seq())),
             DRAFT => KeepChange::Draft(fields.body_within(t.draft(), DRAFT_BYTES_MAX)?),
-            other => return Err(fields.error("change", format!("{other} is no change"))),
+            other => return Err(fields.error("change", format!("{other} is not a valid kind of change"))),
         };
         Ok(Self {
             request: t.request(),
@@ -425,7 +425,7 @@ impl Table for ListRead {
         let t = payload.table::<v1::ListRead<'_>>()?;
         let fields = payload.fields(0);
         if t.epoch() == 0 {
-            return Err(fields.error("epoch", "0 is no epoch"));
+            return Err(fields.error("epoch", "the epoch must not be 0"));
         }
         Ok(Self {
             group: fields.name("group", t.group(), GroupId::new)?,

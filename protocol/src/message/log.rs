@@ -1,4 +1,4 @@
-//! A channel's log: writing to it, and its entries.
+//! Frames for writing to a channel's log and for reading its entries.
 
 use bytes::Bytes;
 use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
@@ -94,38 +94,41 @@ pub struct Deliver {
 /// One entry of a channel's log, as clients see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Position.
+    /// The entry's sequence number in the log.
     pub seq: Seq,
-    /// Time stamp.
+    /// The timestamp assigned by the cluster.
     pub ts: Ts,
-    /// What it is, see [`EntryKind::number`](crate::model::EntryKind::number); 1 is a message. A client shows unknown kinds as "unsupported" and keeps the position.
+    /// The entry's kind, see [`EntryKind::number`](crate::model::EntryKind::number); 1 is a message. A client
+    /// shows unknown kinds as "unsupported" and still advances its position.
     pub kind: u8,
-    /// Who sent it.
+    /// The sender's name.
     pub sender: UserId,
-    /// Who sent it, by number.
+    /// The sender's numeric id.
     pub sender_number: UserNumber,
-    /// The sender's key.
+    /// The sender's idempotency key.
     pub client_message_id: ClientMessageId,
-    /// The body. Of a change: its target's, as it is now.
+    /// The body. For a change, the current body of its target.
     pub body: Bytes,
-    /// Of a change: the message it changes; 0 for a message.
+    /// For a change, the seq of the message that it changes; 0 for a message.
     pub target: Seq,
-    /// Of a message: the last change that is in what is shown here; of a change: the last one of its target
-    /// before it. 0 for none.
+    /// For a message, the seq of the latest change included here. For a change, the seq of the previous
+    /// change to its target. 0 if there is none.
     pub version: Seq,
-    /// Why there is no content; 0 if there is, see [`Hole::number`](crate::model::Hole::number). Of a change: its target's. A client shows
-    /// a number it does not know as a message that is gone.
+    /// Why the content is missing, see [`Hole::number`](crate::model::Hole::number); 0 if it is present. For
+    /// a change, the hole of its target. A client shows an unknown value as a removed message.
     pub hole: u8,
-    /// Of a message its expansion; of a change to one, what it set, as it is now.
+    /// For a message, its key-value extensions. For a change to them, the keys it set, with their current
+    /// values.
     pub expansion: Vec<(String, String)>,
-    /// Of a change to an expansion: the keys it touched that are not there any more.
+    /// For a change to an expansion, the keys it touched that no longer exist.
     pub removed: Vec<String>,
-    /// Of a message: its expansion is not here; [`ReadExpansion`](super::ReadExpansion) brings it.
+    /// Whether the message's expansion is too large to inline; fetch it with
+    /// [`ReadExpansion`](super::ReadExpansion).
     pub keys_elsewhere: bool,
-    /// How many entries of the log up to this one count as unread.
+    /// Running total of the entries that count as unread, up to and including this one.
     pub counted: u64,
-    /// What it is beside its body; `None` for an ordinary message. Of an entry of kind 6: its quote is the message
-    /// that has changed.
+    /// The message options; `None` for a plain message. In an entry of kind 6, the quote identifies the
+    /// message that has changed.
     pub qualities: Option<Box<Qualities>>,
 }
 
@@ -173,12 +176,12 @@ impl Sync {
     }
 }
 
-/// What a client holds of a log when it asks for what comes next.
+/// The starting point of an incremental sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncFrom {
-    /// Everything up to a position.
+    /// The client has everything up to this position.
     Position(Position),
-    /// Everything up to a time stamp.
+    /// The client has everything up to this timestamp.
     Ts(Ts),
 }
 
@@ -344,9 +347,9 @@ impl Table for Deliver {
         let fields = payload.fields(0);
         let entries = fields.entries(t.entries())?;
         match entries.first() {
-            None => return Err(fields.error("entries", "a deliver frame holds at least one")),
+            None => return Err(fields.error("entries", "a Deliver frame must have at least one entry")),
             Some(first) if first.seq.0 <= t.prev() => {
-                return Err(fields.error("prev", "it is not before the first entry"));
+                return Err(fields.error("prev", "must be before the first entry"));
             }
             Some(_) => {}
         }

@@ -1,4 +1,4 @@
-//! Asking which groups the user is in, on the client wire.
+//! Frames for listing the user's groups.
 
 use super::table::{Builder, Payload, Table, strings};
 use super::{DecodeError, RequestId};
@@ -66,7 +66,7 @@ impl Table for Groups {
         let fields = payload.fields(t.request());
         let groups = fields.names("groups", t.groups(), GROUPS_LISTED_MAX, GroupId::new)?;
         if !groups.is_sorted_by(|one, next| one < next) {
-            return Err(fields.error("groups", "the names do not ascend"));
+            return Err(fields.error("groups", "names must be in ascending order"));
         }
         Ok(Self {
             request: t.request(),

@@ -1,4 +1,4 @@
-//! Asking where a user was mentioned, on the client wire.
+//! Frames for querying the user's mentions.
 
 use super::fields::position;
 use super::table::{Builder, Payload, Table};

@@ -1,4 +1,4 @@
-//! How a session opens.
+//! Frames of the session handshake.
 
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, Intent, intent};
@@ -90,7 +90,7 @@ impl Table for Hello {
         if versions.is_empty() || versions.len() > HELLO_VERSIONS_MAX {
             return Err(fields.error(
                 "versions",
-                format!("1 to {HELLO_VERSIONS_MAX} versions are offered"),
+                format!("must offer 1 to {HELLO_VERSIONS_MAX} versions"),
             ));
         }
         Ok(Self {

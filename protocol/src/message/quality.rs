@@ -1,4 +1,4 @@
-//! What a message is beside its body, on the client wire.
+//! Wire encoding of message options (`qualities`).
 
 use flatbuffers::{ForwardsUOffset, Vector, WIPOffset};
 

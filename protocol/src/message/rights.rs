@@ -1,4 +1,4 @@
-//! Messages about rights: taking one away, telling a client that its subscription is over, and what a user may do.
+//! Frames for permissions: kick and mute, the end of a subscription, and the user's current rights.
 
 use super::fields::position;
 use super::table::{Builder, Payload, Table, strings};

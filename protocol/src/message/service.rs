@@ -1,4 +1,4 @@
-//! Whether the edge can carry out requests, on the client wire.
+//! The frame by which an edge reports whether it can serve requests.
 
 use super::DecodeError;
 use super::table::{Builder, Payload, Table};

@@ -1,4 +1,4 @@
-//! What any request may be answered with, and what keeps a connection or ends it.
+//! Generic responses, keepalive and connection shutdown frames.
 
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};

@@ -1,4 +1,4 @@
-//! Signals: to whoever is online, and never stored.
+//! Frames for signals: ephemeral events for online users, which are never stored.
 
 use bytes::Bytes;
 
@@ -39,20 +39,20 @@ pub struct Signal {
     pub body: Bytes,
 }
 
-/// See [`Message::Signalled`](super::Message::Signalled).
+/// A signal received from another session; see [`Message::Signalled`](super::Message::Signalled).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Signalled {
-    /// The group.
+    /// The group that it was sent to.
     pub group: GroupId,
     /// The channel; `None` for the whole group.
     pub channel: Option<ChannelId>,
-    /// Who sent it.
+    /// The sender's name.
     pub sender: UserId,
-    /// Who sent it, by number; 0 for the app itself.
+    /// The sender's numeric id; 0 for the app itself.
     pub sender_number: UserNumber,
-    /// When the cluster took it, Unix milliseconds.
+    /// When the cluster accepted it, in Unix milliseconds.
     pub sent_ms: u64,
-    /// What it is, for applications.
+    /// The application-defined content type.
     pub content_type: String,
     /// The body, opaque.
     pub body: Bytes,

@@ -1,4 +1,4 @@
-//! Which channels are delivered, and from where on.
+//! Frames for subscribing to channels and resuming from a position.
 
 use flatbuffers::WIPOffset;
 
@@ -39,20 +39,20 @@ pub struct Subscribe {
     pub ts: Ts,
 }
 
-/// Where deliveries of a subscription begin, and why there.
+/// Where a subscription's deliveries start, and why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// After the position asked for.
+    /// After the requested position.
     Resumed,
     /// After the head; no position was given.
     Head,
-    /// After the head; the position was of another epoch.
+    /// After the head; the position belongs to another epoch.
     FullEpoch,
     /// After the head; the position was beyond it.
     FullAhead,
-    /// After the head; the user was out of the group since.
+    /// After the head; the user's membership was interrupted since that position.
     FullFence,
-    /// What follows the position is gone by retention: they begin with the oldest entry kept.
+    /// At the oldest retained entry; retention has removed the entries after the position.
     FullRetention,
 }
 
@@ -98,11 +98,11 @@ pub struct Resume {
 /// One channel of a [`Resume`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// The position held; epoch 0 starts after the head.
+    /// The client's position; epoch 0 starts after the head.
     pub position: Position,
     /// As in [`Subscribe`].
     pub ts: Ts,
@@ -201,7 +201,7 @@ impl Table for Resume {
         if count == 0 || count > RESUME_POSITIONS_MAX {
             return Err(fields.error(
                 "places",
-                format!("{count} places are not in 1 to {RESUME_POSITIONS_MAX}"),
+                format!("got {count} places, expected 1 to {RESUME_POSITIONS_MAX}"),
             ));
         }
         let mut places = Vec::with_capacity(count);

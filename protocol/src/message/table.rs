@@ -1,4 +1,4 @@
-//! A message as the FlatBuffers table that its frame holds.
+//! Conversion between a message and its FlatBuffers table.
 
 use bytes::Bytes;
 use flatbuffers::{

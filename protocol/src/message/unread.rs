@@ -1,4 +1,4 @@
-//! Saying what the user has read, and asking what is unread, on the client wire.
+//! Frames for read positions and unread counts.
 
 use super::fields::position;
 use super::table::{Builder, Payload, Table};
@@ -62,24 +62,24 @@ pub struct ReadUnread {
     pub after: Option<ChannelId>,
 }
 
-/// What the user has not read of a channel.
+/// A channel's unread counts for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreadChannel {
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// Its number.
+    /// The channel's numeric id.
     pub number: ChannelNumber,
-    /// The incarnation of its log.
+    /// The log's epoch.
     pub epoch: Epoch,
-    /// The last entry that the count knows of.
+    /// The last entry included in the counts.
     pub head: Seq,
-    /// The oldest entry that there is.
+    /// The oldest retained entry.
     pub oldest: Seq,
-    /// How many messages count as unread.
+    /// The number of unread messages.
     pub unread: u64,
-    /// How many of them mention the user.
+    /// The number of unread messages that mention the user.
     pub mentions: u64,
-    /// Up to where the user has read; epoch 0 for a channel that was not read yet.
+    /// The user's read position; epoch 0 if the channel was never read.
     pub read: Read,
 }
 
@@ -103,14 +103,14 @@ pub struct ReadTotals {
     pub after: Option<GroupId>,
 }
 
-/// What the user has not read of a group.
+/// A group's unread counts for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupTotal {
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
-    /// The sum over all its channels.
+    /// The number of unread messages in all its channels.
     pub unread: u64,
-    /// How many of these mention the user.
+    /// The number of unread messages that mention the user.
     pub mentions: u64,
 }
 
@@ -135,7 +135,7 @@ impl Table for MarkRead {
         let t = payload.table::<v1::MarkRead<'_>>()?;
         let fields = payload.request(t.request())?;
         if t.epoch() == 0 {
-            return Err(fields.error("epoch", "0 is no epoch"));
+            return Err(fields.error("epoch", "the epoch must not be 0"));
         }
         Ok(Self {
             request: t.request(),
@@ -225,7 +225,7 @@ impl Table for Unread {
         for told in t.channels().iter().flatten() {
             let channel = fields.name("channel", told.channel(), ChannelId::new)?;
             if channels.last().is_some_and(|last| last.channel >= channel) {
-                return Err(fields.error("channels", "the names do not ascend"));
+                return Err(fields.error("channels", "names must be in ascending order"));
             }
             channels.push(UnreadChannel {
                 channel,
@@ -310,7 +310,7 @@ impl Table for Totals {
         for told in t.groups().iter().flatten() {
             let group = fields.name("group", told.group(), GroupId::new)?;
             if groups.last().is_some_and(|last| last.group >= group) {
-                return Err(fields.error("groups", "the names do not ascend"));
+                return Err(fields.error("groups", "names must be in ascending order"));
             }
             groups.push(GroupTotal {
                 group,

@@ -1,4 +1,4 @@
-//! Asking which blocks of a log have changed, on the client wire.
+//! Frames for querying block versions.
 
 use super::fields::{Fields, position};
 use super::table::{Builder, Payload, Table};
@@ -52,10 +52,10 @@ impl Table for ReadVersions {
         let t = payload.table::<v1::ReadVersions<'_>>()?;
         let fields = payload.request(t.request())?;
         if t.epoch() == 0 || t.from() == 0 {
-            return Err(fields.error("from", "neither epoch nor seq is 0"));
+            return Err(fields.error("from", "epoch and seq must not be 0"));
         }
         if t.to() < t.from() {
-            return Err(fields.error("to", "the range must have an entry"));
+            return Err(fields.error("to", "the range must not be empty"));
         }
         Ok(Self {
             request: t.request(),
@@ -129,7 +129,9 @@ fn changed(fields: &Fields<'_>, t: &v1::Versions<'_>) -> Result<Vec<ChangedBlock
     let (blocks, versions) = (t.blocks().unwrap_or_default(), t.versions().unwrap_or_default());
     if blocks.len() != versions.len() || blocks.len() > VERSIONS_MAX {
         let (blocks, versions) = (blocks.len(), versions.len());
-        let reason = format!("{blocks} blocks with {versions} versions; at most {VERSIONS_MAX} are named");
+        let reason = format!(
+            "{blocks} blocks with {versions} versions; the counts must match and be at most {VERSIONS_MAX}"
+        );
         return Err(fields.error("blocks", reason));
     }
     let changed: Vec<_> = blocks
@@ -141,7 +143,7 @@ fn changed(fields: &Fields<'_>, t: &v1::Versions<'_>) -> Result<Vec<ChangedBlock
         })
         .collect();
     if changed.windows(2).any(|pair| pair[0].block >= pair[1].block) {
-        return Err(fields.error("blocks", "they do not ascend"));
+        return Err(fields.error("blocks", "blocks must be in ascending order"));
     }
     Ok(changed)
 }

@@ -1,4 +1,4 @@
-//! Who gets into private channels: access lists and user groups, as back ends of apps change them.
+//! Changes that an app's back end makes to access lists and user groups.
 
 use crate::ids::{ChannelId, ChannelNumber, RoleId, UserGroupId, UserId, UserNumber};
 

@@ -1,4 +1,4 @@
-//! Changes to messages: what they are, and what they leave.
+//! Changes to messages, and the holes that recalls and deletions leave.
 
 use bytes::Bytes;
 
@@ -13,18 +13,18 @@ use crate::limits::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 #[non_exhaustive]
 pub enum Hole {
-    /// It has.
+    /// The content is present.
     #[default]
     None,
     /// The message was recalled.
     Recalled,
-    /// The message was deleted for all.
+    /// The message was deleted for everyone.
     Deleted,
-    /// The message is for others.
+    /// The message is targeted at other users.
     Targeted,
-    /// Of a change: its target is gone by retention.
+    /// For a change: retention has removed its target.
     Retention,
-    /// Of a message that was asked for by its place: it is in no channel that its reader is in.
+    /// For a message requested by position: the reader has no access to its channel.
     NoPermission,
 }
 
@@ -54,31 +54,31 @@ impl Hole {
     }
 }
 
-/// What becomes of a message.
+/// A change to an existing message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// It has another body.
+    /// Edits the message: replaces its body.
     Modify {
         /// The body, opaque.
         body: Bytes,
-        /// Whom it mentions from then on; `None` for whom it did before.
+        /// The new mentions; `None` keeps the current ones.
         mentions: Option<Box<Mentions>>,
     },
-    /// It is taken back: a hole stays in its place.
+    /// Recalls (unsends) the message, leaving a hole.
     Recall,
-    /// It is deleted for all.
+    /// Deletes the message for everyone.
     Delete,
-    /// Its expansion has other keys.
+    /// Sets or removes key-value extensions (`expansion`).
     Expand {
-        /// Keys and the values they get; each key once, here and in `remove`.
+        /// The keys to set, with their values. A key may occur only once across `set` and `remove`.
         set: Vec<(String, String)>,
-        /// Keys that go.
+        /// The keys to remove.
         remove: Vec<String>,
     },
 }
 
 impl Change {
-    /// The kind of the entry it becomes.
+    /// The kind of entry that this change appends.
     pub fn kind(&self) -> EntryKind {
         match self {
             Self::Modify { .. } => EntryKind::Modify,
@@ -134,7 +134,7 @@ pub fn check_expansion_key(key: &str) -> Result<(), ChangeError> {
 }
 
 impl Change {
-    /// Whether it is within the limits that need no message to be judged.
+    /// Checks the limits that do not depend on the target message.
     pub fn check(&self) -> Result<(), ChangeError> {
         match self {
             Self::Modify { body, .. } if body.len() > BODY_BYTES_MAX => {

@@ -1,4 +1,4 @@
-//! Channels, and what the entries of their logs are.
+//! Channels and the kinds of log entries.
 
 use crate::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId};
 
@@ -27,21 +27,21 @@ impl ChannelInfo {
     }
 }
 
-/// What an entry of a channel's log is.
+/// The kind of an entry in a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EntryKind {
     /// A message.
     Message,
-    /// A message has another body.
+    /// An edit of a message.
     Modify,
-    /// A message was taken back.
+    /// A recall of a message.
     Recall,
-    /// A message was deleted for all.
+    /// A deletion of a message for everyone.
     Delete,
     /// Keys of a message's expansion were set or removed.
     Expand,
-    /// A message of another channel has changed that messages of this one quote.
+    /// A notice that a quoted message in another channel has changed.
     Quoted,
 }
 

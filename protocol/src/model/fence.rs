@@ -1,4 +1,4 @@
-//! Fences: marks in the history of a group after which a right of a user is gone.
+//! Fences: the points in a group's history at which a user's right is revoked.
 
 use crate::ids::{ChannelNumber, UserNumber};
 

@@ -1,4 +1,4 @@
-//! What a member may do, as management tells it to everybody else.
+//! Grants: a member's permissions, as issued by the management shard.
 
 use super::{GroupLimits, MemberBadge, Permissions};
 use crate::ids::{AppId, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber};

@@ -1,6 +1,6 @@
-//! How much members may do at once in a group, where that is less than the protocol allows.
+//! Per-group limits below those of the protocol.
 //!
-//! A grant carries them, so that a message shard judges by them without asking, and every replica alike.
+//! Grants carry them, so a message shard enforces them without a remote call, identically on every replica.
 
 use super::{Change, Mentions, Qualities};
 use crate::limits::{

@@ -1,4 +1,4 @@
-//! Messages as nodes keep them: what their senders said, and beside it what nodes have found out.
+//! The nodes' internal form of a message: the sender's input plus the data that nodes resolve for it.
 
 use super::{Change, Mentions, Qualities, QualityError, Quote};
 use crate::ids::{ShardId, UserNumber};

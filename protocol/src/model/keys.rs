@@ -1,4 +1,4 @@
-//! Keys of apps: what verifies their tokens, and what their back ends use the Server API with.
+//! An app's keys: token verification keys and Server API keys.
 
 use std::fmt;
 

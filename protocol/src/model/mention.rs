@@ -1,4 +1,4 @@
-//! Where members are mentioned, and whom a message means.
+//! Mentions of members, and the audience of a mention.
 
 use throng_planted::planted;
 
@@ -23,10 +23,10 @@ impl<N: PartialEq> MemberBadge<N> {
     }
 }
 
-/// By what a member is mentioned; more than one may hold.
+/// How a member is mentioned; several flags may be set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct How {
-    /// With every member.
+    /// By a mention of everybody.
     pub all: bool,
     /// By a role.
     pub role: bool,
@@ -39,19 +39,19 @@ pub struct How {
 /// A message that mentions a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mention {
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
-    /// Its number.
+    /// The channel's numeric id.
     pub number: ChannelNumber,
-    /// The message's place there.
+    /// The message's position in the channel.
     pub position: Position,
-    /// When it mentioned: its time stamp, or that of the modification that made it mention these.
+    /// The time of the mention: the timestamp of the message, or of the edit that changed its mentions.
     pub ts: Ts,
-    /// Who sent it.
+    /// The sender's name.
     pub sender: UserId,
-    /// Who sent it, by number; 0 for the app itself.
+    /// The sender's numeric id; 0 for the app itself.
     pub sender_number: UserNumber,
-    /// By what the member is mentioned.
+    /// How the member is mentioned.
     pub how: How,
 }
 

@@ -1,4 +1,4 @@
-//! What members may do.
+//! Member permissions.
 
 /// What a member may do: a set, as bits. The numbers are stored and travel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

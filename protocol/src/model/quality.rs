@@ -1,4 +1,4 @@
-//! What a message is beside its body: what it quotes, whom it mentions, whether it counts, and for whom it is.
+//! Message options (`qualities`): quote, mentions, unread counting and targets.
 
 use super::ChangeError;
 use crate::ids::{ChannelId, ChannelNumber, Position, RoleId, ShardId, UserGroupId, UserId, UserNumber};
@@ -6,30 +6,31 @@ use crate::limits::{CONTENT_TYPE_BYTES_MAX, MENTIONS_MAX, NAME_BYTES_MAX, TARGET
 
 // Fields that are deprecated stay for programs that name them: once the SDK shared these types with nodes.
 
-/// A message that another one refers to, by its place alone: what it says is read from there.
+/// A reference to another message, as in a reply. It holds only the position; the content is fetched from the
+/// original.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Quote {
-    /// The channel that holds it; `None` for the one of the message that refers to it.
+    /// The original's channel; `None` for the channel of the quoting message.
     pub channel: Option<ChannelId>,
-    /// Its place there.
+    /// The original's position in that channel.
     pub position: Position,
-    /// The number of the channel, as readers of the message are told it; 0 in what is sent.
+    /// The channel's numeric id in a received message; 0 when sending.
     pub number: ChannelNumber,
     /// Always 0.
     #[deprecated = "nodes alone know the shard of a channel"]
     pub shard: ShardId,
 }
 
-/// Whom a message mentions.
+/// The members that a message mentions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Mentions {
     /// Every member.
     pub all: bool,
-    /// Whoever has one of these roles.
+    /// Members with any of these roles.
     pub roles: Vec<RoleId>,
-    /// Whoever is in one of these user groups.
+    /// Members of any of these user groups.
     pub user_groups: Vec<UserGroupId>,
-    /// These users.
+    /// Individual users, by name.
     pub users: Vec<UserId>,
     /// Always 0.
     #[deprecated = "nodes alone know the version of the members"]
@@ -53,7 +54,7 @@ impl Mentions {
         self.roles.len() + self.user_groups.len() + self.users.len()
     }
 
-    /// Whom they mean, in one order.
+    /// The mentions in canonical order.
     #[must_use]
     pub fn said(&self) -> Self {
         Self {
@@ -65,12 +66,12 @@ impl Mentions {
         }
     }
 
-    /// Whether others mean the same people.
+    /// Whether `others` mentions the same audience.
     pub fn are_of(&self, others: &Self) -> bool {
         self.said() == others.said()
     }
 
-    /// Whether more than single users are mentioned, for which a permission is needed.
+    /// Whether everybody, a role or a user group is mentioned, which requires a permission.
     pub fn is_wide(&self) -> bool {
         self.all || !(self.roles.is_empty() && self.user_groups.is_empty())
     }
@@ -84,23 +85,23 @@ fn in_order<T: Ord + Clone>(names: &[T]) -> Vec<T> {
     names
 }
 
-/// What a message is beside its body. Most messages are nothing else.
+/// Message options: everything about a message besides its body. Most messages have none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Qualities {
-    /// What the body is, for applications; opaque.
+    /// The application-defined content type; opaque to the cluster.
     pub content_type: String,
-    /// The message it refers to.
+    /// The quoted message.
     pub quote: Option<Quote>,
-    /// Whom it mentions.
+    /// The members mentioned.
     pub mentions: Mentions,
-    /// It does not count as unread.
+    /// Excludes the message from unread counts.
     pub uncounted: bool,
-    /// Who alone may read it, beside its sender; empty for everybody.
+    /// The only users besides the sender who may read the message; empty for everybody.
     pub targets: Vec<UserId>,
     /// Always empty.
     #[deprecated = "nodes alone know the numbers of users"]
     pub target_numbers: Vec<UserNumber>,
-    /// It is refused before others when its shard has too much to do.
+    /// Low priority: the message is rejected first when its shard is overloaded.
     pub low: bool,
 }
 
@@ -128,19 +129,19 @@ pub enum QualityError {
 }
 
 impl Qualities {
-    /// Whether it is an ordinary message after all.
+    /// Whether no option is set.
     pub fn is_ordinary(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Whether everybody may read it.
+    /// Whether the message is visible to `reader`.
     #[deprecated = "whoever is told of a message may read it; whom it names is in `targets`"]
     #[expect(deprecated, reason = "programs may have filled in the numbers")]
     pub fn are_for(&self, reader: UserNumber) -> bool {
         self.targets.is_empty() || self.target_numbers.contains(&reader)
     }
 
-    /// About how many bytes they take in a page, rounded up.
+    /// The approximate encoded size in a page, in bytes, rounded up.
     pub fn size(&self) -> usize {
         let Mentions {
             roles,
@@ -155,7 +156,7 @@ impl Qualities {
         names.map(|name| name.len() + 16).sum::<usize>() + self.content_type.len() + NAME_BYTES_MAX + 64
     }
 
-    /// What is left of them when nothing is left of the message: for whom it was, and that it does not count.
+    /// The options that remain after a recall or deletion: the targets and `uncounted`.
     pub fn of_hole(self) -> Option<Box<Self>> {
         let left = Self {
             uncounted: self.uncounted,
@@ -165,12 +166,12 @@ impl Qualities {
         left.boxed()
     }
 
-    /// As a message holds them: nothing for an ordinary one.
+    /// The form stored in a message: `None` if no option is set.
     pub fn boxed(self) -> Option<Box<Self>> {
         (!self.is_ordinary()).then(|| Box::new(self))
     }
 
-    /// Whether they are within their limits.
+    /// Checks the options against the protocol's limits.
     pub fn check(&self) -> Result<(), QualityError> {
         let mentions = self.mentions.count();
         let nowhere = |quote: &Quote| quote.position.epoch.0 == 0 || quote.position.seq.0 == 0;

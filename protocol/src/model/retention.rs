@@ -1,4 +1,4 @@
-//! How long the entries of a channel are kept.
+//! Retention policies of channels.
 
 use crate::ids::Ts;
 

@@ -1,9 +1,9 @@
-//! The client side of a session, across connections.
+//! The client's session state machine, which outlives individual connections.
 //!
-//! [`ClientMachine`] takes frames, commands and the time in, and gives frames, events and its next
-//! wake-up out. It keeps what must survive a connection: sends without an answer, subscriptions and
-//! the positions they hold. It refuses to know sockets, tokens' contents, clocks and randomness: the
-//! shell says what time it is and gives a seed.
+//! [`ClientMachine`] takes frames, commands and the current time, and returns frames, events and its next
+//! timer. It keeps the state that must survive a reconnect: unacknowledged sends, subscriptions and their
+//! positions. It does no IO and treats tokens as opaque; the IO layer (the *shell*) supplies the time and a
+//! random seed.
 //!
 //! ```text
 //!  Disconnected ─connected→ Hello ─HelloOk→ Token ─authenticate→ Authenticating ─Welcome→ Open
@@ -11,11 +11,11 @@
 //!        └──────── handle_disconnected ──────── Dead ←──── silence, refusal, drained ─── Leaving
 //! ```
 //!
-//! Order of sends: one send per (group, channel) is in flight, the rest of that channel waits. A
-//! send that is being retried can then not be overtaken, whichever edge or leader answers it;
-//! pipelining would need the server to refuse a later send while an earlier one is missing.
-//! Throughput of a user in one channel is one message per round trip, and channels are independent.
-//! Last-writer-wins requests (mutes, drafts, pins, marks as unread) keep their order in the same way.
+//! Send order: one send per (group, channel) is in flight, and the others wait. A retried send therefore
+//! cannot be overtaken, whichever edge or leader handles it; pipelining would require the server to reject a
+//! send while an earlier one is missing. A user's throughput in one channel is one message per round trip,
+//! and channels are independent. Last-writer-wins requests (mutes, drafts, pins, marks as unread) are ordered
+//! in the same way.
 
 mod absence;
 mod calls;
@@ -371,7 +371,7 @@ impl ClientMachine {
             (Purpose::GapSync(key), Message::Page(page)) => self.gap_page(now_ms, &key, page),
             (_, answer) => {
                 let name = Message::kind_name(answer.kind()).unwrap_or("a message");
-                self.protocol_error(&format!("{name} answers a request that has another answer"));
+                self.protocol_error(&format!("{name} is the wrong response type for its request"));
             }
         }
     }

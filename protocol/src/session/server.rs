@@ -1,17 +1,17 @@
-//! The server side of one connection.
+//! The server's session state machine for one connection.
 //!
-//! [`ServerSession`] takes the frames of a connection's control stream and the time in, and gives
-//! frames for that stream, events for the shell and its next wake-up out. It decides what may come
-//! when, how many requests may wait, when silence is too long, and with which code a connection
-//! ends. It refuses to know tokens, groups, logs and deliveries: the shell answers for those.
+//! [`ServerSession`] takes control stream frames and the current time, and returns frames for that stream,
+//! events for the IO layer (the *shell*) and its next timer. It enforces frame order, the limit on requests
+//! in flight and timeouts, and chooses the close code. Tokens, groups, logs and deliveries are handled by the
+//! shell.
 //!
 //! ```text
 //!  Hello ─Hello→ Token ─Authenticate→ Authenticating ─authenticated→ Open ─drain→ Draining
 //!    └───────────┴──────────── any closing error, silence ────────────┴────────────┴──→ Closed
 //! ```
 //!
-//! Time is Unix milliseconds that never go back. A closing error is always told twice: as an
-//! `Error` frame for request 0, and as the application code of the connection's end.
+//! Time is in Unix milliseconds and never decreases. An error that closes the connection is always reported
+//! twice: as an `Error` frame for request 0, and as the application close code.
 
 mod event;
 
@@ -169,13 +169,13 @@ impl ServerSession {
         match reason {
             Reason::Authenticate => self.close(
                 Code::Timeout,
-                format!("no authenticate within {AUTHENTICATE_TIMEOUT_MS} ms"),
+                format!("no Authenticate within {AUTHENTICATE_TIMEOUT_MS} ms"),
             ),
             Reason::Frame => self.close(
                 Code::Timeout,
                 format!("a frame was not finished within {FRAME_TIMEOUT_MS} ms"),
             ),
-            Reason::Idle => self.close(Code::Timeout, format!("silent for {IDLE_TIMEOUT_MS} ms")),
+            Reason::Idle => self.close(Code::Timeout, format!("idle for {IDLE_TIMEOUT_MS} ms")),
             Reason::TokenExpiry => self.close(Code::TokenExpired, "the token has expired"),
             Reason::Drain => self.close(Code::Draining, "the edge is draining"),
         }
@@ -339,14 +339,14 @@ impl ServerSession {
     fn allowed(&self, role: Role) -> Result<(), &'static str> {
         match (role, self.phase) {
             (Role::Unknown, _) => Ok(()),
-            (Role::ServerOnly, _) => Err("only servers send it"),
+            (Role::ServerOnly, _) => Err("only a server may send this frame"),
             (Role::Hello, Phase::Hello) => Ok(()),
-            (_, Phase::Hello) => Err("hello comes first"),
-            (Role::Hello, _) => Err("hello was said already"),
+            (_, Phase::Hello) => Err("the first frame must be Hello"),
+            (Role::Hello, _) => Err("duplicate Hello"),
             (Role::Authenticate, Phase::Token) | (Role::Attention, _) => Ok(()),
-            (Role::Authenticate, _) => Err("authenticate was said already"),
+            (Role::Authenticate, _) => Err("duplicate Authenticate"),
             (Role::Request, Phase::Open | Phase::Draining { .. }) => Ok(()),
-            (Role::Request, _) => Err("the session is not open; it opens with welcome"),
+            (Role::Request, _) => Err("the session is not open yet; wait for Welcome"),
         }
     }
 
@@ -383,7 +383,7 @@ impl ServerSession {
             .filter(|version| hello.versions.contains(version));
         let Some(version) = common.max() else {
             let text = format!(
-                "this edge speaks {VERSIONS:?}, the client offers {:?}",
+                "this edge supports versions {VERSIONS:?}, the client offers {:?}",
                 hello.versions
             );
             self.close(Code::VersionUnsupported, text);
@@ -408,7 +408,7 @@ impl ServerSession {
             return;
         }
         if self.in_flight.len() >= REQUESTS_IN_FLIGHT_MAX {
-            let text = format!("{REQUESTS_IN_FLIGHT_MAX} requests wait for an answer already");
+            let text = format!("{REQUESTS_IN_FLIGHT_MAX} requests are already in flight");
             self.transmit_error(id, Code::TooManyRequests, text, 0);
             return;
         }
@@ -418,7 +418,7 @@ impl ServerSession {
         };
         let resumes = self.in_flight.values().filter(|of| **of == InFlight::UntilDone);
         if answers == InFlight::UntilDone && resumes.count() >= RESUMES_IN_FLIGHT_MAX {
-            let text = format!("{RESUMES_IN_FLIGHT_MAX} resumes wait for their end already");
+            let text = format!("{RESUMES_IN_FLIGHT_MAX} Resume requests are already in flight");
             self.transmit_error(id, Code::TooManyRequests, text, 0);
             return;
         }
@@ -428,7 +428,7 @@ impl ServerSession {
 
     /// For an id that is in flight already: its answers could not be told apart.
     fn close_repeated(&mut self, id: RequestId) {
-        self.close(Code::OutOfOrder, format!("request {id} is in flight already"));
+        self.close(Code::OutOfOrder, format!("request {id} is already in flight"));
     }
 
     fn transmit_error(

@@ -1,4 +1,4 @@
-//! Coming back after an absence: where a client begins, and what it has not loaded.
+//! Returning after an absence: where the client starts, and which ranges are not loaded.
 //!
 //! ```text
 //!  held before ─────┐ not loaded          ┌─ newest page ─┐ live ──►
@@ -6,29 +6,29 @@
 //!                    └► After 40   Before 5,701 ◄┘
 //! ```
 //!
-//! What is not loaded says nothing of its entries: there may be messages, changes and holes. Only a page tells, or that
-//! the log begins later.
+//! A range that is not loaded may contain messages, changes and holes. It stays unknown until a page loads it
+//! or retention is known to have removed it.
 
 use super::Timeline;
 use crate::ids::{Position, Seq};
 use crate::limits::ABSENCE_ENTRIES_MAX;
 use crate::message::Entry;
 
-/// Entries between two others of which nothing is known yet.
+/// A gap between two entries that has not been loaded yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotLoaded {
-    /// The entry before the first of them: a page after it fills the gap from its older end.
+    /// The entry before the gap; a page after it fills the gap from the older end.
     pub after: Seq,
-    /// The entry after the last of them: a page before it fills the gap from its newer end.
+    /// The entry after the gap; a page before it fills the gap from the newer end.
     pub before: Seq,
 }
 
-/// What a screen shows of a channel, one below the other.
+/// One display row of a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Row<'a> {
-    /// A message as it is now.
+    /// A message in its current state.
     Message(&'a Entry),
-    /// There may be messages here.
+    /// A gap that may contain messages.
     NotLoaded(NotLoaded),
 }
 
@@ -38,7 +38,7 @@ pub fn begins_at_head(held: Seq, head: Seq) -> bool {
 }
 
 impl Timeline {
-    /// The last entry that is held: a client that comes back goes on after it. `None` if nothing is held.
+    /// The last loaded entry, after which a returning client resumes. `None` if the timeline is empty.
     pub fn last(&self) -> Option<Position> {
         let (_, stretch) = self.stretches.0.last_key_value()?;
         Some(Position {
@@ -47,14 +47,14 @@ impl Timeline {
         })
     }
 
-    /// Whether a client that comes back with this begins at the head of a log that ends at `head`: it reads the newest
-    /// page, and what lies between is [`NotLoaded`]. If not, it goes on after [`Self::last`].
+    /// Whether a returning client should skip to `head`: it loads the newest page and leaves the gap
+    /// [`NotLoaded`]. Otherwise it resumes after [`Self::last`].
     pub fn begins_at_head(&self, head: Seq) -> bool {
         self.last().is_none_or(|last| begins_at_head(last.seq, head))
     }
 
-    /// What is not loaded up to the last entry that is held, ascending. Nothing is listed that no page can fill: what is
-    /// gone by retention, and what was let go ([`Self::forget_before`]).
+    /// The gaps before the last loaded entry, ascending. Ranges removed by retention or evicted by
+    /// [`Self::forget_before`] are omitted, because no page can fill them.
     pub fn not_loaded(&self) -> Vec<NotLoaded> {
         let last = self.last().unwrap_or_default().seq;
         let gaps = self.gaps(self.forgotten.max(Seq(1)), last).into_iter();
@@ -65,7 +65,7 @@ impl Timeline {
         .collect()
     }
 
-    /// The messages that are held and what is not loaded between them, ascending, without what the user has hidden.
+    /// The loaded messages and the gaps between them, ascending, excluding messages that the user has hidden.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> {
         let mut gaps = self.not_loaded().into_iter().peekable();
         let mut messages = self.messages().peekable();

@@ -1,17 +1,17 @@
-//! Which stretches of a log are held, and up to which entry each knows the changes to its messages.
+//! The loaded ranges (stretches) of a log, each with the seq up to which its messages include changes.
 
 use std::collections::BTreeMap;
 
 use crate::ids::Seq;
 
-/// A stretch of a log that is held without a gap.
+/// A contiguous loaded range of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Held {
-    /// Its first entry.
+    /// The first seq of the range.
     pub from: Seq,
-    /// Its last one.
+    /// The last seq of the range.
     pub to: Seq,
-    /// Changes up to this entry are in its messages.
+    /// The cached messages include all changes up to this seq.
     pub since: Seq,
 }
 
@@ -23,13 +23,13 @@ pub(super) struct Stretch {
     pub since: Seq,
 }
 
-/// The stretches of a log that are held, by the first entry. They neither overlap nor touch, unless what they know of changes
-/// differs.
+/// The loaded ranges of a log, keyed by first seq. They do not overlap, and are adjacent only if they are
+/// current up to different changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stretches(pub(super) BTreeMap<Seq, Stretch>);
 
 impl Stretches {
-    /// All of them, ascending.
+    /// All ranges, ascending.
     pub fn iter(&self) -> impl Iterator<Item = Held> {
         let held = |(from, stretch): (&Seq, &Stretch)| Held {
             from: *from,
@@ -39,8 +39,8 @@ impl Stretches {
         self.0.iter().map(held)
     }
 
-    /// Entries `from..=to` are held, with the changes up to `since`. Of what was held before, the later
-    /// knowledge counts.
+    /// Records that `from..=to` is loaded with all changes up to `since`. Where it overlaps existing ranges,
+    /// the higher `since` wins.
     pub fn note(&mut self, from: Seq, to: Seq, since: Seq) {
         if from > to {
             return;
@@ -92,7 +92,7 @@ impl Stretches {
         self.0 = merged.into_iter().collect();
     }
 
-    /// Lets go of everything before a position.
+    /// Evicts everything before `seq`.
     pub fn forget_before(&mut self, seq: Seq) {
         for (from, stretch) in std::mem::take(&mut self.0) {
             if stretch.to >= seq {

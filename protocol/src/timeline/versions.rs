@@ -1,7 +1,7 @@
-//! Narrowing what may have changed to the blocks that have.
+//! Narrows stale ranges down to the blocks that have changed.
 //!
-//! Whoever holds 50,000 messages and was away would have to ask 170 times for changes, mostly in vain. One answer with
-//! the versions of blocks makes everything current in which nothing has changed, and leaves the rest to be asked for.
+//! A returning client with 50,000 cached messages would need 170 requests for changes, most of them empty.
+//! One response with block versions revalidates all unchanged blocks and leaves only the others to fetch.
 
 use super::{Stale, Timeline};
 use crate::block::BlockVersions;
@@ -9,9 +9,9 @@ use crate::ids::Seq;
 use crate::limits::CHANGES_RANGE_MAX;
 
 impl Timeline {
-    /// For which range the versions of blocks are to be asked: from the first stale entry after `after` to the last, and
-    /// since when. `None` where no more are stale than one request for changes brings. Begin after 0, and go on after
-    /// the `through` of each answer.
+    /// The range for which to request block versions: from the first stale entry after `after` to the last,
+    /// with its `since`. `None` if one request for changes covers all stale entries. Start with `after` 0,
+    /// then pass the `through` of each response.
     pub fn versions_wanted(&self, head: Seq, after: Seq) -> Option<Stale> {
         let mut stale = self.stale(head);
         stale.retain(|stale| stale.to > after);
@@ -23,8 +23,8 @@ impl Timeline {
         (count > CHANGES_RANGE_MAX).then_some(Stale { from, to, since })
     }
 
-    /// Takes the answer for such a range: what lies in blocks that have not changed after what is held of it is current,
-    /// and no longer stale.
+    /// Applies the response for such a range: entries in blocks that have not changed since they were cached
+    /// are no longer stale.
     pub fn versions(&mut self, asked: Stale, found: &BlockVersions) {
         if found.epoch != self.epoch {
             return;

@@ -1,13 +1,14 @@
-//! How often a client acknowledges the datagrams of its deliveries.
+//! Reduces client acknowledgements with QUIC's ACK frequency extension (draft-ietf-quic-ack-frequency).
 //!
-//! In a group that speaks twenty times a second a client sends as many acknowledgements as it gets
-//! messages, each 25 ms after its datagram, and the edge takes in as many datagrams as it sends. With the ACK
-//! frequency extension of QUIC (draft-ietf-quic-ack-frequency) a sender asks for fewer. quinn-proto asks,
-//! but for no more delay than a round trip or 25 ms, unless the peer says that it needs more. So the
-//! parameters of a client that knows the extension are read as if it had said so: it is asked for that delay,
-//! once, whatever the round trip is. Should that one frame be lost, it is asked for nothing, and acknowledges
-//! as if there were no extension. It refuses to change anything for a client that does not know the
-//! extension, and to repair parameters that are wrong.
+//! At twenty messages per second a client acknowledges every datagram separately, 25 ms after it arrives, so
+//! the edge receives as many datagrams as it sends. The extension lets a sender request fewer
+//! acknowledgements, but quinn-proto caps the requested delay at one round trip or 25 ms unless the peer
+//! advertises a longer one.
+//!
+//! This module therefore rewrites the transport parameters of a client that supports the extension as if it
+//! had advertised the longer delay. That delay is then requested once, regardless of the round-trip time. If
+//! that frame is lost, the client acknowledges as it would without the extension. Invalid parameters, and
+//! those of clients without the extension, are left unchanged.
 
 use std::time::Duration;
 

@@ -1,14 +1,13 @@
-//! Who may begin a handshake with a server: the bounds of the whole server, then those of the
-//! client's network.
+//! Admission control for handshakes: server-wide limits first, then those of the client's network.
 //!
-//! A handshake costs half a millisecond of a core, a first packet costs its sender nothing. What is
-//! decided here is decided from the first packet alone and keeps nothing about those it turns away:
+//! A handshake costs half a millisecond of CPU time, while an Initial packet costs its sender nothing. The
+//! decision uses only that packet, and keeps no state for clients that are turned away:
 //!
-//! * *prove*: a Retry, made of the packet and a key; the client's next packet carries it back. One
-//!   round trip for an honest client, and no way on for a forged address.
-//! * *refuse*: one packet of some fifty bytes that says so, far smaller than the 1,200 bytes it
-//!   answers. An honest client tries elsewhere at once instead of after ten seconds of silence.
-//! * *ignore*: nothing, for a network that was refused too often to be worth an answer.
+//! * *prove*: address validation by a Retry, derived from the packet and a key, whose token the client
+//!   echoes. It costs a real client one round trip and stops a spoofed address.
+//! * *refuse*: one packet of about fifty bytes, far smaller than the 1,200 bytes that it answers. A real
+//!   client tries another edge at once instead of timing out after ten seconds.
+//! * *ignore*: no response, for a network that has been refused too often.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! quinn's own endpoints, set up as the ones under our links are: what the rest of throng costs is
-//! measured against them. For `throng-bench` alone, behind the feature `bare`; the one module whose
-//! signatures name quinn.
+//! Plain quinn endpoints with throng's transport settings, as the baseline for measuring throng's overhead.
+//! Only `throng-bench` uses them, through the feature `bare`. This is the only module whose signatures expose
+//! quinn types.
 
 use std::net::SocketAddr;
 

@@ -1,8 +1,9 @@
-//! Whom a client takes that was told of no name: a server whose certificate is for the host it connects to, or for
-//! `localhost`, as development certificates are, wherever the server is.
+//! Certificate verification for a client without a configured server name. It accepts a certificate for the
+//! host that it connects to, or for `localhost`, which development certificates name wherever the server
+//! runs.
 //!
-//! One handshake does for both, so that nobody has to say beforehand which kind of certificate a server has. What a CA has
-//! not signed is refused under either name.
+//! One handshake covers both cases, so the kind of certificate need not be configured. Under either name the
+//! certificate must be signed by a trusted CA.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! The wall under endpoints: what brings links about, whatever they are made of.
+//! The transport abstraction below endpoints: a carrier creates links.
 //!
-//! quinn is the first carrier; the simulation of whole clusters brings its own. A carrier knows
-//! addresses, who is at the other end by the names in its certificate, and how links begin; it
-//! refuses to know hellos, lanes, sessions and whom to let in, which are the endpoints' above it.
+//! quinn is the default carrier, and the cluster simulation supplies its own. A carrier handles addresses,
+//! the names in a peer's certificate and link establishment. Hellos, lanes, sessions and admission belong to
+//! the endpoints above it.
 
 use std::fmt;
 use std::io;

@@ -79,7 +79,7 @@ pub enum ConnectError {
         reason: String,
     },
     /// Nobody answered in time.
-    #[error("no answer from {addr}; is the server running, and is UDP let through?")]
+    #[error("no answer from {addr}; is the server running, and does the firewall allow UDP?")]
     Timeout {
         /// The address.
         addr: SocketAddr,

@@ -1,4 +1,4 @@
-//! The time, as all parts of a process take it: the machine's clock without its leaps.
+//! The process-wide wall clock: system time with jumps filtered out.
 
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

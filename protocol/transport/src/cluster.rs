@@ -1,9 +1,9 @@
-//! The wire between nodes: mutual TLS, identities from certificates, lanes.
+//! Transport between nodes: mutual TLS, identities from certificates, and lanes.
 //!
-//! A node has one UDP socket on which it listens and from which it connects. Who a peer is comes
-//! from its certificate: exactly one DNS name `core-<id>`, `edge-<id>` or `admin` under
-//! `<cluster>.throng.internal`. After the TLS handshake one exchange of hellos settles the version;
-//! only then does either side get the connection. What lanes carry is not known here.
+//! A node listens and connects on one UDP socket. A peer's identity is the one DNS name `core-<id>`,
+//! `edge-<id>` or `admin` under `<cluster>.throng.internal` in its certificate. After the TLS handshake, a
+//! hello exchange negotiates the wire version before either side gets the connection. Lane payloads are
+//! opaque here.
 
 mod connection;
 mod endpoint;

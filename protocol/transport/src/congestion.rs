@@ -1,10 +1,10 @@
-//! A congestion window that grows by what fills it.
+//! Congestion window validation: CUBIC, but the window grows only while at least half of it is used (RFC
+//! 9002, 7.8).
 //!
-//! A window says what the network was seen to carry at once. quinn-proto's grows with each acknowledgement,
-//! unless the connection was asked for more to send and had nothing left. A worker does not ask after a
-//! small datagram, since that would make every delivery dearer (`worker/connection.rs`); so whoever only
-//! chats would come to a window of any size, and the first burst after that would drown a narrow link.
-//! Here the window grows only while half of it was filled at least (RFC 9002, 7.8). All else is CUBIC.
+//! quinn-proto grows the window on every acknowledgement unless it has detected that the connection is
+//! application-limited, which takes a poll that finds nothing to send. A worker skips that poll after a small
+//! datagram to keep deliveries cheap (`worker/connection.rs`). A connection with light chat traffic would
+//! thus reach an arbitrarily large window, and its first burst would overwhelm a slow link.
 
 use std::any::Any;
 use std::sync::Arc;

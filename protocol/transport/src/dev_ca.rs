@@ -1,8 +1,8 @@
-//! A certificate authority for development and tests, in one folder.
+//! A certificate authority for development and tests, stored in one directory.
 //!
-//! `ca.pem` and `ca.key` are made once; leaf certificates (P-256, at most 14 days, so that browsers
-//! accept them by their hash) are reused while they have two days left, and renewed before that. It
-//! refuses to be a production CA: its key lies in the clear beside it.
+//! `ca.pem` and `ca.key` are created once. Leaf certificates (P-256, valid for at most 14 days so that
+//! browsers accept them by hash) are reused until two days before they expire. It is not for production: the
+//! CA key is stored unencrypted.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -43,7 +43,7 @@ const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 #[derive(Debug, thiserror::Error)]
 pub enum DevCaError {
     /// A file or folder could not be read or written.
-    #[error("cannot use {path}: {source}; check the rights of this user on that folder")]
+    #[error("cannot use {path}: {source}; check this user's permissions on that directory")]
     Io {
         /// The file.
         path: PathBuf,
@@ -51,7 +51,7 @@ pub enum DevCaError {
         source: io::Error,
     },
     /// A file of the CA is damaged, or its certificate and key are not of each other.
-    #[error("{path} is not usable: {reason}; remove the folder's ca.pem and ca.key to start anew")]
+    #[error("{path} is not usable: {reason}; remove ca.pem and ca.key from the directory to create a new CA")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -105,7 +105,7 @@ impl DevCa {
             };
             let pair = KeyPair::from_pem(&key_pem).map_err(|error| damaged(error.to_string()))?;
             if !is_of_key(&certificate, &pair) {
-                return Err(damaged("the key is not that of ca.pem".to_owned()));
+                return Err(damaged("the key does not match ca.pem".to_owned()));
             }
             return Ok(Self {
                 folder: folder.to_owned(),

@@ -1,8 +1,7 @@
-//! Frames of the client wire on the halves of a stream.
+//! Reading and writing client protocol frames on a stream.
 //!
-//! Reading and cutting only: payloads are not looked at, and time limits are the caller's (wrap
-//! [`FrameReader::next`] in a timeout, or time what [`FrameReader::step`] tells; neither loses anything
-//! when cancelled).
+//! Payloads are not inspected, and timeouts are up to the caller: wrap [`FrameReader::next`] in a timeout, or
+//! time the progress that [`FrameReader::step`] reports. Both are cancellation-safe.
 
 use bytes::{Bytes, BytesMut};
 use throng_protocol::code::Code;

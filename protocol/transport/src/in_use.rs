@@ -1,4 +1,4 @@
-//! Which certificates a process uses now, and when they end.
+//! The certificates that a process currently uses, and their expiry times.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

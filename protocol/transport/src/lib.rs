@@ -1,8 +1,8 @@
-//! QUIC and TLS under the throng protocol: endpoints, links, streams, framing, RPC between nodes.
+//! QUIC and TLS for the throng protocol: endpoints, links, streams, framing and RPC between nodes.
 //!
-//! The home of quinn, rustls and rcgen: no signature names a type of theirs, so that the carrier can be
-//! exchanged (`bare` apart, which `throng-bench` compares with). It moves bytes and knows who is at the other end. It refuses to know messages,
-//! sessions, shards and retries of requests.
+//! This crate encapsulates quinn, rustls and rcgen. No signature exposes their types, so the carrier can be
+//! replaced (except in `bare`, the baseline of `throng-bench`). It moves bytes and authenticates peers;
+//! messages, sessions, shards and request retries belong to higher layers.
 //!
 //! ```text
 //!   clients ──► ClientEndpoint ══ throng/1 ══► ServerEndpoint ──► Link
@@ -11,11 +11,11 @@
 //!               ClusterPool ──► RpcClient ──► lane ──► serve_rpc
 //! ```
 //!
-//! Endpoints stand on a [`Carrier`], which is quinn's unless another is given. Browsers come by WebTransport on the same port,
-//! and by `web_socket` where no UDP gets through.
+//! Endpoints run on a [`Carrier`], by default quinn's. Browsers connect by WebTransport on the same port, or
+//! through `web_socket` where UDP is blocked.
 //!
-//! The default feature `server` adds everything that only edges and core nodes need. Without it the crate has the client
-//! endpoint alone, which also builds for iOS and Android.
+//! The default feature `server` adds the parts that only edges and core nodes need. Without it the crate
+//! contains just the client endpoint, which also builds for iOS and Android.
 
 #[cfg(feature = "server")]
 mod ack_frequency;

@@ -1,8 +1,8 @@
-//! The wall under sessions: what a carrier of the protocol offers, whatever it is made of.
+//! The connection abstraction below sessions, implemented by QUIC, WebTransport and WebSocket.
 //!
-//! QUIC is the first carrier; WebTransport, WebSocket and TCP join behind the same traits. A link knows streams, droppable datagrams and how it ended; it refuses to know
-//! frames and messages. Methods return boxed futures so that a link is usable as `dyn Link`: one
-//! allocation per batch written or chunk read.
+//! A link offers streams, unreliable datagrams and a close reason; it is unaware of frames and messages.
+//! Methods return boxed futures so that `dyn Link` works, at the cost of one allocation per batch written or
+//! chunk read.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -133,14 +133,14 @@ pub enum LinkClosed {
         reason: String,
     },
     /// Nothing was heard for the idle timeout, or the handshake took too long.
-    #[error("the peer was silent for too long")]
+    #[error("idle timeout: the peer stopped responding")]
     TimedOut,
     /// The peer lost its state (it restarted), broke the rules of QUIC, or aborted.
     #[error("lost: {0}")]
     Lost(String),
     /// The peer takes no connections now.
     #[error(
-        "refused by the peer: it is stopping, full, or does not reach the core of its cluster; try another address, or later"
+        "refused by the peer: it is stopping, full, or cannot reach its core nodes; try another address, or retry later"
     )]
     Refused,
     /// No QUIC version or ALPN in common: the peer is not of this protocol, or of another version.
@@ -188,7 +188,7 @@ pub enum ReadError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DatagramError {
     /// The peer takes no datagrams; use a stream.
-    #[error("the peer takes no datagrams")]
+    #[error("the peer does not support datagrams")]
     Unsupported,
     /// Larger than [`Link::max_datagram_size`]; use a stream.
     #[error("the datagram is too large for the path")]

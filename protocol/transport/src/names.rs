@@ -1,7 +1,8 @@
-//! What the names of nodes stand for.
+//! DNS cache for node addresses.
 //!
-//! A node sends thousands of messages a second to others, none of which may wait for a server of names. So a name is looked up
-//! once for all who ask, and again every few seconds while somebody does; until that has an answer, the one before it serves.
+//! A node sends thousands of messages per second to its peers, and none may wait for DNS. Concurrent callers
+//! share one lookup, and a name in use is refreshed every few seconds. The previous result is served until
+//! the refresh completes.
 
 use std::collections::HashMap;
 use std::fmt;

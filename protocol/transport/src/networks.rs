@@ -1,16 +1,15 @@
-//! What each network has asked of a server in handshakes.
+//! Per-network rate limits for handshakes.
 //!
-//! Addresses and the time come in, a verdict goes out; no sockets. A network is an IPv4 /24 or an
-//! IPv6 /56: whoever holds one address there can usually have all of them.
+//! The module is sans-IO: it takes an address and the time, and returns a verdict. A network is an IPv4 /24
+//! or an IPv6 /56, because the holder of one address can usually use them all.
 //!
-//! The source address of a first packet may be forged. A flood with the addresses of a network must
-//! not lock that network out, so first packets without a proof of their address are counted apart
-//! from those with one, and above their share they are asked for the proof instead of refused. A
-//! forged address never brings one.
+//! The source address of an Initial packet may be spoofed, and a spoofed flood must not lock out the real
+//! network. Packets from unvalidated addresses are therefore counted separately and, above their limit, get a
+//! Retry instead of a refusal. A spoofed address cannot answer the Retry.
 //!
-//! Memory is bounded: at most [`NETWORKS_MAX`] networks are held. One without open handshakes whose
-//! buckets are full again is the same as one never seen, and goes when the table is full. Networks
-//! that still find no place share one entry, with the limits of one network.
+//! Memory is bounded to [`NETWORKS_MAX`] networks. An entry with no open handshakes and full token buckets is
+//! equivalent to a new one, and is evicted when the table is full. Networks that still do not fit share one
+//! entry, with the limits of one network.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

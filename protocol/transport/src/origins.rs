@@ -1,4 +1,5 @@
-//! Which web pages may connect. A browser says in each request from which origin its page is, and no page can say another.
+//! The allowlist of web origins. Browsers send the page's origin with each request, and a page cannot forge
+//! it.
 
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ impl Origins {
     pub(crate) fn refusal(origin: Option<&[u8]>) -> String {
         let origin = String::from_utf8_lossy(origin.unwrap_or_default());
         let origin: String = origin.chars().take(200).collect();
-        format!("this edge takes no pages of {origin}: add it to `web_origins` in its configuration")
+        format!("this edge does not allow the origin {origin}: add it to `web_origins` in its configuration")
     }
 }
 

@@ -1,8 +1,8 @@
-//! One connection per node, made when it is needed and made anew when it is lost.
+//! Connection pool: one connection per node, opened on demand and reopened when lost.
 //!
-//! Callers get cached [`RpcClient`]s. While a node does not answer it is dialled on (`pool/dial.rs`), and callers are told at
-//! once, so that they go elsewhere instead of queueing at a dead node. Requests are not retried here: that is the business of
-//! exactly one layer above.
+//! Callers get cached [`RpcClient`]s. While a node is unreachable, dialling continues in the background
+//! (`pool/dial.rs`) and callers fail fast, so that they try another node instead of queueing. Requests are
+//! not retried here; exactly one layer above does that.
 
 mod dial;
 
@@ -91,7 +91,7 @@ impl Way {
     fn take(&mut self, addr: SocketAddr, connection: ClusterConnection) {
         self.addrs = vec![addr];
         if let Some(former) = self.latest.replace(connection) {
-            former.close(CLOSE_REPLACED, "another connection has taken its place");
+            former.close(CLOSE_REPLACED, "replaced by another connection");
             let path = former.path();
             self.before.0 += path.bytes_sent;
             self.before.1 += path.bytes_received;

@@ -1,4 +1,4 @@
-//! quinn behind the [`Link`] traits, and QUIC's errors and figures in our words.
+//! The [`Link`] traits implemented on quinn, and conversions of its errors and statistics.
 
 mod carrier;
 

@@ -1,8 +1,8 @@
-//! Requests and answers over a lane: pipelined, out of order, bounded.
+//! RPC over a lane: pipelined and bounded, with responses in any order.
 //!
-//! A request is `u64 correlation (big endian) · payload`, its answer `u64 correlation · u8 status ·
-//! payload`. Nothing is retried and a lost lane fails every call: whether a request took effect is
-//! the caller's question.
+//! A request is `u64 correlation (big endian) · payload`, and its response is `u64 correlation · u8 status ·
+//! payload`. Nothing is retried. Losing the lane fails every pending call, and the caller must determine
+//! whether a request took effect.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -45,10 +45,10 @@ pub enum RpcError {
     #[error("the connection was lost")]
     Lost,
     /// No answer in time; the request may have been carried out.
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     Timeout,
     /// The peer's handler panicked, or its answer is over [`RPC_PAYLOAD_BYTES_MAX`].
-    #[error("the peer failed to answer; its log says why")]
+    #[error("the peer failed to handle the request; see its log")]
     Failed,
     /// The request is over [`RPC_PAYLOAD_BYTES_MAX`]; nothing was sent.
     #[error("a request of {0} bytes is over the limit of {RPC_PAYLOAD_BYTES_MAX}")]
@@ -233,7 +233,7 @@ async fn read_answers(shared: Arc<Shared>, mut reader: LaneReader) {
         if frame.len() <= ID_BYTES {
             tracing::warn!(
                 bytes = frame.len(),
-                "an answer without correlation id and status ends the lane"
+                "closing the lane: a response has no correlation id and status"
             );
             break;
         }
@@ -344,7 +344,10 @@ impl Running {
         let mut head = [ANSWERED; ID_BYTES + 1];
         head[..ID_BYTES].copy_from_slice(&id.to_be_bytes());
         let answer = answer.unwrap_or_else(|reason| {
-            tracing::error!(reason, "a handler of requests panicked or answered too much");
+            tracing::error!(
+                reason,
+                "a request handler panicked or returned an oversized response"
+            );
             head[ID_BYTES] = FAILED;
             Bytes::new()
         });

@@ -1,11 +1,10 @@
-//! The port clients connect to, and the endpoints of its workers.
+//! The client-facing listener and the endpoints of its workers.
 //!
-//! A port has as many workers as threads are to serve it; each takes clients in for itself, and what may
-//! begin is decided for all of them together.
+//! A port has one worker per serving thread. Each worker accepts its own clients, while admission control
+//! (`admission`) is shared.
 //!
-//! Accepting only takes first packets; each handshake is finished by its own task, so a slow one
-//! never stands before the others. Who may begin one is decided in `admission`. Links are told
-//! apart by ALPN, so that further carriers can share the port.
+//! Accepting only takes the Initial packet; each handshake completes in its own task, so a slow one never
+//! blocks the others. ALPN selects the kind of link, so several carriers can share the port.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
@@ -445,7 +444,7 @@ pub enum HandshakeError {
     #[error("the handshake failed: {0}")]
     Closed(#[from] LinkClosed),
     /// The client does not speak HTTP as it must.
-    #[error("the client does not ask for a session as browsers do: {0}")]
+    #[error("invalid session request from the client: {0}")]
     Http(String),
     /// A web page may not connect.
     #[error("{0}")]

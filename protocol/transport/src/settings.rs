@@ -1,5 +1,5 @@
-//! Every transport setting with its reason. An edge holds very many idle connections, so all that
-//! is per connection is small there; nodes are few, so the cluster wire is generous.
+//! Transport settings, each with its rationale. An edge holds many idle connections, so its per-connection
+//! budgets are small; there are few nodes, so the budgets between them are generous.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! UDP sockets and the endpoint under every kind of connection.
+//! UDP sockets and the QUIC endpoint shared by all kinds of connection.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};

@@ -1,4 +1,5 @@
-//! TLS over TCP, for HTTP of app back ends and of operators: sockets and handshakes. It refuses to know HTTP.
+//! TCP sockets and TLS handshakes for the HTTP interfaces of back ends and operators. HTTP itself is handled
+//! elsewhere.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
-//! Certificates and keys from PEM files, and the rustls configurations made from them.
+//! Loads certificates and keys from PEM files and builds rustls configurations.
 //!
-//! TLS 1.3 (except in `https_client_config`) with ring only, the provider passed explicitly; no early data anywhere. Every error
-//! names the file and what to do about it.
+//! Only TLS 1.3 is enabled (except in `https_client_config`), with ring passed explicitly as the provider and
+//! no early data (0-RTT). Every error names the file and a remedy.
 
 #[cfg(feature = "server")]
 mod server;
@@ -25,7 +25,7 @@ use crate::by_host;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {path}: {source}; check the path and the rights of this user")]
+    #[error("cannot read {path}: {source}; check the path and this user's permissions")]
     Read {
         /// The file.
         path: PathBuf,
@@ -58,7 +58,7 @@ pub enum TlsError {
         until: String,
     },
     /// The key is of another certificate, or of a kind that is not supported.
-    #[error("the key in {key} does not serve the certificate in {cert}: {reason}; renew both together")]
+    #[error("the key in {key} does not match the certificate in {cert}: {reason}; renew both together")]
     Pair {
         /// The certificate's file.
         cert: PathBuf,

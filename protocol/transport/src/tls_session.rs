@@ -1,12 +1,12 @@
-//! TLS of one client's connection, forgotten but for its keys when the handshake is over.
+//! A server-side TLS session that drops everything but its keys after the handshake, to save memory.
 //!
-//! quinn's own session keeps rustls's connection for as long as the QUIC connection lives: buffers of
-//! the handshake, record keys that QUIC never uses, and packet keys of the next key update, which quinn
-//! makes after ten to a thousand packets of a connection and then once in millions. That is a quarter of
-//! what an idle client costs an edge. A server
-//! asks nothing of TLS after the handshake but the keys of such an update, and takes nothing from it:
-//! clients have no certificates here, and the messages TLS clients may send later have no place in QUIC
-//! (RFC 9001, 4.4 and 6). It refuses to know certificates and settings, which are `tls`'s.
+//! quinn's own session keeps the rustls connection for the lifetime of the QUIC connection: handshake
+//! buffers, record keys that QUIC never uses, and the packet keys for the next key update (which quinn
+//! performs after ten to a thousand packets, and then once in millions). That is a quarter of an idle
+//! client's memory on an edge.
+//!
+//! After the handshake a server needs TLS only to derive key updates. Clients have no certificates here, and
+//! QUIC forbids their post-handshake messages (RFC 9001, 4.4 and 6). Certificates and settings are in `tls`.
 
 use std::any::Any;
 use std::io::Cursor;

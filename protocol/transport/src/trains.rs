@@ -1,10 +1,10 @@
-//! Trains of datagrams: several in one call, which the kernel or the network card cuts apart.
+//! UDP generic segmentation offload (GSO) with a fallback. A *train* is several datagrams sent in one system
+//! call and split by the kernel or the network card.
 //!
-//! Some cards and tunnels cannot, and Linux tells it only by refusing a train. quinn-udp then allows no
-//! more of them, but the refused one, and those that were made before, count as sent: their receiver would
-//! wait until they are found to be lost, in a handshake for a second. Here they are sent again at once,
-//! datagram by datagram, by whatever sends. It refuses to find out beforehand what a card can do: a
-//! socket has many routes, and they change.
+//! Some cards and tunnels lack GSO, which Linux reports only by failing a send. quinn-udp then disables it,
+//! but the failed train and those already built count as sent, so the receiver would wait for loss detection:
+//! one second during a handshake. This module resends them at once as single datagrams. Support is not probed
+//! in advance, because a socket has many routes and they change.
 
 use std::fmt;
 use std::future::Future;

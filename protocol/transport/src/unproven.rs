@@ -1,10 +1,10 @@
-//! What a worker sends to an address nobody has proved: three times what came, and no more (RFC 9000, 8.1).
+//! The anti-amplification limit: a worker sends an unvalidated address at most three times the bytes received
+//! from it (RFC 9000, 8.1).
 //!
-//! quinn-proto keeps that bound too, but sends a whole datagram while a byte of its budget is left, which
-//! comes to four times what came. Whoever forges addresses is owed nothing. An honest client wants that
-//! datagram, though, and at once: so it is kept until more has come, or the address is proved, and
-//! nothing is sent before it. Knows one connection whose handshake runs; a bound that each connection
-//! keeps holds for the address they share.
+//! quinn-proto enforces the limit too, but sends a whole datagram while any budget remains, which allows a
+//! factor of four. A real client needs that datagram promptly, so it is held, ahead of all later ones, until
+//! more bytes arrive or the address is validated. The state is per connection during its handshake; a limit
+//! that holds for each connection also holds for an address that they share.
 
 pub(crate) mod answer;
 

@@ -1,9 +1,11 @@
-//! WebSocket (RFC 6455), for networks that let no UDP through: each binary message is one frame of the protocol.
+//! WebSocket (RFC 6455) fallback for networks that block UDP. Each binary message is one protocol frame.
 //!
-//! What QUIC has in streams goes one after the other here, so the order is decided before: what catches up waits until nothing else does. On
-//! the loopback interface there is no TLS: browsers trust it, and whoever ends TLS before the edge comes from there.
+//! All streams share one TCP connection, so frames are prioritised before sending: catch-up traffic waits for
+//! everything else. On the loopback interface there is no TLS, because browsers trust it and a
+//! TLS-terminating proxy connects from there.
 //!
-//! Behind a TCP load balancer the port accepts the PROXY protocol and answers health checks: see [`WebSocketHandshake::screen`].
+//! Behind a TCP load balancer the port accepts the PROXY protocol and answers health checks: see
+//! [`WebSocketHandshake::screen`].
 
 mod budget;
 mod frames;

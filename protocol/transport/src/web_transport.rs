@@ -1,15 +1,15 @@
-//! WebTransport over HTTP/3, which browsers speak: the same streams on the same connection, each after a header.
+//! WebTransport over HTTP/3 for browsers: the same streams as on plain QUIC, each prefixed with a header.
 //!
 //! ```text
 //!  browser                                      edge
 //!    control, QPACK (one way) ──►               ◄── SETTINGS (one way)
-//!    CONNECT ══► the origin is looked at        ══► 200
+//!    CONNECT ══► the origin is checked          ══► 200
 //!    0x41, session, frames … ══► the control stream of the protocol
 //!                                               ◄── 0x54, session, kind, frames …: lanes
 //! ```
 //!
-//! After its header a stream is that of the link below. The browser's own streams of HTTP/3 are never taken off that link: to stop one
-//! would end the connection.
+//! After its header, a stream is passed through to the underlying link. The browser's own HTTP/3 streams are
+//! never accepted from that link, because stopping one would close the connection.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -125,7 +125,7 @@ async fn request(stream: &mut dyn RecvHalf) -> Result<(ConnectRequest, BytesMut)
             Err(error) => return Err(http(error)),
         }
     }
-    Err(http("the request for a session is not whole"))
+    Err(http("the session request is incomplete"))
 }
 
 /// Reads until the browser closes the session, and notes how it did.

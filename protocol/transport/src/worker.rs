@@ -1,10 +1,10 @@
-//! A worker: one UDP socket, quinn-proto's endpoint and every connection on it, driven by one task.
-//! A port has one worker or several, each with a socket of its own.
+//! The QUIC worker: an event loop in one task that drives a UDP socket, a quinn-proto endpoint and all its
+//! connections. A port has one or more workers, each with its own socket.
 //!
-//! quinn gives each connection a task, and each datagram a call into the kernel. An edge sends one
-//! small datagram to each of very many connections, where both cost more than the datagram; here all
-//! connections share one loop, and datagrams leave in batches. What it carries is the same
-//! [`Carrier`](crate::Carrier), tested against quinn's. It refuses to connect: clients use quinn.
+//! quinn uses a task per connection and a system call per datagram. During fan-out an edge sends one small
+//! datagram to each of many connections, where that overhead dominates. Here all connections share one loop,
+//! and datagrams are sent in batches. A worker implements the same [`Carrier`](crate::Carrier) trait and is
+//! tested against quinn. It only accepts connections; clients use quinn.
 
 #[cfg(test)]
 mod alone;

@@ -1,4 +1,4 @@
-//! The keys of the management plane.
+//! Record keys of the management plane.
 
 use super::*;
 

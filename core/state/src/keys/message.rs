@@ -1,4 +1,4 @@
-//! The keys of the message plane.
+//! Record keys of the message plane.
 
 use throng_protocol::model::Level;
 

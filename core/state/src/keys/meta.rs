@@ -1,4 +1,4 @@
-//! The keys of the meta plane.
+//! Record keys of the meta plane.
 
 use super::*;
 

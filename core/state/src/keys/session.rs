@@ -1,4 +1,4 @@
-//! The keys of the session plane.
+//! Record keys of the session plane.
 
 use super::*;
 

@@ -1,8 +1,9 @@
-//! Access lists: who gets into private channels. A list names roles, user groups and members; each membership that it
-//! names is one record, so that lists may be long.
+//! Access control lists (ACLs) of private channels. A list names roles, user groups and members; each listed
+//! membership is a separate record, so lists can be long.
 //!
-//! What a list gains the channel's shard is told, and older grants are renewed when it refuses them. What it loses is
-//! a fence there: of one user, or of everybody in the channel, whose right is looked at anew then.
+//! Additions are sent to the channel's shard, and an older grant is renewed when that shard rejects it. A
+//! removal becomes a fence on that shard, either for one user or for everybody in the channel, whose access
+//! is then checked again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

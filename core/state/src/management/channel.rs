@@ -1,5 +1,5 @@
-//! Channels: their names and numbers are decided here, their logs begin on a message shard, which
-//! hears of it through the outbox.
+//! Channel creation. Names and numbers are assigned here; a message shard opens the log when the outbox
+//! notifies it.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId, UserNumber};

@@ -1,4 +1,4 @@
-//! What the app decides about one channel: whether it is archived, how long its entries are kept.
+//! Channel settings that the app controls: archiving and retention.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef};

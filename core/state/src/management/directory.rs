@@ -1,4 +1,4 @@
-//! The user directory: a number for each user of an app, issued once and never again.
+//! The user directory: assigns each user of an app a number that is never reused.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};

@@ -1,7 +1,7 @@
-//! The end of a group: all it had goes, and its name may be used anew.
+//! Group deletion: all of the group's data is removed, and its name can be reused.
 //!
-//! What is left is a [`GoneGroupRecord`] and the list of shards that were told, so that the versions of a group of that name go
-//! on: a grant of the one that is gone is worth nothing in the next.
+//! A tombstone ([`GoneGroupRecord`]) and the list of notified shards remain, so that a new group of the same
+//! name continues the version sequence. Grants of the deleted group are therefore invalid in the new one.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +104,7 @@ fn channels_by_shard(
     let (from, to) = keys::group_shards(app, name);
     for (key, _) in view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)? {
         let shard = keys::group_shard_of(&key);
-        let shard = shard.ok_or_else(|| corrupt(&key, "it names no shard".to_owned()))?;
+        let shard = shard.ok_or_else(|| corrupt(&key, "the key has no valid shard id".to_owned()))?;
         by_shard.insert(shard, Vec::new());
     }
     let (from, to) = keys::channels(app, name);

@@ -1,6 +1,6 @@
-//! What every fence has in common: the next version of the group, what it leaves in the ledger, and
-//! a record for each message shard that holds channels of the group, all in one command. A fence
-//! that some shard could not be told of is not made: rights would differ from shard to shard.
+//! Fence creation, common to all revocations. One command increments the group version, updates the ledger
+//! and queues an outbox record for each message shard that holds channels of the group. If any record cannot
+//! be queued, the fence is rejected: otherwise permissions would differ between shards.
 
 use throng_planted::planted;
 use throng_protocol::code::Code;
@@ -254,8 +254,8 @@ fn reserve(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Option<Vec<S
     let (from, to) = keys::group_shards(app, group);
     let mut slots = Vec::new();
     for (key, _) in view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)? {
-        let shard =
-            keys::group_shard_of(&key).ok_or_else(|| corrupt(&key, "it names no shard".to_owned()))?;
+        let shard = keys::group_shard_of(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid shard id".to_owned()))?;
         match outbox::reserve(view, shard)? {
             Some(slot) => slots.push(slot),
             None => return Ok(None),

@@ -1,4 +1,4 @@
-//! Groups.
+//! Group creation and lookup.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumber};

@@ -1,4 +1,4 @@
-//! Kicks: memberships that others end.
+//! Kicks: removing another member from a group.
 
 use throng_protocol::ids::UserNumber;
 use throng_protocol::model::{FenceKind, Permissions};

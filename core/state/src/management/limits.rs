@@ -1,5 +1,5 @@
-//! Limits of a group that its app sets lower than the cluster's. Grants carry them; what shrinks reaches every shard like
-//! a permission that everybody loses.
+//! Per-group limits, which an app can set below the cluster's. Grants carry them; a lowered limit propagates
+//! to every shard like a permission revoked from all members.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId};

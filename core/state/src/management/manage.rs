@@ -1,5 +1,5 @@
-//! What members decide about channels, by the back end of their app: whoever has the permission `manage`, and gets into the
-//! channel.
+//! Channel administration on behalf of a member, through the app's back end. The member needs the `manage`
+//! permission and access to the channel.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupRef, UserNumber};

@@ -1,5 +1,5 @@
-//! Members: joining and leaving. Each change gets a version of its own, and a membership remembers
-//! the version it began at, so that a grant says which membership it is of.
+//! Joining and leaving. Each change gets its own group version. A membership records the version at which it
+//! began, so a grant identifies the membership that it was issued for.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,8 @@
-//! The groups of a user: beside the record of each member there is one under the number of the user.
+//! Secondary index from a user number to the user's groups.
 //!
-//! The same command writes or removes both, from the second level on. Members from before get theirs in steps, after a shard has
-//! risen to that level; until the last one has it, nobody is told the groups of a user.
+//! From cluster version 2 on, one command writes or removes both the member record and its index entry.
+//! Existing members are backfilled in batches after the shard is upgraded; queries for a user's groups are
+//! not answered until that completes.
 
 use throng_protocol::ids::{AppId, GroupId, UserNumber};
 use throng_protocol::model::Level;
@@ -50,7 +51,7 @@ pub(crate) fn record_next(view: &dyn View, effects: &mut Effects) -> Result<bool
     record.done = members.len() < MEMBERSHIPS_PER_STEP;
     for (key, value) in members {
         let membership = keys::membership_of(&key);
-        let membership = membership.ok_or_else(|| corrupt(&key, "it is of no member".to_owned()))?;
+        let membership = membership.ok_or_else(|| corrupt(&key, "the key has no valid member".to_owned()))?;
         // One that has begun since says when.
         if view.get(&membership)?.is_none() {
             let MemberRecord { since, .. } = MemberRecord::decode(&key, &value)?;

@@ -1,4 +1,4 @@
-//! Mutes: members who may read and not send until a moment.
+//! Mutes: until a given time, a member can read but not send.
 
 use throng_protocol::ids::UserNumber;
 use throng_protocol::model::Permissions;

@@ -1,9 +1,9 @@
-//! Roles: what members may do beside the rest, as data. A member has the permissions of everyone and of the roles
-//! assigned to them; the group's creator has all.
+//! Role-based access control. A member has the default (`everyone`) permissions plus those of the assigned
+//! roles; the group's creator has all permissions.
 //!
-//! What grows holds for the next grant, and an edge that is refused by an older one asks for it. What shrinks
-//! has to reach every shard: for one user as a fence, for a whole role as the version from which on grants of the
-//! group count for acting.
+//! An added permission appears in the next grant, which an edge fetches when an older grant is rejected. A
+//! revocation must reach every shard: as a fence for one user or, for a whole role, as the minimum version
+//! that the group's grants need to authorise actions.
 
 use throng_protocol::cluster::{MEMBER_ROLES_MAX, ROLES_MAX};
 use throng_protocol::code::Code;

@@ -1,5 +1,6 @@
-//! User groups: named sets of members of a group, as large as the group itself. Whoever is in one has a record there
-//! and a line in a record of their own, which grants are made from: nothing ever goes through a whole set.
+//! User groups: named sets of members, up to the size of the group. Each member of a set has a record under
+//! the set and an entry in a per-member record. Grants are built from the latter, so they never require a
+//! scan of the set.
 
 use throng_protocol::cluster::{MEMBER_USER_GROUPS_MAX, USER_GROUPS_MAX};
 use throng_protocol::code::Code;

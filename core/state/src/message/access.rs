@@ -1,5 +1,6 @@
-//! Private channels: who gets in, as far as a channel's shard says. What a member belongs to is in the grant, what the
-//! channel is open to in its log's record, and members who are named have a record each.
+//! Access checks for private channels on the channel's shard. The grant lists the member's roles and user
+//! groups, the channel's log record lists those that have access, and each individually listed member has a
+//! record.
 
 use throng_planted::planted;
 use throng_protocol::cluster::Whom;

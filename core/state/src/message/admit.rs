@@ -1,5 +1,5 @@
-//! What messages and changes have in common: whether their sender may write them now, whether they
-//! were written before, and the place they get.
+//! Admission steps shared by messages and changes: authorisation, deduplication and assignment of a log
+//! position.
 
 use throng_planted::planted;
 use throng_protocol::code::Code;

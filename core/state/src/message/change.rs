@@ -1,8 +1,8 @@
-//! Changing a message of a channel's log.
+//! Changes to a message: edit, recall, deletion and key-value extensions (`expansion`).
 //!
-//! A change is an entry of its own, at the end of the log, and in the same step the message is rewritten:
-//! there is one place that says what a message is now, and one that says when it changed. The order of
-//! the log decides between writers; each is told which change came before its own.
+//! A change is appended to the log as its own entry, and the same command rewrites the message. The message
+//! record thus holds the current state, and the change entry records when it changed. Log order resolves
+//! concurrent writes; each writer's reply names the preceding change.
 
 use bytes::Bytes;
 use throng_planted::planted;

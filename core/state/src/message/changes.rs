@@ -1,4 +1,4 @@
-//! Which messages of a range have changed, and what a message is now.
+//! Finding the changed messages in a range, and reading the current state of a message.
 
 use bytes::Bytes;
 use throng_planted::planted;
@@ -139,7 +139,7 @@ pub(super) fn changed_within(
 }
 
 pub(super) fn seq_of(key: &[u8]) -> Result<Seq, ApplyError> {
-    keys::entry_seq(key).ok_or_else(|| corrupt(key, "it is not the key of an entry".to_owned()))
+    keys::entry_seq(key).ok_or_else(|| corrupt(key, "not an entry key".to_owned()))
 }
 
 /// An entry as readers see it: a message as it is now, a change with what it left of its target. `changed` is
@@ -256,7 +256,7 @@ pub(crate) fn expansion(
         from = Bytes::from([&last[..], &[0]].concat());
         for (key, value) in found {
             let name = keys::expansion_key(&key);
-            let name = name.ok_or_else(|| corrupt(&key, "it is not the key of an expansion".to_owned()))?;
+            let name = name.ok_or_else(|| corrupt(&key, "not an expansion key".to_owned()))?;
             let ExpansionRecord { value } = ExpansionRecord::decode(&key, &value)?;
             bytes = bytes.saturating_add(name.len() + value.len());
             if bytes > bytes_target && !pairs.is_empty() {

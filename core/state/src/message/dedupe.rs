@@ -1,11 +1,13 @@
-//! Idempotency: which keys of which senders are entries already.
+//! Deduplication of sends by idempotency key (sender and client message id).
 //!
-//! [`KeyTime`] says how long a record is valid, and [`lookup`] alone decides by it.
-//! [`expire`] only gives the space back, a bounded number of records
-//! with each append, by following the log from its oldest entry: the entry names the key, so no
-//! second index by time is needed. Of an entry that retention removed before, a stub is left that names it. An expired record that is still there is as good as gone: no
-//! answer depends on how far expiry has come. When its key is used anew it is overwritten, and
-//! expiry, coming to the old entry, sees that the record is of another entry and leaves it.
+//! [`KeyTime`] defines how long a record is valid, and only [`lookup`] decides by it. [`expire`] merely
+//! reclaims space: each append removes a bounded number of records by walking the log from its oldest entry.
+//! An entry contains its key, so no index by time is needed; an entry already removed by retention leaves a
+//! tombstone with the key.
+//!
+//! An expired record that is still stored is treated as absent, so no reply depends on the progress of
+//! expiry. Reusing its key overwrites it; when expiry reaches the old entry, it sees that the record belongs
+//! to another entry and keeps it.
 
 use bytes::Bytes;
 use sha2::{Digest, Sha256};

@@ -1,4 +1,4 @@
-//! What other shards tell a message shard: each record of their outboxes once, in order.
+//! Applies outbox records from other shards to a message shard, exactly once and in order.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupRef, ShardId};

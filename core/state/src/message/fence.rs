@@ -1,6 +1,5 @@
-//! The fences of a group on one shard: one record each, whatever number of channels and entries
-//! the group has. Their order among entries is that of the log indexes, so that nothing of a channel
-//! is written for a fence.
+//! A group's fences on one shard: one record per fence, regardless of the number of channels and entries.
+//! Raft log indexes order fences relative to entries, so a fence needs no write to any channel.
 
 use throng_planted::planted;
 use throng_protocol::ids::{GroupRef, UserId, UserNumber};
@@ -26,7 +25,7 @@ pub(crate) fn ends(
         badges: 0,
     });
     if ends.floor > ends.last {
-        return Err(corrupt(&key, "the floor lies above the last fence".to_owned()));
+        return Err(corrupt(&key, "the floor is above the last fence".to_owned()));
     }
     Ok(ends)
 }
@@ -178,8 +177,8 @@ fn fold(
         keys::fence(app, group, ends.last),
     );
     for (key, value) in at.view.scan(&from, &to, folded)? {
-        let version =
-            keys::fence_version(&key).ok_or_else(|| corrupt(&key, "it names no version".to_owned()))?;
+        let version = keys::fence_version(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid version".to_owned()))?;
         let number = FenceRecord::decode(&key, &value)?.number;
         let user_key = keys::fenced_user(app, group, number);
         if let Some(mut last) = read::<FencedUserRecord>(at.view, &user_key)? {

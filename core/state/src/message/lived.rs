@@ -1,9 +1,10 @@
-//! How long a shard has lived: the time by which its channels forget idempotency keys.
+//! The monotonic shard clock, by which idempotency keys expire.
 //!
-//! Leaders tell the time, and the clocks of all of them may be days wrong where a cluster runs on one machine. Time stamps only grow,
-//! so one such clock moves those of a channel for good. A message is not late for that, and a key is not old. So from
-//! [`Level::SECOND`] on a shard adds up how far the time goes forward that it is told, and takes a leap for [`LEAP_MS`] at most.
-//! Its leader tells it the time twice in that, also where nobody writes. On the first level keys go by the time stamps of their entries.
+//! Leaders supply wall-clock time, which can be days off on all of them when a cluster runs on one machine.
+//! Timestamps never decrease, so one bad clock advances a channel's timestamps permanently. That must neither
+//! make a message late nor expire a key. From [`Level::SECOND`] on, a shard therefore accumulates the forward
+//! steps of the reported time, each capped at [`LEAP_MS`]. The leader reports the time twice per such
+//! interval, even on an idle shard. At cluster version 1, keys expire by the timestamps of their entries.
 
 use throng_planted::planted;
 use throng_protocol::ids::{Seq, Ts};

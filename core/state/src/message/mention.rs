@@ -1,9 +1,11 @@
-//! Whom messages mention. A message is found by those it means in one way of two, so that nobody finds it twice.
+//! Mention indexing: fan-out on read for wide mentions, fan-out on write for mentions by name. Each message
+//! uses exactly one of the two, so no user finds it twice.
 //!
-//! One that means many (everybody, a role, a user group) is one record beside the logs of its group, whatever number of
-//! members that has: whoever reads it works out for whom it was. One that names users alone is told to their inboxes on
-//! session shards, which may be away: while too many records wait for one of them, or a cluster has none, the message gets
-//! a record here as if it meant many. So no message waits for a session shard, and no mention is lost for one.
+//! A mention of everybody, a role or a user group is one record stored with the group's logs, regardless of
+//! group size; the query determines whether it applies to the reader. A message that mentions only individual
+//! users is sent to their inboxes on session shards. If the outbox to one of those shards is full, or the
+//! cluster has no session shards, the message is recorded here like a wide mention. An unavailable session
+//! shard therefore neither blocks messages nor loses mentions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

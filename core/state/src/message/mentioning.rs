@@ -1,6 +1,8 @@
-//! Which messages that count as unread mention whom: beside the [inboxes](super::mention) of mentions, which come to users in an order of
-//! their own and later than the messages. Who has not read a channel is told how many of them there are without a look at the others. Those
-//! that mention everybody are summed up: in a channel for announcements each one may.
+//! Index of unread mentions per channel, which gives a mention count without scanning other messages.
+//!
+//! It is separate from the mention [inboxes](super::mention), which are filled asynchronously and in their
+//! own order. Mentions of everybody are kept as sums, because in an announcement channel every message may be
+//! one.
 
 use std::collections::BTreeSet;
 
@@ -177,7 +179,7 @@ pub(crate) fn count(
         let (from, to) = keys::mentioning_after(channel, &under, after, tail.head);
         for (key, value) in view.scan_back(&from, &to, MENTIONS_COUNTED_MAX)? {
             let seq = keys::mentioning_seq(&key);
-            let seq = seq.ok_or_else(|| corrupt(&key, "it is of no message".to_owned()))?;
+            let seq = seq.ok_or_else(|| corrupt(&key, "the key does not refer to a message".to_owned()))?;
             let record = MentioningRecord::decode(&key, &value)?;
             let own = record.sender_number == claims.number && claims.number != UserNumber(0);
             if !own && claims.mentioned(&record.mentions).is_some() && !hidden.contains(&seq) {

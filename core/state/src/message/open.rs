@@ -1,4 +1,4 @@
-//! The beginning of a channel's log, and the end of writing to it.
+//! Opening a channel's log, and closing it for writes (archiving).
 
 use throng_planted::planted;
 use throng_protocol::code::Code;

@@ -1,4 +1,4 @@
-//! Pages of a channel's log, for history, catch-up and feeds alike.
+//! Pagination of a channel's log, shared by history, catch-up and feeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Places among the entries of a channel: where a log index lies, and where a time stamp does. Both
-//! grow strictly with the position, so each is found by halving, reading no bodies.
+//! Binary search of a channel's entries by Raft log index or by timestamp. Both increase strictly with the
+//! seq, and the search reads no bodies.
 
 use throng_protocol::ids::{ChannelNumber, Seq};
 

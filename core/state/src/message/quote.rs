@@ -1,9 +1,9 @@
-//! Messages that refer to others. A quote holds the place of its original and nothing of what it says, so the
-//! original may change and be quoted however often: neither costs a write per quote.
+//! Quotes (replies). A quote stores only the position of the original, so editing the original costs no write
+//! per quote.
 //!
-//! Whoever follows a channel sees changes to its messages anyway. Of an original in another channel its shard is
-//! told once per channel that quotes it, through the outbox, and tells that channel of every change from then on:
-//! one entry of the kind `Quoted` there, whatever number of quotes it has.
+//! Subscribers already see changes to messages of their own channel. For a cross-channel quote, the quoting
+//! channel registers once with the original's shard through the outbox. That shard then notifies the channel
+//! of every change, which appends one `Quoted` entry regardless of the number of quotes.
 
 use std::collections::BTreeMap;
 
@@ -171,8 +171,8 @@ pub(super) fn reserve(
     let (from, to) = keys::quoted_by(channel, seq);
     let mut by_shard: BTreeMap<ShardId, Vec<ChannelNumber>> = BTreeMap::new();
     for (key, value) in view.scan(&from, &to, QUOTED_CHANNELS_MAX)? {
-        let quoting =
-            keys::quoting_channel(&key).ok_or_else(|| corrupt(&key, "it names no channel".to_owned()))?;
+        let quoting = keys::quoting_channel(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid channel".to_owned()))?;
         let shard = QuotedByRecord::decode(&key, &value)?.shard;
         by_shard.entry(shard).or_default().push(quoting);
     }

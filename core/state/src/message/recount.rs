@@ -1,5 +1,6 @@
-//! Logs from before the second level. Whom their messages count for is recorded in steps after a shard has risen, from the newest message to
-//! the oldest of each log. What no step has come to yet counts for nobody.
+//! Backfill of the unread index for logs written before cluster version 2. After the shard is upgraded, each
+//! log is processed in batches from its newest message to its oldest. A message does not count as unread
+//! until it is processed.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +35,7 @@ pub(crate) fn next(view: &dyn View, index: u64, effects: &mut Effects) -> Result
     let mut left = RECOUNTED_MAX;
     for (key, value) in tails {
         let channel = keys::tail_channel(&key);
-        let channel = channel.ok_or_else(|| corrupt(&key, "it is of no channel".to_owned()))?;
+        let channel = channel.ok_or_else(|| corrupt(&key, "the key has no valid channel".to_owned()))?;
         let mut tail = TailRecord::decode(&key, &value)?;
         if !is_whole(&tail) {
             left -= step(view, index, channel, &mut tail, left, effects)?;
@@ -81,7 +82,8 @@ fn step(
     // The first exception after the messages that were recorded, of each user.
     let mut next: BTreeMap<UserNumber, ExceptionRecord> = BTreeMap::new();
     for (key, value) in entries.iter().rev() {
-        let seq = keys::entry_seq(key).ok_or_else(|| corrupt(key, "it has no place".to_owned()))?;
+        let seq =
+            keys::entry_seq(key).ok_or_else(|| corrupt(key, "the key has no valid position".to_owned()))?;
         let entry = EntryRecord::decode(key, value)?;
         for (user, step) in exceptions(&entry) {
             let later = match next.get(&user) {

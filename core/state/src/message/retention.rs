@@ -1,13 +1,14 @@
-//! Retention: what a channel keeps no longer is removed, from its oldest entry on.
+//! Retention: removes a channel's expired entries, oldest first.
 //!
-//! Sweeps alone remove, never appends. The shard's leader proposes one when it finds something to do; it carries the
-//! leader's time, and everything else is judged here, so that a sweep that is repeated or comes late does no harm. Were it
-//! for appends to remove, a leader whose clock is ahead would remove what is to stay with its first one.
+//! Only retention passes (sweeps) remove entries. The shard's leader proposes one when it finds work. The
+//! command carries the leader's time and everything else is decided here, so a repeated or late pass is
+//! harmless. If appends removed entries, a leader with a fast clock would delete live data with its first
+//! append.
 //!
-//! Of a message that goes, its changes, its expansion and who quotes it go with it. What must outlive it is that its
-//! key was used: a retry is recognised for the whole window, however short the retention. So an entry whose
-//! idempotency record is valid leaves a *stub* below the oldest entry: who, which key, when, and nothing of what it
-//! said. Expiry removes it with that record ([`dedupe::expire`]).
+//! Removing a message also removes its changes, its expansion and the records of channels that quote it. Its
+//! idempotency key must outlive it, because retries are recognised for the whole window however short the
+//! retention. An entry with a valid idempotency record therefore leaves a tombstone (*stub*) below the oldest
+//! entry, with sender, key and time but no content. Expiry removes both together ([`dedupe::expire`]).
 
 use std::collections::BTreeSet;
 
@@ -256,7 +257,8 @@ impl<'a> Log<'a> {
             let full = records.len() == SWEPT_RECORDS_MAX;
             for (key, _) in records {
                 let seq = keys::beside_seq(&key);
-                let seq = seq.ok_or_else(|| corrupt(&key, "it is of no message".to_owned()))?;
+                let seq =
+                    seq.ok_or_else(|| corrupt(&key, "the key does not refer to a message".to_owned()))?;
                 found.push((seq, key));
             }
             // Of the last message there may be more.

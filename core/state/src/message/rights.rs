@@ -1,5 +1,5 @@
-//! What a grant is worth on this shard: whether a fence has touched its user since it was made, and
-//! whether the shard has heard of every fence the grant was made after.
+//! Grant validation on this shard: whether a fence has affected the user since the grant was issued, and
+//! whether the shard has received every fence that preceded the grant.
 
 use throng_protocol::model::GrantClaims;
 

@@ -1,4 +1,5 @@
-//! Whether a signal passes. It is judged as a message is, by the same state, and leaves nothing in it.
+//! Authorisation of signals (ephemeral events). A signal is checked like a message, against the same state,
+//! but writes nothing.
 
 use throng_planted::planted;
 use throng_protocol::code::Code;

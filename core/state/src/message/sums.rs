@@ -1,6 +1,8 @@
-//! Sums of numbers at places of a log, which come in any order. A sum up to each place would have to be written anew with every change.
-//! [`SumsRecord`]s hold them for stretches of 64 entries, of 64 such stretches, and so on: a change writes one record for a level, and the
-//! sum of all after a place reads one for a level, or a single one where there is nothing.
+//! A 64-ary segment tree of sums over log positions, updated in any order.
+//!
+//! Plain prefix sums would need rewriting on every update. [`SumsRecord`]s instead cover ranges of 64
+//! entries, of 64 such ranges, and so on. An update writes one record per tree level; a suffix sum reads one
+//! per level, or a single record if the tree is empty.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Quotes that are gone with their channel, or by its retention: whoever told the channel of changes to their originals
-//! is told to stop, so that a channel that quotes them later can have the place.
+//! Cleanup of cross-channel quotes removed by channel deletion or retention. The original's shard is asked to
+//! stop its notifications, which frees the slot for another quoting channel.
 
 use std::collections::BTreeMap;
 

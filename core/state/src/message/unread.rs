@@ -1,13 +1,15 @@
-//! What counts as unread, for each user, without a record for any member.
+//! Per-user unread counts from prefix sums, with no write per member.
 //!
-//! Each entry says how many messages up to it count for everybody, so what came after a place is the difference of two numbers. Two
-//! things change that number:
+//! Each entry stores how many messages up to it count for everybody, so the count after a read position is a
+//! subtraction. Two corrections apply:
 //!
-//! - A message of one's own does not count, and a message for some users counts for these alone. Each of these has an
-//!   [`ExceptionRecord`] under the user, with the sum of all up to it: what came after a place is a difference again.
-//! - A recalled or deleted message counts no more. Messages are removed in any order, so these are summed up in [stretches](super::sums).
+//! - A user's own messages do not count, and a targeted message counts only for its targets. Each such
+//!   message has an [`ExceptionRecord`] under the user with a running total, so this correction is a
+//!   subtraction too.
+//! - Recalled and deleted messages no longer count. They are removed in any order, so they are kept in a
+//!   [segment tree](super::sums).
 //!
-//! All of it begins with the second level of the shard. What was written before is [recorded](super::recount) in steps.
+//! These records exist from cluster version 2 on. Older messages are [backfilled](super::recount) in batches.
 
 use std::collections::BTreeSet;
 

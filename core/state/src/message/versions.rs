@@ -1,11 +1,11 @@
-//! The versions of a log's blocks: where messages have changed, for those who hold too many to ask for each range.
+//! Block versions: a coarse change index for clients that cache too many messages to query every range.
 //!
-//! Changes come in the order of the log, so the version of a block is the change that came last, and is written without
-//! being read. A block outlives a message that went by retention before others of it: its version may then say more than
-//! is left to be seen, and who asks for the changes finds none.
+//! Changes are applied in log order, so a block's version is its latest change and can be written without a
+//! read. Retention may remove the changed message before the rest of its block; the version then overstates,
+//! and a query for the changes finds none.
 //!
-//! Who may not read a message learns nothing of its changes, so a block has another version for them: that of the last
-//! change they may know of. It is looked for when they ask, among the changes of the block, as the message itself is.
+//! A user must not learn of changes to a message that the user cannot read. Such a user gets the latest
+//! visible change as the block's version, found at query time by searching the block's changes.
 
 use std::collections::BTreeSet;
 
@@ -155,7 +155,8 @@ impl Reading<'_> {
 }
 
 fn changed(key: &[u8], value: &[u8]) -> Result<ChangedBlock, ApplyError> {
-    let block = keys::block_number(key).ok_or_else(|| corrupt(key, "it names no block".to_owned()))?;
+    let block =
+        keys::block_number(key).ok_or_else(|| corrupt(key, "the key has no valid block".to_owned()))?;
     let BlockRecord { version } = BlockRecord::decode(key, value)?;
     Ok(ChangedBlock { block, version })
 }

@@ -1,4 +1,4 @@
-//! Fences among the entries of a channel: which lie within a page, and which before a position.
+//! Locating fences relative to a channel's entries: within a page, or before a position.
 
 use throng_protocol::cluster::{FenceAt, Page};
 use throng_protocol::ids::{GroupRef, Seq};
@@ -43,7 +43,8 @@ pub(crate) fn newest(
 }
 
 fn versioned(key: &[u8], value: &[u8]) -> Result<Versioned, ApplyError> {
-    let version = keys::fence_version(key).ok_or_else(|| corrupt(key, "it names no version".to_owned()))?;
+    let version =
+        keys::fence_version(key).ok_or_else(|| corrupt(key, "the key has no valid version".to_owned()))?;
     Ok((version, FenceRecord::decode(key, value)?))
 }
 

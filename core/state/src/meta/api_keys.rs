@@ -1,5 +1,5 @@
-//! The keys that an app's back ends use the Server API with: kept as digests, added and removed one by one,
-//! so that who changes one key undoes no change of another.
+//! Server API keys of an app. They are stored as digests and added or removed individually, so concurrent
+//! changes to different keys do not overwrite each other.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::AppId;

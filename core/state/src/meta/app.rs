@@ -1,4 +1,4 @@
-//! Apps and the keys that verify their tokens.
+//! Apps and their token verification keys.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::AppId;

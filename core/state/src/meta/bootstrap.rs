@@ -1,4 +1,4 @@
-//! The beginning of a cluster, and changes of its map.
+//! Cluster bootstrap and updates of the cluster map.
 
 use throng_protocol::code::Code;
 use throng_protocol::placement::ClusterMap;

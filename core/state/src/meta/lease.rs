@@ -1,6 +1,6 @@
-//! Leases of user numbers: each management shard issues numbers from ranges of its own, so that
-//! meta is asked once in many users. Numbers start at 1 and are leased once: a range that is lost
-//! on its way is wasted, never leased again.
+//! Range allocation of user numbers. Each management shard issues numbers from its own leased ranges, so the
+//! meta shard is contacted once per range. Numbers start at 1; a range that is lost in transit is wasted and
+//! never leased again.
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;

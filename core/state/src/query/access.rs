@@ -1,4 +1,4 @@
-//! Reading who gets into channels of a group.
+//! Queries of channel access within a group.
 
 use bytes::Bytes;
 use throng_planted::planted;
@@ -232,7 +232,7 @@ fn members(
     let (mut members, mut last) = (Vec::with_capacity(lines.len()), None);
     for (key, value) in lines {
         let number =
-            keys::listed_number(&key).ok_or_else(|| corrupt(&key, "its key ends early".to_owned()))?;
+            keys::listed_number(&key).ok_or_else(|| corrupt(&key, "the key is truncated".to_owned()))?;
         last = Some(number);
         let ListedRecord { since, .. } = ListedRecord::decode(&key, &value)?;
         let member = read::<MemberRecord>(view, &keys::member(app, group, number))?;
@@ -248,7 +248,7 @@ pub fn user_groups(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Vec<
     let (from, to) = keys::user_groups(app, group);
     let user_group = |(key, value): (Bytes, Bytes)| {
         let name = keys::user_group_name(&key).and_then(|name| UserGroupId::new(name).ok());
-        let user_group = name.ok_or_else(|| corrupt(&key, "it names no user group".to_owned()))?;
+        let user_group = name.ok_or_else(|| corrupt(&key, "the key has no valid user group".to_owned()))?;
         let UserGroupRecord { members, .. } = UserGroupRecord::decode(&key, &value)?;
         Ok(UserGroupInfo { user_group, members })
     };

@@ -1,4 +1,4 @@
-//! What a feed of a channel tells next: entries and fences, each fence at its place.
+//! The next events of a channel's feed: entries and fences, interleaved in order.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Reading what a user has hidden.
+//! Queries of the messages that a user has hidden.
 
 use throng_protocol::ids::{AppId, ChannelNumber, Epoch, Seq, UserId, UserRef};
 
@@ -22,7 +22,8 @@ pub fn hidden(
     // Each block has one at least, though the first may have none after the place: with two more than wanted, what is not
     // read is never the rest.
     for (key, value) in view.scan(&from, &to, limit.saturating_add(2))? {
-        let block = keys::hidden_block(&key).ok_or_else(|| corrupt(&key, "it has no block".to_owned()))?;
+        let block =
+            keys::hidden_block(&key).ok_or_else(|| corrupt(&key, "the key has no valid block".to_owned()))?;
         let record = HiddenRecord::decode(&key, &value)?;
         for seq in seqs_of(block, &record).filter(|seq| *seq > after) {
             if seqs.len() == limit {
@@ -47,7 +48,8 @@ pub(super) fn last_hidden(
     let mut seqs = Vec::new();
     // Each block has one at least.
     for (key, value) in view.scan_back(&from, &to, limit)? {
-        let block = keys::hidden_block(&key).ok_or_else(|| corrupt(&key, "it has no block".to_owned()))?;
+        let block =
+            keys::hidden_block(&key).ok_or_else(|| corrupt(&key, "the key has no valid block".to_owned()))?;
         let record = HiddenRecord::decode(&key, &value)?;
         let mut of_block: Vec<Seq> = seqs_of(block, &record).collect();
         of_block.reverse();

@@ -1,4 +1,4 @@
-//! Reading a management shard.
+//! Queries of a management shard.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{GroupInfo, ListedChannel, MemberInfo, ROLES_MAX, RoleInfo};
@@ -105,7 +105,7 @@ pub fn groups(
     let (from, to) = keys::groups_after(app, after);
     let name = |(key, _): &(Bytes, Bytes)| {
         let name = keys::group_name(key).and_then(|name| GroupId::new(name).ok());
-        name.ok_or_else(|| corrupt(key, "it names no group".to_owned()))
+        name.ok_or_else(|| corrupt(key, "the key has no valid group".to_owned()))
     };
     view.scan(&from, &to, limit)?.iter().map(name).collect()
 }
@@ -126,7 +126,7 @@ pub fn extent(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Option<Ex
     };
     let (from, to) = keys::group_shards(app, group);
     let shard = |(key, _): &(Bytes, Bytes)| {
-        keys::group_shard_of(key).ok_or_else(|| corrupt(key, "it names no shard".to_owned()))
+        keys::group_shard_of(key).ok_or_else(|| corrupt(key, "the key has no valid shard id".to_owned()))
     };
     let found = view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)?;
     let shards = found.iter().map(shard).collect::<Result<_, _>>()?;
@@ -145,7 +145,7 @@ pub fn members(
     let member = |(key, value): (Bytes, Bytes)| {
         let record = MemberRecord::decode(&key, &value)?;
         let number =
-            keys::member_number(&key).ok_or_else(|| corrupt(&key, "its key ends early".to_owned()))?;
+            keys::member_number(&key).ok_or_else(|| corrupt(&key, "the key is truncated".to_owned()))?;
         member_info(view, app, group, number, record)
     };
     view.scan(&from, &to, limit)?.into_iter().map(member).collect()
@@ -195,7 +195,7 @@ pub fn roles(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Vec<RoleIn
     let (from, to) = keys::roles(app, group);
     let role = |(key, value): (Bytes, Bytes)| {
         let name = keys::role_name(&key).and_then(|name| RoleId::new(name).ok());
-        let name = name.ok_or_else(|| corrupt(&key, "it names no role".to_owned()))?;
+        let name = name.ok_or_else(|| corrupt(&key, "the key has no valid role".to_owned()))?;
         let RoleRecord { permissions, .. } = RoleRecord::decode(&key, &value)?;
         Ok(RoleInfo {
             role: name,

@@ -1,4 +1,4 @@
-//! Reading which groups a user is in.
+//! Queries of a user's groups.
 
 use throng_protocol::ids::{AppId, GroupId, UserNumber};
 
@@ -28,7 +28,7 @@ pub fn memberships(
         let is_last = found.len() < LOOKED;
         for (key, value) in found {
             let group = keys::membership_group(&key).and_then(|name| GroupId::new(name).ok());
-            let group = group.ok_or_else(|| corrupt(&key, "it names no group".to_owned()))?;
+            let group = group.ok_or_else(|| corrupt(&key, "the key has no valid group".to_owned()))?;
             after = Some(group.clone());
             // Of a group that was deleted memberships may be left.
             let there = || read::<GroupRecord>(view, &keys::group(app, &group));

@@ -1,4 +1,4 @@
-//! Reading where a member was mentioned.
+//! Queries of a member's mentions.
 
 use throng_protocol::cluster::MentionsPage;
 use throng_protocol::ids::UserNumber;
@@ -79,8 +79,8 @@ fn page(
                 page.more = true;
                 return Ok(Some(page));
             }
-            let place =
-                keys::mention_index(&key).ok_or_else(|| corrupt(&key, "it has no place".to_owned()))?;
+            let place = keys::mention_index(&key)
+                .ok_or_else(|| corrupt(&key, "the key has no valid position".to_owned()))?;
             if count == 0 {
                 page.newest = place;
             }

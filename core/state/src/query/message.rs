@@ -1,4 +1,4 @@
-//! Reading a message shard.
+//! Queries of a message shard.
 
 use throng_protocol::block::{Block, BlockVersions};
 use throng_protocol::cluster::{Page, PagePlace, Stretch};
@@ -267,8 +267,8 @@ pub fn sweeps_due(
     let (from, to) = keys::retained_after(after);
     let (mut due, mut last) = (Vec::new(), None);
     for (key, _) in view.scan(&from, &to, limit)? {
-        let channel =
-            keys::retained_channel(&key).ok_or_else(|| corrupt(&key, "it names no channel".to_owned()))?;
+        let channel = keys::retained_channel(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid channel".to_owned()))?;
         if retention::is_due(view, channel, now_ms)? {
             due.push(channel);
         }

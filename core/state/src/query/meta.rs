@@ -1,4 +1,4 @@
-//! Reading the meta shard.
+//! Queries of the meta shard.
 
 use throng_protocol::ids::AppId;
 use throng_protocol::model::{ApiKey, AppKey};

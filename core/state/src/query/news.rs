@@ -1,4 +1,4 @@
-//! Reading what has come to channels since a log index, for the lists of all who are in their group.
+//! Queries of channel activity since a Raft log index, for the list updates sent to a group's members.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Reading a shard's outboxes and inboxes.
+//! Queries of a shard's outboxes and inboxes.
 
 use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_protocol::model::CHANNELS_PER_GROUP_MAX;
@@ -35,7 +35,8 @@ pub fn outboxes(view: &dyn View, limit: usize) -> Result<Vec<OutboxStatus>, Appl
     let (from, to) = keys::outboxes();
     let found = view.scan(&from, &to, limit)?;
     let status = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
-        let target = keys::outbox_target(key).ok_or_else(|| corrupt(key, "it names no target".to_owned()))?;
+        let target = keys::outbox_target(key)
+            .ok_or_else(|| corrupt(key, "the key has no valid target shard".to_owned()))?;
         let OutboxRecord { last, acked } = OutboxRecord::decode(key, value)?;
         Ok(OutboxStatus { target, last, acked })
     };
@@ -60,7 +61,8 @@ pub fn outbox_pending(
     }
     let found = view.scan(&low, &high, limit)?;
     let pending = |(key, value): &(bytes::Bytes, bytes::Bytes)| {
-        let number = keys::outgoing_number(key).ok_or_else(|| corrupt(key, "it has no number".to_owned()))?;
+        let number = keys::outgoing_number(key)
+            .ok_or_else(|| corrupt(key, "the key has no valid sequence number".to_owned()))?;
         Ok(Pending {
             number,
             delivery: OutgoingRecord::decode(key, value)?.delivery,
@@ -80,8 +82,8 @@ pub fn fence_waits(
     let (from, to) = keys::group_shards(app, group);
     let mut waits = Vec::new();
     for (key, _) in view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)? {
-        let target =
-            keys::group_shard_of(&key).ok_or_else(|| corrupt(&key, "it names no shard".to_owned()))?;
+        let target = keys::group_shard_of(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid shard id".to_owned()))?;
         let tells = |delivery: &Delivery| {
             let change = delivery.change();
             change.is_some_and(|(of, within, made)| of == app && within == group && made <= version)

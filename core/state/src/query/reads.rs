@@ -1,4 +1,5 @@
-//! Reading what a session shard keeps of a user's channels: up to where the user has read them, what is hidden, and how they are listed.
+//! Queries of a user's per-channel state on a session shard: read positions, hidden messages and list
+//! settings.
 
 use bytes::Bytes;
 use throng_protocol::cluster::{ChannelRead, KeptChannel, ReadUpTo};
@@ -58,7 +59,8 @@ pub fn channel_read(
     let Some((key, _)) = view.scan_back(&from, &to, 1)?.pop() else {
         return Ok(found);
     };
-    let epoch = keys::hidden_epoch(&key).ok_or_else(|| corrupt(&key, "it has no place".to_owned()))?;
+    let epoch =
+        keys::hidden_epoch(&key).ok_or_else(|| corrupt(&key, "the key has no valid position".to_owned()))?;
     let after = found.read.filter(|read| read.position.epoch == epoch);
     let after = after.map_or(Seq(0), |read| read.position.seq);
     found.hidden_epoch = epoch;

@@ -1,4 +1,4 @@
-//! Reading what users have not read.
+//! Queries of unread counts.
 
 use throng_planted::planted;
 use throng_protocol::cluster::{ChannelUnread, LastEntry, UnreadAsk};

@@ -203,7 +203,7 @@ impl EntryStamp {
     pub(crate) fn read(view: &dyn View, key: &[u8]) -> Result<Self, ApplyError> {
         let value = view
             .get(key)?
-            .ok_or_else(|| corrupt(key, "it is missing".to_owned()))?;
+            .ok_or_else(|| corrupt(key, "the record is missing".to_owned()))?;
         codec::decode_start(EntryRecord::VERSIONS, &value).map_err(|error| corrupt(key, error.to_string()))
     }
 }

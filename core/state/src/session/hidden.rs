@@ -1,6 +1,6 @@
-//! Messages that users have hidden for themselves: a set of places for each channel, in blocks of the log. It only grows,
-//! so that commands may come in any order and more than once. Whether the user may read the channel, and whether it has such
-//! messages, the channel's own shard has said before.
+//! Messages that users have hidden ("delete for me"): a grow-only set of seqs per channel, stored in blocks.
+//! Commands are therefore commutative and idempotent. The channel's shard has already checked that the user
+//! may read the channel and that the messages exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What users keep of channels in the list of all channels: which stand first, which are not shown, and what is begun and not sent.
+//! Per-user channel settings in the channel list: pins, hidden channels and drafts.
 
 use throng_protocol::cluster::KeepChange;
 use throng_protocol::code::Code;

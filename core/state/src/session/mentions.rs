@@ -1,5 +1,5 @@
-//! Where a user was mentioned by name: an inbox for each group, so that one in which much is said drives nothing out of
-//! another. In the order in which this shard heard of it.
+//! Inboxes for mentions by name, in order of arrival at this shard. A user has one inbox per group, so a busy
+//! group cannot evict the mentions of another.
 
 use throng_planted::planted;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Position, UserId};

@@ -1,7 +1,7 @@
-//! Up to where users have read channels, on whichever device.
+//! Read positions, shared by all devices of a user.
 //!
-//! Reading goes forward: of two places the later one counts, so reports may come late, twice and in any order. Only who marks messages
-//! as unread again goes back. That begins a new *generation*, and what devices report that have not heard of it counts no more.
+//! The higher position wins, so reports may be late, duplicated or reordered. Only "mark as unread" moves a
+//! position back. It starts a new *generation*, and reports from an earlier generation are ignored.
 
 use std::collections::BTreeMap;
 

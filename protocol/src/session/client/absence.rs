@@ -1,7 +1,7 @@
-//! Beginning at the head after an absence, for applications that want the newest entries first.
+//! Skipping to the head after a long absence, for applications that want the newest entries first.
 //!
-//! Only the edge's answer says how much is missing. If that is too much, the subscription is begun anew, at the head, and the
-//! application learns after which entry it goes on; it reads what it wants of the rest.
+//! The size of the backlog is known only from the edge's response. If it is too large, the client subscribes
+//! again at the head and reports the new position; the application loads older entries on demand.
 
 use super::subscriptions::Subscription;
 use super::{ClientMachine, CommandError, Key, OpId, SubscribeFrom};

@@ -1,4 +1,4 @@
-//! Calls for most of what applications ask for. [`ClientMachine::ask`] takes the rest.
+//! Convenience methods for the common requests. [`ClientMachine::ask`] sends any other request.
 
 use super::{ClientMachine, CommandError, Draft, Key, OpId, Signal, SyncFrom};
 use crate::ids::{ChannelId, ClientMessageId, Epoch, GroupId, Position, Seq, UserId};

@@ -1,4 +1,4 @@
-//! Limits that need no cluster to be judged: what is over one is refused before it is sent.
+//! Client-side validation: a request over a protocol limit fails before it is sent.
 
 use super::CommandError;
 use crate::limits::{

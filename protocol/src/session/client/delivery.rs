@@ -1,9 +1,8 @@
-//! Deliveries: from frames in any order to entries in one.
+//! The reorder buffer: turns out-of-order frames into in-order entries.
 //!
-//! A channel's frames come over a live lane and, while it catches up, over the bulk stream; pages
-//! that fill a gap come over the control stream. All three race. An entry is emitted when the entry
-//! before it has been; until then it is held, up to a bound, and what is beyond the bound is asked
-//! for again. A gap without progress for [`GAP_WAIT_MS`] is asked for.
+//! A channel's frames arrive on a live lane, on the bulk stream during catch-up, and on the control stream as
+//! pages that fill a gap. All three race. An entry is emitted after its predecessor and buffered until then;
+//! entries that exceed the buffer are fetched again. A gap is fetched after [`GAP_WAIT_MS`] without progress.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! A message that is to be sent.
+//! The builder for outgoing messages.
 
 use bytes::Bytes;
 
@@ -9,14 +9,14 @@ use crate::model::{Mentions, Qualities, Quote};
 use super::CommandError;
 use super::checks::check_message;
 
-/// A message that is to be sent: its body, and what else there is to say of it. A body alone is an ordinary one.
+/// A builder for an outgoing message: the body, plus optional message options and key-value extensions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Draft {
     /// The body, opaque.
     pub body: Bytes,
-    /// What it is beside its body; `None` for an ordinary message.
+    /// The message options; `None` for a plain message.
     pub qualities: Option<Box<Qualities>>,
-    /// The expansion it begins with: at most 20 keys with their values.
+    /// The initial key-value extensions: at most 20 keys.
     pub expansion: Vec<(String, String)>,
 }
 
@@ -37,7 +37,7 @@ macro_rules! from_body {
 from_body!(Bytes, Vec<u8>, Box<[u8]>, String, &'static str, &'static [u8]);
 
 impl Draft {
-    /// Refuses what is over a limit of every cluster.
+    /// Checks the message against the protocol's limits.
     pub fn check(&self) -> Result<(), CommandError> {
         check_message(&self.body, self.qualities.as_deref(), &self.expansion)
     }
@@ -53,13 +53,13 @@ impl Draft {
         self
     }
 
-    /// Refers to a message of the same channel.
+    /// Quotes a message in the same channel.
     #[must_use]
     pub fn quoting(self, original: Position) -> Self {
         self.refer(None, original)
     }
 
-    /// Refers to a message of another channel of the group.
+    /// Quotes a message in another channel of the group.
     #[must_use]
     pub fn quoting_in(self, channel: ChannelId, original: Position) -> Self {
         self.refer(Some(channel), original)
@@ -75,45 +75,45 @@ impl Draft {
         self.with(|qualities| qualities.quote = Some(quote))
     }
 
-    /// Mentions members; everybody, roles and user groups take the permission `mention_all`.
+    /// Mentions members. Mentioning everybody, roles or user groups requires the permission `mention_all`.
     #[must_use]
     pub fn mentioning(self, mentions: Mentions) -> Self {
         self.with(|qualities| qualities.mentions = mentions)
     }
 
-    /// Is for some members alone, at most 300, and its sender.
+    /// Makes the message visible only to its sender and these members, at most 300.
     #[must_use]
     pub fn only_for(self, targets: Vec<UserId>) -> Self {
         self.with(|qualities| qualities.targets = targets)
     }
 
-    /// Does not count as unread.
+    /// Excludes the message from unread counts.
     #[must_use]
     pub fn uncounted(self) -> Self {
         self.with(|qualities| qualities.uncounted = true)
     }
 
-    /// Says what the body is, in at most 64 bytes; for applications alone.
+    /// Sets the application-defined content type, at most 64 bytes.
     #[must_use]
     pub fn of_type(self, content_type: impl Into<String>) -> Self {
         self.with(|qualities| qualities.content_type = content_type.into())
     }
 
-    /// Is of low priority: refused before others when its channel has too much to do, and then tried again. For what is
-    /// said by thousands at once and missed by nobody, such as likes.
+    /// Sets low priority: when the channel is overloaded, the message is rejected before others and then
+    /// retried. Use it for high-volume, low-value messages such as likes.
     #[must_use]
     pub fn of_low_priority(self) -> Self {
         self.with(|qualities| qualities.low = true)
     }
 
-    /// Begins with an expansion.
+    /// Sets the initial key-value extensions.
     #[must_use]
     pub fn expanded(mut self, expansion: Vec<(String, String)>) -> Self {
         self.expansion = expansion;
         self
     }
 
-    /// The request that sends it to a channel.
+    /// Builds the request that sends this message to a channel.
     pub fn into_request(self, (group, channel): (GroupId, ChannelId), id: ClientMessageId) -> Send {
         Send {
             request: UNSENT,

@@ -1,8 +1,8 @@
-//! Subscriptions that the edge ends, and what follows from a membership's end.
+//! Subscriptions ended by the edge, and the end of a membership.
 //!
-//! An end names the last entry that is the subscriber's. The entries up to it may still be on their
-//! way on another stream, so the subscription is over only when all of them were emitted; what lies
-//! after it is dropped whatever brings it.
+//! `Ended` names the last entry of the subscription. Earlier entries may still be in flight on another
+//! stream, so the subscription ends only when all of them have been emitted. Later entries are dropped,
+//! however they arrive.
 
 use super::subscriptions::{GapSync, Wire};
 use super::{ClientMachine, Key};
@@ -99,7 +99,7 @@ impl ClientMachine {
             // One that is being asked for is judged by the edge.
             if subscription.wanted && subscription.wire == Wire::Active {
                 subscription.wire = Wire::Idle;
-                let error = message::Error::new(0, Code::NotMember, "the group was left");
+                let error = message::Error::new(0, Code::NotMember, "the user left the group");
                 self.end_subscription(&key, error);
             }
         }

@@ -1,4 +1,4 @@
-//! What comes out of a client machine, and how commands fail.
+//! Events and command errors of the client state machine.
 
 use crate::code::Code;
 use crate::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, Ts};
@@ -214,10 +214,10 @@ pub enum RequestError {
     Refused(message::Error),
     /// The cluster refused it for good, but only when it was tried again: an earlier attempt whose
     /// answer was lost, or that was refused for the moment, may have been carried out.
-    #[error("{} ({}); an earlier attempt may have been carried out", .0.message, .0.code)]
+    #[error("{} ({}); an earlier attempt may have taken effect", .0.message, .0.code)]
     RefusedLater(message::Error),
     /// No answer within the deadline. A send that was attempted may have been stored.
-    #[error("no answer within the deadline{}", if *.attempted { "; it may have been carried out" } else { "" })]
+    #[error("no response within the deadline{}", if *.attempted { "; the request may have taken effect" } else { "" })]
     Deadline {
         /// Whether it was ever sent.
         attempted: bool,
@@ -225,7 +225,7 @@ pub enum RequestError {
         last: Option<message::Error>,
     },
     /// The subscription was given up before it began.
-    #[error("the subscription was given up before it began")]
+    #[error("the subscription was cancelled before it started")]
     Cancelled,
     /// The client closed.
     #[error("the client is closed: {0}")]
@@ -236,7 +236,7 @@ pub enum RequestError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// As many commands as allowed wait for an answer.
-    #[error("{0} commands wait for an answer already")]
+    #[error("too many pending commands: {0}")]
     QueueFull(usize),
     /// The body is over the limit.
     #[error("a body of {0} bytes is over the limit of 131072")]
@@ -251,13 +251,13 @@ pub enum CommandError {
     #[error(transparent)]
     Qualities(QualityError),
     /// What is given as a cursor is longer than any.
-    #[error("a cursor of {0} bytes is none: it is what an earlier answer gave as `next`")]
+    #[error("invalid cursor of {0} bytes: use the `next` of an earlier response")]
     Cursor(usize),
     /// The channel is subscribed to already.
-    #[error("the channel is subscribed to already")]
+    #[error("already subscribed to the channel")]
     AlreadySubscribed,
     /// The channel is not subscribed to.
-    #[error("the channel is not subscribed to")]
+    #[error("not subscribed to the channel")]
     NotSubscribed,
     /// A signal is outside the limits.
     #[error("{length} {what} of a signal are over the limit of {max}")]
@@ -289,13 +289,13 @@ pub enum DisconnectReason {
         text: String,
     },
     /// Nothing came for too long.
-    #[error("the edge is silent")]
+    #[error("the edge is not responding")]
     Silent,
     /// No welcome in time.
-    #[error("no welcome in time")]
+    #[error("timed out waiting for Welcome")]
     Handshake,
     /// The edge drains, and every answer it owed is in.
-    #[error("the edge drains")]
+    #[error("the edge is draining")]
     Drained,
 }
 

@@ -1,4 +1,4 @@
-//! The jitter of retries: xorshift64*, enough to spread them, and the same on every run of one seed.
+//! Retry jitter from xorshift64*, which spreads retries well enough and is deterministic for a given seed.
 
 /// First wait before a retry; doubles to [`RETRY_MS_MAX`], half of it jitter.
 const RETRY_MS_MIN: u64 = 100;

@@ -1,15 +1,15 @@
-//! Pings, and when a connection counts as silent and as dead.
+//! Keepalive pings and failure detection.
 //!
-//! A ping goes out every interval the welcome names, and when an answer is late. What is late is measured by how long
-//! answers take on this connection. An answer may come from a core on another continent, a pong comes from the edge
-//! itself, so each has a measure of its own. While the pong is late the connection is *silent*: the shell looks for another
-//! edge and keeps this one. Whatever comes shows life and ends that; silence for `PONG_WAIT_MS` ends the connection. A
-//! wake-up that is itself late (a frozen process, a sleeping machine) says nothing about the other side: the
-//! connection is probed again first.
+//! A ping is sent at the interval given in `Welcome`, and whenever a response is late relative to the latency
+//! measured on this connection. Responses may come from a core on another continent while pongs come from the
+//! edge, so each has its own estimate. While a pong is late the connection is *silent*: the shell looks for
+//! another edge but keeps this one. Any incoming frame ends that state, and `PONG_WAIT_MS` of silence ends
+//! the connection. A timer that itself fires late (a frozen process, a suspended machine) proves nothing
+//! about the peer, so the connection is probed again first.
 //!
-//! A ping queues behind whatever was written before it, and so does its pong: on a slow network a large frame delays either by many
-//! seconds. The shell sees from the byte counter of its link that packets arrive meanwhile. Then the connection is not silent, and
-//! the wait for a frame is extended, up to `PONG_WAIT_BUSY_MS`.
+//! Pings and pongs suffer head-of-line blocking: on a slow network a large frame delays them by many seconds.
+//! The shell detects from the link's byte counter that packets still arrive. The connection is then not
+//! silent, and the timeout is extended up to `PONG_WAIT_BUSY_MS`.
 
 use std::ops::RangeInclusive;
 

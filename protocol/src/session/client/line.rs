@@ -1,4 +1,4 @@
-//! Which commands are carried out in the order of the calls, whoever answers them and however often each is tried.
+//! Ordering keys: which commands execute in call order, across retries and edges.
 
 use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};

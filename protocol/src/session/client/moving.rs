@@ -1,7 +1,8 @@
-//! Opening a connection with few round trips, and leaving one for the next.
+//! Opening a connection in few round trips, and make-before-break migration to another edge.
 //!
-//! A shell that calls [`ClientMachine::move_first`] connects to another edge while this connection is still up. It says
-//! [`ClientMachine::leave_edge`] when that link is there; the answers that are due still come, and nothing new is asked here.
+//! A shell that calls [`ClientMachine::move_first`] connects to the next edge while the current connection is
+//! still up, and calls [`ClientMachine::leave_edge`] once the new link is ready. Outstanding responses still
+//! arrive on the old connection, but no new request is sent on it.
 
 use super::{ClientEvent, ClientMachine, LEAVE_WAIT_MS, Phase};
 use crate::message::{HelloOk, VERSIONS};

@@ -1,4 +1,4 @@
-//! What an edge is told that will be asked for, while the session opens.
+//! Prefetch hints (`opens`) sent to the edge during authentication.
 
 use super::ClientMachine;
 use super::operations::Task;

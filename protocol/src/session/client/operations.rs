@@ -1,9 +1,8 @@
-//! Commands that wait for an answer: their queue, retries and deadlines.
+//! Pending commands: queueing, retries and deadlines.
 //!
-//! What has an order stands in a line, of which only the first may be in flight ([`Line`]). Everything else is
-//! independent. A command in flight when its connection ends goes out again on the next one, with
-//! the same `client_message_id` and `first_attempt_ms`: every operation of the protocol is
-//! idempotent.
+//! Ordered commands wait in a queue ([`Line`]) of which only the first may be in flight; all others are
+//! independent. A command in flight when the connection ends is resent on the next one with the same
+//! `client_message_id` and `first_attempt_ms`, which is safe because operations are idempotent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -291,7 +290,7 @@ impl ClientMachine {
         };
         if !fits {
             self.operation_lost(op);
-            return self.protocol_error("an answer is of another kind than its request");
+            return self.protocol_error("the response type does not match its request");
         }
         let left = match task {
             Some(Task::Ask(Request::Leave(leave))) => Some(leave.group.clone()),

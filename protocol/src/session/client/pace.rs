@@ -1,6 +1,6 @@
-//! How long answers take on a connection, and from when on one is late.
+//! Round-trip time estimation, which decides when a response is late.
 //!
-//! A mean and its deviation, both moving, as TCP finds out when to send a segment again (RFC 6298).
+//! It uses a smoothed mean and deviation, like TCP's retransmission timer (RFC 6298).
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! Resuming on a new connection: many positions in one frame.
+//! Resuming subscriptions on a new connection, many positions per frame.
 
 use std::collections::BTreeSet;
 

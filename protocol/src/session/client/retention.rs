@@ -1,8 +1,8 @@
-//! Entries that retention removed before they came.
+//! Entries that retention removed before they were delivered.
 //!
-//! An edge that knows of them delivers what follows as the next entries, and says in the same frame from where on
-//! the log is kept. Where it does not know, what follows leaves a gap; it is asked for once, and the page says that
-//! there is nothing to wait for.
+//! If the edge knows of the removal, it delivers the next retained entries and names the oldest one in the
+//! same frame. Otherwise the client sees a gap and fetches it once; the page shows that the missing entries
+//! are gone.
 
 use super::subscriptions::Subscription;
 use super::{ClientEvent, ClientMachine, Key};

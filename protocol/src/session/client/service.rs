@@ -1,7 +1,7 @@
-//! Whether the edge can carry out requests, as it says itself, and what follows for those that wait.
+//! The edge's availability (`Service` frames) and its effect on pending requests.
 //!
-//! An edge that cannot is no reason to end anything here: requests go on being tried, on this connection or on the one
-//! that the shell makes to another edge.
+//! An unavailable edge fails nothing by itself: requests are still retried, on this connection or on the one
+//! that the shell opens to another edge.
 
 use super::{ClientEvent, ClientMachine, Timer};
 use crate::message::Service;

@@ -1,7 +1,7 @@
-//! A signal as applications make it, and what comes of it: one attempt, and no second one.
+//! Outgoing signals, with at-most-once delivery.
 //!
-//! A signal is of the moment: it waits for a connection no longer than it is worth anything, and is not sent again
-//! when its answer is lost or when it is refused for now, so that nobody gets it twice.
+//! A signal is ephemeral, so it waits only briefly for a connection. It is not retried after a lost response
+//! or a retryable error, so nobody receives it twice.
 
 use bytes::Bytes;
 
@@ -13,21 +13,21 @@ use crate::message::{self, Signalled, UNSENT};
 /// Milliseconds a signal waits for a connection and for its answer. Later it is of no use to anybody.
 pub const SIGNAL_DEADLINE_MS: u64 = 3_000;
 
-/// A signal to send.
+/// An outgoing signal: an ephemeral event, such as a typing indicator.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Signal {
-    /// What it is, for applications: `typing`. At most 64 bytes.
+    /// The application-defined type, such as `typing`. At most 64 bytes.
     pub content_type: String,
     /// The body, opaque; at most 1,024 bytes.
     pub body: Bytes,
-    /// Whom it is for, at most 300; empty for everybody.
+    /// The recipients, at most 300; empty for everybody.
     pub users: Vec<UserId>,
-    /// Whether it is dropped before others: for what comes many times a second.
+    /// Low priority: dropped before other signals. Use it for events sent many times per second.
     pub low: bool,
 }
 
 impl Signal {
-    /// A signal for everybody that says what it is and nothing more.
+    /// A signal of this type for everybody, with an empty body.
     pub fn new(content_type: impl Into<String>) -> Self {
         Self {
             content_type: content_type.into(),
@@ -35,14 +35,14 @@ impl Signal {
         }
     }
 
-    /// With a body.
+    /// Sets the body.
     #[must_use]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();
         self
     }
 
-    /// The request that sends it.
+    /// Builds the request that sends this signal.
     pub fn into_request(self, group: GroupId, channel: Option<ChannelId>) -> message::Signal {
         let Self {
             content_type,

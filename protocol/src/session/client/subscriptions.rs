@@ -1,7 +1,8 @@
-//! Subscriptions: asking for them, resuming them on a new connection, and giving them up.
+//! Subscribing, resuming on a new connection, and unsubscribing.
 //!
-//! A subscription holds a position from its first answer on; every later connection continues
-//! after it. One per channel: an application that wants two copies makes them itself.
+//! A subscription has a position from its first response on, and every later connection resumes after that
+//! position. There is one subscription per channel; an application with several consumers copies the entries
+//! itself.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! What comes out of a server session.
+//! Events of the server state machine.
 
 use crate::code::Code;
 use crate::ids::DeviceId;

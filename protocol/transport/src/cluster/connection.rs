@@ -75,7 +75,10 @@ impl ClusterConnection {
     /// Opens a lane of a kind other than [`CONTROL_LANE`]; the peer gets it from
     /// [`Self::accept_lane`].
     pub async fn open_lane(&self, kind: u8) -> Result<(LaneWriter, LaneReader), LinkClosed> {
-        debug_assert_ne!(kind, CONTROL_LANE, "the control lane is the connection's own");
+        debug_assert_ne!(
+            kind, CONTROL_LANE,
+            "the control lane is reserved for the connection"
+        );
         let (send, recv) = self.link.open_bi().await?;
         let writer = LaneWriter::start(send, kind).await.map_err(ended)?;
         Ok((writer, LaneReader::new(recv)))

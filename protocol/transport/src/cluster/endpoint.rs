@@ -1,4 +1,4 @@
-//! A node's endpoint: listening, connecting, and the exchange of hellos.
+//! A node's endpoint: listening, connecting and the hello exchange.
 
 use std::fmt;
 use std::net::{SocketAddr, UdpSocket};

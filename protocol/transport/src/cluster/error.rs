@@ -1,4 +1,4 @@
-//! Why nodes did not come together, and the close codes that tell the other side.
+//! Connection errors between nodes, and the close codes that report them to the peer.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub enum ClusterConnectError {
         reason: String,
     },
     /// One side's certificate is not of the other's CA, expired, or missing.
-    #[error("{addr}: {reason}; both nodes need valid certificates of one CA")]
+    #[error("{addr}: {reason}; both nodes need valid certificates from the same CA")]
     Untrusted {
         /// The address.
         addr: SocketAddr,
@@ -55,7 +55,7 @@ pub enum ClusterConnectError {
         reason: String,
     },
     /// The peer is of another cluster, or takes this node for one.
-    #[error("{addr} is of another cluster: {reason}")]
+    #[error("{addr} belongs to another cluster: {reason}")]
     OtherCluster {
         /// The address.
         addr: SocketAddr,
@@ -63,7 +63,7 @@ pub enum ClusterConnectError {
         reason: String,
     },
     /// No version in common: upgrade one step at a time.
-    #[error("{addr} speaks no version in common: {reason}")]
+    #[error("{addr} has no version in common: {reason}")]
     Version {
         /// The address.
         addr: SocketAddr,
@@ -93,7 +93,7 @@ pub enum AcceptError {
     #[error("{0}")]
     Peer(String),
     /// The peer is of another cluster by its hello.
-    #[error("the peer says it is of cluster {0}")]
+    #[error("the peer belongs to cluster {0}")]
     OtherCluster(String),
     /// No version in common. The peer is told the same.
     #[error("{peer} speaks versions {theirs:?}, the other side {ours:?}: {}", remedy(.peer, .theirs, .ours))]
@@ -114,10 +114,10 @@ pub enum AcceptError {
 fn remedy(peer: &PeerId, theirs: &[u16], ours: &[u16]) -> String {
     match (theirs.iter().max() < ours.iter().max(), peer) {
         (true, PeerId::Admin) => {
-            "the cluster was upgraded for good, so use the tool of the newer release".to_owned()
+            "the cluster upgrade is final, so use the tool of the newer release".to_owned()
         }
-        (true, _) => format!("the cluster was upgraded for good, so start {peer} with the newer release"),
-        (false, _) => format!("{peer} is of a later release, so upgrade the other side as well"),
+        (true, _) => format!("the cluster upgrade is final, so start {peer} with the newer release"),
+        (false, _) => format!("{peer} runs a newer release, so upgrade the other side as well"),
     }
 }
 

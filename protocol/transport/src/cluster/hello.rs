@@ -1,9 +1,9 @@
-//! The exchange of hellos: the first lane of a connection settles cluster and version. Since [`BUILD_SINCE`] both sides also
-//! say what they run, for operators.
+//! The hello exchange: the first lane of a connection checks the cluster name and negotiates the wire
+//! version. From [`BUILD_SINCE`] on, both sides also report their build, for operators.
 //!
-//! Whoever connects to a node again does not wait for its answer: what was settled before holds, and nearly always still does. A
-//! link to another continent that was cut carries something a round trip sooner for it. Where it does not hold any more, since the
-//! node runs another release now, the connection ends as soon as the answer says so, and the next one waits.
+//! On a reconnect the initiator optimistically reuses the previous result instead of waiting for the reply,
+//! which saves a round trip when an intercontinental link recovers. If the peer now runs another release and
+//! the result differs, the connection is closed when the reply arrives, and the next attempt waits for it.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -103,7 +103,10 @@ impl Hello {
         match answered {
             Ok(now) => {
                 if now.version != before.version {
-                    link.close(CLOSE_VERSION, "the node runs another release than before");
+                    link.close(
+                        CLOSE_VERSION,
+                        "the node's release has changed since the last connection",
+                    );
                 }
                 self.settled.lock().insert(peer, now);
             }

@@ -1,4 +1,4 @@
-//! Names of nodes in certificates.
+//! Node identities in certificates.
 
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
@@ -41,7 +41,7 @@ pub(crate) fn peer_among(names: &[String], cluster: &str) -> Result<PeerId, Stri
         ));
     };
     parse(name, cluster)
-        .ok_or_else(|| format!("the certificate names {name}, which is not of cluster {cluster}"))
+        .ok_or_else(|| format!("the certificate names {name}, which is not in cluster {cluster}"))
 }
 
 fn parse(name: &str, cluster: &str) -> Option<PeerId> {

@@ -1,7 +1,7 @@
-//! Lanes: streams between nodes, cut into frames of `u32 length (big endian) · payload`.
+//! Lanes: streams between nodes, framed as `u32 length (big endian) · payload`.
 //!
-//! A lane's first byte is its kind. Frames may be far larger than on the client wire, so the
-//! framing is another one, with its own limit.
+//! The first byte of a lane is its kind. Frames can be far larger than in the client protocol, so lanes have
+//! their own framing and limit.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::BoxFuture;

@@ -1,8 +1,8 @@
-//! A congestion window between nodes that losses do not close.
+//! Congestion control between nodes: CUBIC with a minimum window.
 //!
-//! After a cut all that was on its way is lost, and CUBIC begins again with two packets: over a link to another continent it
-//! takes seconds until that carries what clients send. Where a packet in fifty is lost it never opens far. So a connection
-//! between nodes may always have [`CLUSTER_WINDOW_MIN`] on its way. Above that it is CUBIC.
+//! A network partition loses everything in flight, and CUBIC restarts from two packets; on an
+//! intercontinental link it then takes seconds to carry the client load again. At 2% loss the window never
+//! grows large. A connection between nodes may therefore always have [`CLUSTER_WINDOW_MIN`] in flight.
 
 use std::any::Any;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! Connecting to one address for as long as somebody wants it.
+//! Dials one address with hedged connection attempts for as long as a caller needs it.
 //!
-//! A first packet that is lost looks like a node that is gone, and QUIC repeats it only after one second, three and seven. So
-//! further attempts begin beside one that is silent, and the first to get through is the connection. A link that was cut is
-//! found so within a fraction of a second, however long it was away.
+//! A lost Initial packet is indistinguishable from a dead node, and QUIC retransmits it only after one, three
+//! and seven seconds. Further attempts therefore start alongside an unanswered one, and the first to succeed
+//! wins. A restored link is detected within a fraction of a second, however long the outage was.
 
 use std::future::Future;
 use std::time::Duration;

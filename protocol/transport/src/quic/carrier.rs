@@ -1,4 +1,4 @@
-//! quinn's endpoint behind the [`Carrier`] trait.
+//! The [`Carrier`] trait implemented on quinn's endpoint.
 
 use std::any::Any;
 use std::io;

@@ -1,5 +1,5 @@
-//! What proves a client's address: a packet of the handshake that can be read. Whoever sends one has received
-//! what the server sent (RFC 9000, 8.1). quinn-proto goes by that too, and does not tell.
+//! Address validation: a Handshake packet that decrypts proves that the client received the server's packets
+//! (RFC 9000, 8.1). quinn-proto uses the same rule but does not expose the result.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Whole frames out of the bytes that are written to a stream.
+//! Reassembles whole frames from the bytes written to a stream.
 
 use bytes::{Bytes, BytesMut};
 use throng_protocol::frame::{self, FrameError};

@@ -161,7 +161,7 @@ async fn take(
             }
             Some(Ok(_)) => {}
             Some(Err(Error::Capacity(_))) => {
-                return Ending::Wrong(Code::FrameTooLarge, "a message is longer than any frame");
+                return Ending::Wrong(Code::FrameTooLarge, "a message exceeds the frame size limit");
             }
             Some(Err(error)) => return Ending::Peer(LinkClosed::Lost(error.to_string())),
             None => return Ending::Peer(LinkClosed::Lost("the connection has ended".to_owned())),

@@ -1,4 +1,4 @@
-//! Frames on their way to a client: what catches up waits while there is anything else.
+//! The priority queue of outgoing frames: catch-up traffic is sent only when nothing else is waiting.
 
 use std::collections::VecDeque;
 

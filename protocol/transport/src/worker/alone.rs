@@ -1,5 +1,5 @@
-//! A worker's connection without a socket and in the time of a test: it has its turns when a driver would
-//! give it some, and not more often.
+//! Test harness: a worker's connection without a socket, in simulated time. It is polled exactly when a
+//! driver would poll it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

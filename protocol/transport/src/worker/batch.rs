@@ -1,8 +1,8 @@
-//! Datagrams on their way out, handed to the kernel many at a time.
+//! Batches outgoing datagrams into few system calls.
 //!
-//! A delivery to many is one small datagram for each of them, so a call a datagram would be a third of
-//! what a delivery costs the kernel. Trains to one destination go through `quinn-udp`, which lets the
-//! kernel cut them. Knows the socket and refuses to know connections.
+//! Fan-out sends one small datagram per subscriber, and one system call each would be a third of a delivery's
+//! kernel CPU time. Trains to one destination go through `quinn-udp`, which uses segmentation offload (GSO).
+//! This module handles only the socket, not connections.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! What a browser is told before its handshake is over.
+//! Sends the HTTP/3 settings to a browser before its handshake completes, which saves a round trip.
 
 use quinn::crypto::rustls::HandshakeData;
 use quinn_proto::{Connection, Dir};

@@ -1,4 +1,4 @@
-//! A worker behind the [`Carrier`] trait.
+//! The [`Carrier`] trait implemented on a worker.
 
 use std::future::poll_fn;
 use std::io;
@@ -122,7 +122,7 @@ impl Carrier for WorkerCarrier {
     fn rebind(&self) -> Result<SocketAddr, BindError> {
         let reason = io::Error::new(
             io::ErrorKind::Unsupported,
-            "an endpoint that listens does not move",
+            "a listening endpoint cannot be rebound",
         );
         Err(BindError::new(self.addr, reason))
     }

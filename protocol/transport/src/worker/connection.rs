@@ -1,7 +1,7 @@
-//! One connection: quinn-proto's machine, who waits for it, and how it is driven.
+//! One connection of a worker: the quinn-proto state machine, its wakers and its polling.
 //!
-//! Everything that is done to the machine is followed by a turn of the driver, which sends what has
-//! become due. The lock is held for a call at a time; nobody waits while holding it.
+//! After every operation on the state machine, the driver polls it and sends pending data. The lock is held
+//! for one call at a time and never while waiting.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

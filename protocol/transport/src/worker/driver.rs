@@ -1,7 +1,7 @@
-//! The one task of a worker: takes datagrams in, gives connections their turns, sends.
+//! The worker's event loop: receives datagrams, polls connections and sends.
 //!
-//! It is woken by the socket, by a timer and by whoever touches a connection, and does a bounded
-//! amount of work before others on its thread have a turn.
+//! It is woken by the socket, a timer or any operation on a connection, and does a bounded amount of work
+//! before yielding to other tasks on its thread.
 
 use std::future::Future;
 use std::io::{self, IoSliceMut};
@@ -238,7 +238,7 @@ impl Future for Driver {
                 Poll::Pending
             }
             Err(error) => {
-                tracing::error!(%error, "the socket of a worker has failed; its connections are lost");
+                tracing::error!(%error, "a worker's socket failed; its connections are lost");
                 Poll::Ready(())
             }
         }

@@ -1,4 +1,4 @@
-//! A connection of a worker behind the [`Link`] traits.
+//! The [`Link`] traits implemented on a worker's connection.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;

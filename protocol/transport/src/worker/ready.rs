@@ -1,4 +1,4 @@
-//! Connections that have something to send or to say, for the one task that drives them.
+//! The ready queue: connections with pending data or events for the driver.
 
 use std::sync::Arc;
 use std::task::{Context, Waker};

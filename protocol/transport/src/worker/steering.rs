@@ -1,12 +1,13 @@
-//! Which worker of a port a datagram is for.
+//! Routes datagrams to workers by connection id.
 //!
-//! The system spreads the datagrams of a port over its workers' sockets by their addresses, so a client
-//! stays with the worker that took it in, until it moves: then its datagrams may come to any worker. The
-//! ids of connections say whose they are, to whoever has the port's key and to nobody else, and whoever
-//! gets a datagram of another worker's hands it over. Only packets behind the handshake are looked at:
-//! a client does not move before. A stateless reset of a client looks like such a packet with any id and
-//! may come to the wrong worker: then the connection ends by its idle time. Knows ids and queues, and
-//! refuses to know connections.
+//! The kernel distributes a port's datagrams over the workers' sockets by address, so a client stays with the
+//! worker that accepted it until it migrates. After that its datagrams may reach any worker. A connection id
+//! encodes its worker, readable only with the port's key, and a worker forwards datagrams that belong to
+//! another.
+//!
+//! Only post-handshake packets are inspected, because a client cannot migrate earlier. A client's stateless
+//! reset looks like such a packet with a random id and may reach the wrong worker; the connection then ends
+//! by idle timeout. This module handles only ids and queues, not connections.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};

@@ -1,8 +1,8 @@
-//! When each connection of a worker wants to be woken: a wheel of milliseconds.
+//! A timer wheel with millisecond slots for a worker's connections.
 //!
-//! One entry a connection, moved in constant time: a delivery moves its connection's timer twice.
-//! Times beyond one turn of the wheel stay in their slot and are looked at once a turn. Knows no
-//! clock and no connections, only ticks and keys.
+//! Each connection has one entry, rescheduled in constant time because a delivery moves the timer twice.
+//! Deadlines more than one revolution away stay in their slot and are checked once per revolution. The wheel
+//! works on ticks and keys, with no access to a clock or to connections.
 
 /// Slots: one turn takes four seconds, longer than probes and delays of acks; what lasts longer is an
 /// idle time, of which a turn looks at a quarter of a thousandth a millisecond.

@@ -1,4 +1,4 @@
-//! Who waits for what on one connection.
+//! The wakers of the tasks that wait on one connection.
 
 use std::task::{Context, Waker};
 
