@@ -5,7 +5,7 @@ use crate::limits::{
     BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, FRAME_BYTES_MAX, MENTIONS_CURSOR_BYTES_MAX,
     SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
 };
-use crate::message::{Request, Signal};
+use crate::message::{Request, Send, Signal};
 use crate::model::{Qualities, check_expansion};
 
 /// The most that the other fields of a `Send` take: two names, numbers, and the book-keeping of its table.
@@ -14,7 +14,7 @@ const ADDRESS_BYTES_MAX: usize = 512;
 /// The request as it may be sent.
 pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
     match &mut request {
-        Request::Send(send) => check_message(&send.body, send.qualities.as_deref(), &send.expansion)?,
+        Request::Send(send) => send.check()?,
         Request::Change(change) => change.change.check().map_err(CommandError::Change)?,
         Request::Signal(signal) => check_signal(signal)?,
         Request::ReadMentions(read) if read.since.len() > MENTIONS_CURSOR_BYTES_MAX => {
@@ -28,6 +28,13 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         _ => {}
     }
     Ok(request)
+}
+
+impl Send {
+    /// Checks the message against the limits that hold in every cluster.
+    pub fn check(&self) -> Result<(), CommandError> {
+        check_message(&self.body, self.qualities.as_deref(), &self.expansion)
+    }
 }
 
 /// Judges what there is to say in a message.

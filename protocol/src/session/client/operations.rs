@@ -194,6 +194,16 @@ impl ClientMachine {
         first_attempt_ms: Option<u64>,
     ) -> Result<OpId, CommandError> {
         let send = draft.into().into_request((group, channel), id);
+        self.send_request(now_ms, send, first_attempt_ms)
+    }
+
+    /// [`Self::send_since`] for a complete frame, which may have options that a [`Draft`] cannot hold.
+    pub fn send_request(
+        &mut self,
+        now_ms: u64,
+        send: message::Send,
+        first_attempt_ms: Option<u64>,
+    ) -> Result<OpId, CommandError> {
         let op = self.command(now_ms, Task::Ask(checks::checked(send.into())?))?;
         if let Some(operation) = self.operations.all.get_mut(&op) {
             operation.first_attempt_ms = first_attempt_ms;
