@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use throng_client::{ChannelId, Client, ClientMessageId, Direction, GroupId, Seq, UserId};
+use throng_client::{ChannelId, Client, ClientMessageId, Direction, GroupId, OutgoingMessage, Seq, UserId};
 
 use crate::failure::Failure;
 use crate::types::{Ack, Page, Place, Unread};
@@ -254,14 +254,11 @@ async fn send(
     body: Vec<u8>,
     id: Option<u64>,
 ) -> Outcome {
-    let ack = match id {
-        Some(id) => {
-            client
-                .send_with_id(group, channel, ClientMessageId(id), body)
-                .await?
-        }
-        None => client.send(group, channel, body).await?,
-    };
+    let mut message = OutgoingMessage::new(body);
+    if let Some(id) = id {
+        message = message.id(ClientMessageId(id));
+    }
+    let ack = client.send_message(group, channel, message).await?;
     Ok(Answer::Stored { ack: ack.into() })
 }
 

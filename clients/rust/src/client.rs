@@ -25,7 +25,7 @@ use crate::store::{LocalStore, StoreError};
 use crate::subscription::{From, Reader, Subscription};
 
 /// An id for a new message or change.
-fn new_id() -> ClientMessageId {
+pub(crate) fn new_id() -> ClientMessageId {
     // The children of a fork inherit the state of the random generator.
     ClientMessageId::new(now_ms(), rand::random::<u32>() ^ std::process::id())
 }
@@ -146,37 +146,6 @@ pub struct Client {
 }
 
 impl Client {
-    /// Sends a message under a new id: a body alone, or a [`Draft`] that says more of it.
-    pub async fn send(
-        &self,
-        group: &GroupId,
-        channel: &ChannelId,
-        message: impl Into<Draft>,
-    ) -> Result<Ack, SendError> {
-        let id = new_id();
-        self.send_with_id(group, channel, id, message).await
-    }
-
-    /// Sends a message under an id of the application's. Sends of one channel are stored in the
-    /// order of the calls, whichever tasks these come from; a call begins when its future is first polled. The same id and
-    /// body again give the first answer again. Dropping the future does not take the message back.
-    pub async fn send_with_id(
-        &self,
-        group: &GroupId,
-        channel: &ChannelId,
-        client_message_id: ClientMessageId,
-        message: impl Into<Draft>,
-    ) -> Result<Ack, SendError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command::Send {
-            key: (group.clone(), channel.clone()),
-            id: client_message_id,
-            draft: message.into(),
-            reply,
-        };
-        self.command(command, answer).await
-    }
-
     /// Delivers a channel from a position on. One subscription per channel and client.
     pub async fn subscribe(
         &self,
@@ -604,7 +573,7 @@ impl Client {
         answer_of(self.command(command, answer).await?)
     }
 
-    async fn command<T>(
+    pub(crate) async fn command<T>(
         &self,
         command: Command,
         answer: oneshot::Receiver<Result<T, RequestError>>,

@@ -24,10 +24,10 @@ use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::ReadUpTo;
-use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId, Position, Ts, UserId};
+use throng_protocol::ids::{ChannelId, GroupId, Position, Ts, UserId};
 use throng_protocol::message::{Asked, Place, Welcome};
 use throng_protocol::session::client::{
-    Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, Draft, OpId,
+    Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId,
     RequestError as MachineError,
 };
 use throng_transport::ClientEndpoint;
@@ -44,6 +44,7 @@ use crate::removals::Removals;
 use crate::session::{State, Watched};
 use crate::signals::Listeners;
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, Subscription};
+use crate::unsent::UnsentMessage;
 
 use absence::Absence;
 use edges::Edges;
@@ -74,9 +75,7 @@ type Answered<T> = oneshot::Sender<Result<T, RequestError>>;
 #[derive(Debug)]
 pub(crate) enum Command {
     Send {
-        key: Key,
-        id: ClientMessageId,
-        draft: Draft,
+        message: UnsentMessage,
         reply: Answered<Ack>,
     },
     Ask {
@@ -172,9 +171,7 @@ fn place(group: &GroupId, channel: &ChannelId, position: Position) -> Place {
 #[derive(Debug)]
 enum Reply {
     Send {
-        key: Key,
-        id: ClientMessageId,
-        draft: Draft,
+        message: UnsentMessage,
         reply: Answered<Ack>,
     },
     Ask(Answered<Answer>),

@@ -14,6 +14,7 @@ use throng_protocol::session::client::Draft;
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::Page;
+use crate::unsent::UnsentMessage;
 
 /// The store failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,6 +52,21 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
 
     /// Keeps a send, or its first attempt. A send is refused if this fails.
     fn save_send(&self, send: &StoredSend) -> Result<(), StoreError>;
+
+    /// Persists a message before it is sent, and again with the time of its first attempt. If the first call fails, the
+    /// send fails.
+    ///
+    /// The client calls this instead of [`Self::save_send`], to which the default forwards. Override it together with
+    /// [`Self::load_unsent`] to support message options that a [`StoredSend`] cannot hold.
+    fn save_unsent(&self, message: &UnsentMessage) -> Result<(), StoreError> {
+        self.save_send(&message.clone().into())
+    }
+
+    /// Loads the unacknowledged messages, in the order in which they were first saved. Defaults to those of
+    /// [`Self::load`].
+    fn load_unsent(&self) -> Result<Vec<UnsentMessage>, StoreError> {
+        Ok(self.load()?.sends.into_iter().map(Into::into).collect())
+    }
 
     /// A send has been answered.
     fn remove_send(
@@ -162,7 +178,7 @@ pub struct MemoryStore {
 
 #[derive(Debug, Default)]
 struct Memory {
-    sends: Vec<StoredSend>,
+    sends: Vec<UnsentMessage>,
     positions: BTreeMap<(GroupId, ChannelId), Position>,
 }
 
@@ -171,7 +187,7 @@ impl LocalStore for MemoryStore {
         let stored = self.stored.lock();
         let positions = stored.positions.iter();
         Ok(Stored {
-            sends: stored.sends.clone(),
+            sends: stored.sends.iter().cloned().map(Into::into).collect(),
             positions: positions
                 .map(|((group, channel), position)| Place {
                     group: group.clone(),
@@ -184,17 +200,22 @@ impl LocalStore for MemoryStore {
     }
 
     fn save_send(&self, send: &StoredSend) -> Result<(), StoreError> {
+        self.save_unsent(&send.clone().into())
+    }
+
+    fn save_unsent(&self, message: &UnsentMessage) -> Result<(), StoreError> {
         let mut stored = self.stored.lock();
-        let same = |other: &&mut StoredSend| {
-            other.client_message_id == send.client_message_id
-                && other.channel == send.channel
-                && other.group == send.group
-        };
+        let key = (message.id(), message.channel(), message.group());
+        let same = |other: &&mut UnsentMessage| (other.id(), other.channel(), other.group()) == key;
         match stored.sends.iter_mut().find(same) {
-            Some(present) => *present = send.clone(),
-            None => stored.sends.push(send.clone()),
+            Some(present) => *present = message.clone(),
+            None => stored.sends.push(message.clone()),
         }
         Ok(())
+    }
+
+    fn load_unsent(&self) -> Result<Vec<UnsentMessage>, StoreError> {
+        Ok(self.stored.lock().sends.clone())
     }
 
     fn remove_send(
@@ -206,7 +227,7 @@ impl LocalStore for MemoryStore {
         self.stored
             .lock()
             .sends
-            .retain(|send| send.client_message_id != id || send.channel != *channel || send.group != *group);
+            .retain(|send| (send.id(), send.channel(), send.group()) != (id, channel, group));
         Ok(())
     }
 

@@ -1,11 +1,9 @@
-//! Messages and entries as frames of the client protocol.
+//! Entries encoded as frames of the client protocol.
 
 use bytes::{Bytes, BytesMut};
-use throng_client::{
-    ChannelId, ChannelNumber, ClientMessageId, Draft, Entry, Epoch, GroupId, Seq, StoreError, StoredSend,
-};
+use throng_client::{ChannelNumber, Entry, Epoch, Seq, StoreError};
 use throng_protocol::frame::{self, Frame};
-use throng_protocol::message::{Message, Page, Send};
+use throng_protocol::message::{Message, Page};
 
 use crate::failed;
 
@@ -34,29 +32,4 @@ pub fn entry(bytes: &[u8]) -> Result<Entry, StoreError> {
     let page = Page::decode(&frame(bytes)?).map_err(failed)?;
     let entry = page.entries.into_iter().next();
     entry.ok_or_else(|| failed("it holds nothing in place of an entry"))
-}
-
-pub fn of_send(send: &StoredSend) -> Bytes {
-    let key = (send.group.clone(), send.channel.clone());
-    let mut request = send.draft.clone().into_request(key, send.client_message_id);
-    request.request = REQUEST;
-    request.first_attempt_ms = send.first_attempt_ms.unwrap_or(0);
-    Message::Send(request).encode()
-}
-
-pub fn send(bytes: &[u8]) -> Result<StoredSend, StoreError> {
-    let send = Send::decode(&frame(bytes)?).map_err(failed)?;
-    let (group, channel): (GroupId, ChannelId) = (send.group, send.channel);
-    let client_message_id: ClientMessageId = send.client_message_id;
-    Ok(StoredSend {
-        group,
-        channel,
-        client_message_id,
-        first_attempt_ms: (send.first_attempt_ms > 0).then_some(send.first_attempt_ms),
-        draft: Draft {
-            body: send.body,
-            qualities: send.qualities,
-            expansion: send.expansion,
-        },
-    })
 }

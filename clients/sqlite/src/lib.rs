@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use throng_client::{
     ChannelId, ChannelList, ClientMessageId, Epoch, GroupId, LocalStore, Page, Place, Seq, Stale, StoreError,
-    Stored, StoredSend, Timeline, UserId,
+    Stored, StoredSend, Timeline, UnsentMessage, UserId,
 };
 
 use queue::{Job, Queue};
@@ -106,14 +106,22 @@ impl LocalStore for SqliteStore {
     fn load(&self) -> Result<Stored, StoreError> {
         self.queue.with(|connection| {
             Ok(Stored {
-                sends: sends::all(connection)?,
+                sends: sends::all(connection)?.into_iter().map(Into::into).collect(),
                 positions: channels::positions(connection)?,
             })
         })
     }
 
     fn save_send(&self, send: &StoredSend) -> Result<(), StoreError> {
-        self.queue.at_once(|connection| sends::save(connection, send))
+        self.save_unsent(&send.clone().into())
+    }
+
+    fn save_unsent(&self, message: &UnsentMessage) -> Result<(), StoreError> {
+        self.queue.at_once(|connection| sends::save(connection, message))
+    }
+
+    fn load_unsent(&self) -> Result<Vec<UnsentMessage>, StoreError> {
+        self.queue.with(sends::all)
     }
 
     fn remove_send(

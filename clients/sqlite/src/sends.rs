@@ -1,9 +1,9 @@
 //! Messages without an answer.
 
 use rusqlite::{Connection, params};
-use throng_client::{ChannelId, ClientMessageId, GroupId, StoreError, StoredSend};
+use throng_client::{ChannelId, ClientMessageId, GroupId, StoreError, UnsentMessage};
 
-use crate::{failed, frames};
+use crate::failed;
 
 /// SQLite's numbers have a sign: the bits are the same.
 fn number(id: ClientMessageId) -> i64 {
@@ -11,9 +11,9 @@ fn number(id: ClientMessageId) -> i64 {
 }
 
 /// Keeps a message, or its first attempt: its place among the others stays.
-pub fn save(connection: &Connection, send: &StoredSend) -> Result<(), StoreError> {
-    send.draft.check().map_err(failed)?;
-    let sql = match send.first_attempt_ms {
+pub fn save(connection: &Connection, send: &UnsentMessage) -> Result<(), StoreError> {
+    let frame = send.encode()?;
+    let sql = match send.first_attempt_ms() {
         None => {
             "INSERT INTO sends (in_group, channel, message, frame) VALUES (?1, ?2, ?3, ?4)
              ON CONFLICT (in_group, channel, message) DO UPDATE SET frame = excluded.frame"
@@ -22,14 +22,8 @@ pub fn save(connection: &Connection, send: &StoredSend) -> Result<(), StoreError
         Some(_) => "UPDATE sends SET frame = ?4 WHERE in_group = ?1 AND channel = ?2 AND message = ?3",
     };
     let mut save = connection.prepare_cached(sql).map_err(failed)?;
-    let (group, channel) = (send.group.as_str(), send.channel.as_str());
-    let frame = frames::of_send(send);
-    let saved = save.execute(params![
-        group,
-        channel,
-        number(send.client_message_id),
-        &frame[..]
-    ]);
+    let (group, channel) = (send.group().as_str(), send.channel().as_str());
+    let saved = save.execute(params![group, channel, number(send.id()), &frame[..]]);
     saved.map(drop).map_err(failed)
 }
 
@@ -46,7 +40,7 @@ pub fn remove(
 }
 
 /// All of them, in the order in which they were given.
-pub fn all(connection: &Connection) -> Result<Vec<StoredSend>, StoreError> {
+pub fn all(connection: &Connection) -> Result<Vec<UnsentMessage>, StoreError> {
     let mut all = connection
         .prepare("SELECT frame FROM sends ORDER BY place")
         .map_err(failed)?;
@@ -55,7 +49,7 @@ pub fn all(connection: &Connection) -> Result<Vec<StoredSend>, StoreError> {
         .query_map([], |row| row.get::<_, Vec<u8>>(0))
         .map_err(failed)?
     {
-        match frames::send(&frame.map_err(failed)?) {
+        match UnsentMessage::decode(&frame.map_err(failed)?) {
             Ok(send) => sends.push(send),
             // It must not keep the others from being sent.
             Err(error) => tracing::warn!(%error, "a message on this device is not sent again"),

@@ -23,6 +23,7 @@ mod limits;
 mod listing;
 mod memberships;
 mod mentions;
+mod message_options;
 mod metrics;
 mod names;
 mod nodes;

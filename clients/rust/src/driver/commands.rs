@@ -6,7 +6,7 @@ use throng_planted::planted;
 use throng_protocol::ids::{ClientMessageId, GroupId, MessageId, Position, UserId};
 use throng_protocol::message::{self, Asked, Mute, UNSENT};
 use throng_protocol::session::client::{
-    Answer, CommandError, Draft, OpId, RequestError as MachineError, SubscribeFrom, SubscribedAt,
+    Answer, CommandError, OpId, RequestError as MachineError, SubscribeFrom, SubscribedAt,
 };
 use tokio::sync::oneshot;
 
@@ -15,6 +15,7 @@ use crate::client::{Ack, PendingSend};
 use crate::error::{ConnectError, RequestError};
 use crate::store::{LocalStore, StoreError, StoredSend};
 use crate::subscription::{From, Reader, Subscription};
+use crate::unsent::UnsentMessage;
 use throng_protocol::code::Class;
 
 impl Driver {
@@ -25,28 +26,16 @@ impl Driver {
             self.saved.insert((place.group, place.channel), place.position);
         }
         let mut pending = Vec::new();
-        for send in stored.sends {
+        for message in self.config.store.load_unsent()? {
             let (reply, answer) = oneshot::channel();
-            let (group, channel, id) = (send.group, send.channel, send.client_message_id);
-            let taken = self.machine.send_since(
-                0,
-                group.clone(),
-                channel.clone(),
-                id,
-                send.draft.clone(),
-                send.first_attempt_ms,
-            );
-            let waiting = Reply::Send {
-                key: (group.clone(), channel.clone()),
-                id,
-                draft: send.draft.clone(),
-                reply,
-            };
-            self.await_answer(taken, waiting);
+            let send = StoredSend::from(message.clone());
+            let request = message.request.clone();
+            let taken = self.machine.send_request(0, request, message.first_attempt_ms);
+            self.await_answer(taken, Reply::Send { message, reply });
             pending.push(PendingSend {
-                group,
-                channel,
-                client_message_id: id,
+                group: send.group,
+                channel: send.channel,
+                client_message_id: send.client_message_id,
                 draft: send.draft,
                 answer,
             });
@@ -66,12 +55,7 @@ impl Driver {
 
     pub(super) fn handle_command(&mut self, command: Command) {
         match command {
-            Command::Send {
-                key,
-                id,
-                draft,
-                reply,
-            } => self.handle_send(key, id, draft, reply),
+            Command::Send { message, reply } => self.handle_send(message, reply),
             Command::Ask { asked, reply } => self.handle_ask(asked, reply),
             Command::Internal { asked, reply } => {
                 let taken = self.machine.ask(self.now_ms(), asked);
@@ -95,39 +79,23 @@ impl Driver {
         }
     }
 
-    fn handle_send(&mut self, key: Key, id: ClientMessageId, draft: Draft, reply: Answered<Ack>) {
-        if let Err(error) = draft.check() {
-            // Not even the local store has to take it.
+    fn handle_send(&mut self, message: UnsentMessage, reply: Answered<Ack>) {
+        if let Err(error) = message.request.check() {
+            // An invalid message never reaches the local store.
             let _ = reply.send(Err(error.into()));
             return;
         }
-        let (group, channel) = key.clone();
-        let send = StoredSend {
-            group: group.clone(),
-            channel: channel.clone(),
-            client_message_id: id,
-            first_attempt_ms: None,
-            draft: draft.clone(),
-        };
-        if let Err(error) = self.config.store.save_send(&send) {
+        if let Err(error) = self.config.store.save_unsent(&message) {
             let text = format!("the local store does not take the message: {error}");
             let _ = reply.send(Err(RequestError::local(Class::Retryable, text)));
             return;
         }
         let now_ms = self.now_ms();
-        let taken = self.machine.send(now_ms, group, channel, id, draft.clone());
+        let taken = self.machine.send_request(now_ms, message.request.clone(), None);
         if taken.is_err() {
-            self.forget_send(&key, id);
+            self.forget_send(&message);
         }
-        self.await_answer(
-            taken,
-            Reply::Send {
-                key,
-                id,
-                draft,
-                reply,
-            },
-        );
+        self.await_answer(taken, Reply::Send { message, reply });
     }
 
     fn handle_ask(&mut self, asked: Asked, reply: Answered<Answer>) {
@@ -241,10 +209,10 @@ impl Driver {
         let Some(reply) = self.replies.remove(&op) else {
             return;
         };
-        if let Reply::Send { key, id, .. } = &reply {
+        if let Reply::Send { message, .. } = &reply {
             // A send that is only given up by this process is tried again by the next.
             if !matches!(outcome, Err(MachineError::Closed(_))) {
-                self.forget_send(&key.clone(), *id);
+                self.forget_send(message);
             }
         }
         match &outcome {
@@ -257,8 +225,8 @@ impl Driver {
         match (reply, outcome) {
             (Reply::Report { key, read }, outcome) => self.reported(&key, read, outcome),
             (reply, Err(error)) => self.fail(reply, error.into()),
-            (Reply::Send { id, reply, .. }, Ok(Answer::Sent(ack))) => {
-                let _ = reply.send(Ok(acked(&ack, id)));
+            (Reply::Send { message, reply }, Ok(Answer::Sent(ack))) => {
+                let _ = reply.send(Ok(acked(&ack, message.id())));
             }
             (Reply::Ask(reply) | Reply::Internal(reply), Ok(answer)) => {
                 let _ = reply.send(Ok(answer));
@@ -288,21 +256,16 @@ impl Driver {
     }
 
     pub(super) fn save_attempt(&mut self, op: OpId, first_attempt_ms: u64) {
-        if let Some(Reply::Send { key, id, draft, .. }) = self.replies.get(&op) {
-            let send = StoredSend {
-                group: key.0.clone(),
-                channel: key.1.clone(),
-                client_message_id: *id,
-                first_attempt_ms: Some(first_attempt_ms),
-                draft: draft.clone(),
-            };
-            if let Err(error) = self.config.store.save_send(&send) {
+        if let Some(Reply::Send { message, .. }) = self.replies.get_mut(&op) {
+            message.first_attempt_ms = Some(first_attempt_ms);
+            if let Err(error) = self.config.store.save_unsent(message) {
                 tracing::warn!(%error, "the local store does not keep a send's first attempt");
             }
         }
     }
 
-    fn forget_send(&self, (group, channel): &Key, id: ClientMessageId) {
+    fn forget_send(&self, message: &UnsentMessage) {
+        let (group, channel, id) = (message.group(), message.channel(), message.id());
         if let Err(error) = self.config.store.remove_send(group, channel, id) {
             tracing::warn!(%error, "the local store does not forget a send; it will be repeated");
         }

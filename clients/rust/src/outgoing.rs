@@ -1,0 +1,184 @@
+//! The message builder, and the one send path that all send methods use.
+//!
+//! [`Draft`] and [`Qualities`](crate::Qualities) are frozen: programs construct them field by field. A new option is
+//! a private field and a method of [`OutgoingMessage`], and a field of the `Send` frame. From `into_unsent` on, the
+//! driver and the local store handle that frame as a whole.
+
+use bytes::Bytes;
+use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId, Position, RoleId, UserGroupId, UserId};
+use throng_protocol::model::Mentions;
+use throng_protocol::session::client::Draft;
+use tokio::sync::oneshot;
+
+use crate::client::{Ack, Client, new_id};
+use crate::driver::Command;
+use crate::error::SendError;
+use crate::unsent::UnsentMessage;
+
+/// A message and its options, for [`Client::send_message`].
+///
+/// Limits are checked when the message is sent. Methods that take a list add to it; the others replace the previous
+/// value.
+///
+/// ```
+/// use throng_client::{OutgoingMessage, UserId};
+///
+/// let message = OutgoingMessage::new("**Ready**, @bob?")
+///     .content_type("text/markdown")
+///     .mention_users([UserId::new("bob")?]);
+/// # Ok::<(), throng_client::NameError>(())
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "pass the message to `Client::send_message`"]
+pub struct OutgoingMessage {
+    id: Option<ClientMessageId>,
+    /// The body, and the options that were released as part of [`Draft`].
+    draft: Draft,
+}
+
+impl OutgoingMessage {
+    /// Creates a message without options. The body is opaque to throng.
+    pub fn new(body: impl Into<Bytes>) -> Self {
+        Draft::from(body.into()).into()
+    }
+
+    /// Sets the idempotency key; by default each send generates one. Sending the same message again under the same
+    /// key returns the original ack.
+    pub fn id(mut self, id: ClientMessageId) -> Self {
+        self.id = Some(id);
+        self
+    }
+
+    /// Labels the body with an application-defined content type of at most 64 bytes.
+    pub fn content_type(self, content_type: impl Into<String>) -> Self {
+        self.with(|draft| draft.of_type(content_type))
+    }
+
+    /// Quotes a message of the same channel.
+    pub fn quote(self, original: Position) -> Self {
+        self.with(|draft| draft.quoting(original))
+    }
+
+    /// Quotes a message of another channel of the group.
+    pub fn quote_in(self, channel: ChannelId, original: Position) -> Self {
+        self.with(|draft| draft.quoting_in(channel, original))
+    }
+
+    /// Mentions users. A message mentions at most 100 users, roles and user groups in total.
+    pub fn mention_users(self, users: impl IntoIterator<Item = UserId>) -> Self {
+        self.with_mentions(|mentions| mentions.users.extend(users))
+    }
+
+    /// Mentions the holders of roles. Requires the permission `mention_all`.
+    pub fn mention_roles(self, roles: impl IntoIterator<Item = RoleId>) -> Self {
+        self.with_mentions(|mentions| mentions.roles.extend(roles))
+    }
+
+    /// Mentions the members of user groups. Requires the permission `mention_all`.
+    pub fn mention_user_groups(self, user_groups: impl IntoIterator<Item = UserGroupId>) -> Self {
+        self.with_mentions(|mentions| mentions.user_groups.extend(user_groups))
+    }
+
+    /// Mentions every member (@all). Requires the permission `mention_all`.
+    pub fn mention_all(self) -> Self {
+        self.with_mentions(|mentions| mentions.all = true)
+    }
+
+    /// Makes this a targeted message, which only its sender and these users can read: at most 300. It may mention
+    /// individual users only. A message without targets is visible to the whole channel.
+    pub fn targets(self, users: impl IntoIterator<Item = UserId>) -> Self {
+        let present = self
+            .draft
+            .qualities
+            .iter()
+            .flat_map(|qualities| &qualities.targets);
+        let targets = present.cloned().chain(users).collect();
+        self.with(|draft| draft.only_for(targets))
+    }
+
+    /// Excludes the message from unread counts.
+    pub fn uncounted(self) -> Self {
+        self.with(Draft::uncounted)
+    }
+
+    /// Gives the message low priority: under overload it is refused before others, and then retried. Suits
+    /// high-volume messages such as likes.
+    pub fn low_priority(self) -> Self {
+        self.with(Draft::of_low_priority)
+    }
+
+    /// Adds a key to the message's key-value extensions (`expansion`): at most 20 when sending.
+    pub fn expansion(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.draft.expansion.push((key.into(), value.into()));
+        self
+    }
+
+    fn with(mut self, set: impl FnOnce(Draft) -> Draft) -> Self {
+        self.draft = set(self.draft);
+        self
+    }
+
+    fn with_mentions(self, add: impl FnOnce(&mut Mentions)) -> Self {
+        let qualities = self.draft.qualities.as_ref();
+        let mut mentions = qualities.map(|of| of.mentions.clone()).unwrap_or_default();
+        add(&mut mentions);
+        self.with(|draft| draft.mentioning(mentions))
+    }
+
+    fn into_unsent(self, group: &GroupId, channel: &ChannelId) -> UnsentMessage {
+        // Exhaustive, so that a new option cannot be left out of the frame.
+        let Self { id, draft } = self;
+        let key = (group.clone(), channel.clone());
+        UnsentMessage {
+            request: draft.into_request(key, id.unwrap_or_else(new_id)),
+            first_attempt_ms: None,
+        }
+    }
+}
+
+impl From<Draft> for OutgoingMessage {
+    fn from(draft: Draft) -> Self {
+        Self { id: None, draft }
+    }
+}
+
+impl Client {
+    /// Sends a message with options, and waits until a quorum of replicas has it on disk.
+    ///
+    /// Messages of one channel are stored in call order, even across tasks; a call starts when its future is first
+    /// polled. Dropping the future does not cancel the send.
+    pub async fn send_message(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        message: OutgoingMessage,
+    ) -> Result<Ack, SendError> {
+        let (reply, answer) = oneshot::channel();
+        let message = message.into_unsent(group, channel);
+        self.command(Command::Send { message, reply }, answer).await
+    }
+
+    /// Sends a body or a [`Draft`] under a new idempotency key. Shorthand for [`Self::send_message`].
+    pub async fn send(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        message: impl Into<Draft>,
+    ) -> Result<Ack, SendError> {
+        let message = OutgoingMessage::from(message.into());
+        self.send_message(group, channel, message).await
+    }
+
+    /// Sends a body or a [`Draft`] under the given idempotency key. Shorthand for [`Self::send_message`] with
+    /// [`OutgoingMessage::id`].
+    pub async fn send_with_id(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        client_message_id: ClientMessageId,
+        message: impl Into<Draft>,
+    ) -> Result<Ack, SendError> {
+        let message = OutgoingMessage::from(message.into()).id(client_message_id);
+        self.send_message(group, channel, message).await
+    }
+}

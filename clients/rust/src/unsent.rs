@@ -1,0 +1,144 @@
+//! An unacknowledged message, as the driver holds it and a local store persists it.
+
+use bytes::{Bytes, BytesMut};
+use throng_protocol::frame;
+use throng_protocol::ids::{ChannelId, ClientMessageId, GroupId};
+use throng_protocol::message::{self, Message};
+use throng_protocol::session::client::Draft;
+
+use crate::store::{StoreError, StoredSend};
+
+/// The request id of a stored frame. Any valid id would do: each attempt gets its own.
+const STORED_REQUEST: u64 = 1;
+
+/// An unacknowledged message with all its options, for [`LocalStore::save_unsent`](crate::LocalStore::save_unsent).
+///
+/// Group, channel and idempotency key identify it. A store that persists the bytes of [`Self::encode`] needs no change
+/// when messages gain an option.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnsentMessage {
+    pub(crate) request: message::Send,
+    pub(crate) first_attempt_ms: Option<u64>,
+}
+
+impl UnsentMessage {
+    /// The destination group.
+    pub fn group(&self) -> &GroupId {
+        &self.request.group
+    }
+
+    /// The destination channel.
+    pub fn channel(&self) -> &ChannelId {
+        &self.request.channel
+    }
+
+    /// The idempotency key.
+    pub fn id(&self) -> ClientMessageId {
+        self.request.client_message_id
+    }
+
+    /// The time of the first attempt in Unix milliseconds, by the cluster's clock; `None` before that attempt.
+    pub fn first_attempt_ms(&self) -> Option<u64> {
+        self.first_attempt_ms
+    }
+
+    /// Serializes the message as a `Send` frame of the client protocol, which every later release can decode. Fails if
+    /// the message exceeds a protocol limit.
+    pub fn encode(&self) -> Result<Bytes, StoreError> {
+        self.request.check().map_err(invalid)?;
+        let request = message::Send {
+            request: STORED_REQUEST,
+            first_attempt_ms: self.first_attempt_ms.unwrap_or(0),
+            ..self.request.clone()
+        };
+        Ok(Message::Send(request).encode())
+    }
+
+    /// Deserializes the output of [`Self::encode`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
+        let frame = frame::decode(&mut BytesMut::from(bytes)).map_err(invalid)?;
+        let frame = frame.ok_or_else(|| invalid("the frame is truncated"))?;
+        let mut request = message::Send::decode(&frame).map_err(invalid)?;
+        request.request = message::UNSENT;
+        let first_attempt_ms = std::mem::take(&mut request.first_attempt_ms);
+        Ok(Self {
+            request,
+            first_attempt_ms: (first_attempt_ms > 0).then_some(first_attempt_ms),
+        })
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> StoreError {
+    StoreError(format!("invalid unsent message: {error}"))
+}
+
+impl From<StoredSend> for UnsentMessage {
+    fn from(send: StoredSend) -> Self {
+        let key = (send.group, send.channel);
+        Self {
+            request: send.draft.into_request(key, send.client_message_id),
+            first_attempt_ms: send.first_attempt_ms,
+        }
+    }
+}
+
+impl From<UnsentMessage> for StoredSend {
+    fn from(message: UnsentMessage) -> Self {
+        // Exhaustive on purpose. A new option has no place in a `Draft`, so the default `LocalStore::save_unsent` must
+        // refuse a message that uses it: a retry after a restart would otherwise differ from the first attempt.
+        let message::Send {
+            request: _,
+            group,
+            channel,
+            client_message_id,
+            first_attempt_ms: _,
+            body,
+            qualities,
+            expansion,
+        } = message.request;
+        Self {
+            group,
+            channel,
+            client_message_id,
+            first_attempt_ms: message.first_attempt_ms,
+            draft: Draft {
+                body,
+                qualities,
+                expansion,
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stored(draft: Draft, first_attempt_ms: Option<u64>) -> StoredSend {
+        StoredSend {
+            group: GroupId::new("town").unwrap(),
+            channel: ChannelId::new("hall").unwrap(),
+            client_message_id: ClientMessageId(7),
+            first_attempt_ms,
+            draft,
+        }
+    }
+
+    #[test]
+    fn a_message_survives_encoding_and_a_truncated_one_is_refused() {
+        for first_attempt_ms in [None, Some(99)] {
+            let send = stored(Draft::from("hi").of_type("text").uncounted(), first_attempt_ms);
+            let message = UnsentMessage::from(send.clone());
+            let bytes = message.encode().unwrap();
+            assert_eq!(UnsentMessage::decode(&bytes).as_ref(), Ok(&message));
+            assert_eq!(StoredSend::from(message), send);
+            assert!((0..bytes.len()).all(|end| UnsentMessage::decode(&bytes[..end]).is_err()));
+        }
+    }
+
+    #[test]
+    fn a_message_over_a_limit_is_not_encoded() {
+        let send = stored(Draft::from("hi").of_type("t".repeat(65)), None);
+        assert!(UnsentMessage::from(send).encode().is_err());
+    }
+}
