@@ -6,6 +6,7 @@
 //! except `tests/generated.rs`, which runs the FlatBuffers compiler.
 pub mod arrows;
 pub mod clauses;
+pub mod frozen;
 pub mod homes;
 pub mod length;
 pub mod licences;

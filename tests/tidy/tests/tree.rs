@@ -2,8 +2,8 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, arrows, clauses, homes, length, licences, lock, manifest, manifests, map, metrics, places,
-    planted, purity, source, spec, tree, waits, words,
+    Finding, Tree, arrows, clauses, frozen, homes, length, licences, lock, manifest, manifests, map, metrics,
+    places, planted, purity, source, spec, tree, waits, words,
 };
 
 #[test]
@@ -31,6 +31,11 @@ fn pure_packages_are_pure() {
 #[test]
 fn words_know_no_wire() {
     none(words::findings(&files()));
+}
+
+#[test]
+fn sdk_types_are_frozen_or_can_grow() {
+    none(frozen::findings(&files()).unwrap());
 }
 
 #[test]
