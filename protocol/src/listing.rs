@@ -23,6 +23,10 @@ const LAST: u64 = 1 << 4;
 const GONE: u64 = 1 << 5;
 const CONTENT: u64 = 1 << 6;
 
+/// The flags that every client can read. Frozen: a part has no length, so a client cannot skip one that it does not know. Any other flag
+/// is allowed only for a client that has requested its part (LI-5.10-M18).
+const BASE_FLAGS: u64 = 0x7f;
+
 /// One channel in a user's channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListRow {
@@ -90,7 +94,7 @@ pub fn pack(rows: &[ListRow], now_s: u64) -> Vec<u8> {
             | flag(last.is_some(), LAST)
             | flag(last.is_some_and(|last| last.gone), GONE)
             | flag(content.is_some(), CONTENT);
-        put(&mut out, flags);
+        put_flags(&mut out, flags, BASE_FLAGS);
         put_name(&mut out, before, row.channel.as_str());
         before = row.channel.as_str();
         put(&mut out, u64::from(row.epoch.0));
@@ -131,6 +135,16 @@ fn put_last(out: &mut Vec<u8>, head: Seq, last: &LastMessage, now_s: u64) {
         put_bytes(out, content.content_type.as_bytes());
         put_bytes(out, &content.body);
     }
+}
+
+/// Writes the flags that announce the parts of a row. `readable` has those that the receiver knows.
+fn put_flags(out: &mut Vec<u8>, flags: u64, readable: u64) {
+    assert_eq!(
+        flags & !readable,
+        0,
+        "the client has not requested this part of a row"
+    );
+    put(out, flags);
 }
 
 fn put(out: &mut Vec<u8>, mut number: u64) {
@@ -362,6 +376,12 @@ mod tests {
         fn no_bytes_make_the_reader_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             let _ = unpack(&Bytes::from(bytes), NOW_S);
         }
+    }
+
+    #[test]
+    #[should_panic = "has not requested"]
+    fn a_part_that_was_not_requested_is_not_encoded() {
+        put_flags(&mut Vec::new(), LAST | CONTENT << 1, BASE_FLAGS);
     }
 
     #[test]

@@ -9,6 +9,7 @@ from changes import changes
 from client import LIVE, PATIENCE, connected, make_token
 from framing import encode_frame, encode_message
 from quotes import quotes
+from row_parts import row_parts
 from session_parts import delivered, expect_done, expect_error, founded, message, same, sent, subscribed_to
 from signals import signals
 
@@ -479,6 +480,7 @@ async def run(schema, folder: Path, report) -> None:
             await changes(cluster, case, ann, welcome)
             await quotes(cluster, case, ann, welcome)
             await signals(cluster, case)
+            await row_parts(cluster, case)
             await refused_requests(cluster, case, ann, welcome)
             await refused_connections(cluster, case)
             await case("the first client is unaffected by all of it", ann.ping())

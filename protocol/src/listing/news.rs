@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LastMessage, Reader, RowsError, put, put_last, put_name};
+use super::{LastMessage, Reader, RowsError, put, put_flags, put_last, put_name};
 use crate::ids::{ChannelId, Epoch, Seq, UserNumber};
 use crate::limits::{LIST_ROWS_MAX, NEWS_ITEMS_MAX};
 
@@ -18,6 +18,9 @@ const CONTENT: u64 = 1 << 1;
 const GONE: u64 = 1 << 2;
 /// The channel itself.
 const CHANNEL_GONE: u64 = 1 << 3;
+
+/// The flags that every client can read; frozen like those of list rows (LI-5.10-M18).
+const BASE_FLAGS: u64 = 0x0f;
 
 /// What has come to a channel, or that it is gone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,11 +100,12 @@ pub fn pack_news(rows: &[NewsRow], now_s: u64) -> Vec<u8> {
             }
         }
         let Some(last) = &row.last else {
-            put(&mut out, if row.gone { CHANNEL_GONE } else { 0 });
+            put_flags(&mut out, if row.gone { CHANNEL_GONE } else { 0 }, BASE_FLAGS);
             continue;
         };
         let content = if last.content.is_some() { CONTENT } else { 0 };
-        put(&mut out, LAST | content | if last.gone { GONE } else { 0 });
+        let gone = if last.gone { GONE } else { 0 };
+        put_flags(&mut out, LAST | content | gone, BASE_FLAGS);
         put_last(&mut out, row.head, last, now_s);
     }
     out

@@ -1,0 +1,51 @@
+"""Optional parts of list rows: an edge sends none unrequested, and ignores requests for those it does not know."""
+
+import copy
+
+import listing
+from session_parts import expect_done, founded, message, same
+
+
+async def row_parts(cluster, case):
+    """A member's list of one channel, whose row has a last message with content."""
+    ann = await case.enter(cluster.connect())
+    bob = await case.enter(cluster.connect(1))
+    welcome = await cluster.welcomed(ann, "parts-ann")
+    await cluster.welcomed(bob, "parts-bob")
+    place = {"group": f"parts-{cluster.run}", "channel": "general"}
+    await founded(ann, bob, place)
+    await expect_done(bob, "KeepChannel", change=1, **place)
+    await send(ann, welcome, place, "8001")
+    await case("rows have no unrequested parts", base_parts_only(ann, bob, welcome, place))
+    await case("a request for unknown parts gets a usable list", unknown_parts_are_ignored(bob, place))
+
+
+async def send(ann, welcome, place, key):
+    answer, _ = await ann.retried("Send", **place, **message(welcome, key, b"hello"))
+    same(answer, "Ack")
+
+
+async def read_row(client, place, **fields):
+    """The channel's row. `unpack` reads the base layout only, and fails on any bytes left over."""
+    answer, got = await client.retried("ReadList", **fields)
+    same(answer, "List")
+    [group] = [group for group in got["groups"] if group["group"] == place["group"]]
+    [row] = listing.unpack(bytes.fromhex(group["rows"]), int(got["now_s"]))
+    return row
+
+
+async def base_parts_only(ann, bob, welcome, place):
+    row = await read_row(bob, place, live=True)
+    same((row["flags"], row["body"]), (listing.PINNED | listing.LAST | listing.CONTENT, b"hello"))
+    await send(ann, welcome, place, "8002")
+    _, _, news = await bob.expect(lambda _, name, fields: name == "ListNews" and fields["group"] == place["group"])
+    [row] = listing.unpack_news(bytes.fromhex(news["rows"]), int(news["now_s"]))
+    same((row["channel"], row["body"]), (place["channel"], b"hello"))
+
+
+async def unknown_parts_are_ignored(client, place):
+    """The client has a later schema, whose `ReadList` requests parts in a further field."""
+    plain = await read_row(client, place)
+    client.schema = copy.deepcopy(client.schema)
+    client.schema.tables["ReadList"].append(("later_parts", "ulong"))
+    same(await read_row(client, place, later_parts=str(2**64 - 1)), plain)
