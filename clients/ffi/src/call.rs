@@ -1,6 +1,7 @@
-//! A request that takes its place in the order of calls before anything is awaited.
+//! A request that is enqueued synchronously, which preserves call order.
 //!
-//! Kotlin and Swift may continue a suspending function on any thread of a pool, so two requests could reach the client in either order.
+//! Kotlin and Swift may resume a suspending function on any thread of a pool, so two async requests could reach the
+//! client in either order.
 
 use std::fmt;
 use std::future::ready;
@@ -13,7 +14,7 @@ use crate::client::Session;
 use crate::failure::Failure;
 use crate::requests::{Answer, Request, carry_out};
 
-/// A request that has been queued.
+/// A queued request.
 #[derive(uniffi::Object)]
 pub struct Call {
     /// `None` once it has been awaited.
@@ -41,11 +42,11 @@ impl Call {
 
 #[uniffi::export]
 impl Call {
-    /// Waits for the answer, once. Cancelling the wait does not cancel the request.
+    /// Waits for the response; can be called once. Cancelling the wait does not cancel the request.
     pub async fn answer(&self) -> Result<Answer, Failure> {
         let answer = self.answer.lock().take();
         let twice = || Failure::Wrong {
-            detail: "the answer has been awaited already".to_owned(),
+            detail: "the response has already been awaited".to_owned(),
         };
         answer.ok_or_else(twice)?.await
     }

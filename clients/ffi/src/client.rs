@@ -1,4 +1,4 @@
-//! A session, and the entries of a channel.
+//! The exported client object and its configuration.
 
 use std::fmt;
 use std::path::Path;
@@ -23,29 +23,29 @@ use crate::state::{self, SessionState};
 use crate::types::Place;
 use crate::unsent::Unsent;
 
-/// Where an application gets its tokens.
+/// The application's source of access tokens.
 #[uniffi::export(with_foreign)]
 pub trait Tokens: Send + Sync {
-    /// A token for the user, a new one for each connection. Called on a thread that may wait.
+    /// Returns a fresh token for the user. Called for each connection, on a thread that may block.
     fn token(&self) -> Result<String, NoToken>;
 }
 
-/// How a client reaches its cluster, and as whom.
+/// The configuration of a client.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Config {
-    /// All edges, `HOST:PORT`.
+    /// The addresses of all edges, as `HOST:PORT`.
     pub edges: Vec<String>,
-    /// The file of the CA that signed the edges' certificates.
+    /// The path of the CA certificate that signed the edges' certificates.
     pub ca: String,
-    /// The name on the edges' certificates, if it is none of `edges`.
+    /// The name in the edges' certificates, if it differs from the hosts in `edges`.
     pub server_name: Option<String>,
-    /// This installation.
+    /// Identifies this installation.
     pub device: String,
-    /// The file in which the client keeps what outlives the process, and its user. Without it nothing does.
+    /// The path of the local store, a SQLite file. Without it, nothing is persisted.
     pub store: Option<String>,
-    /// Who the tokens are for; needed for `store`.
+    /// The user that the tokens authenticate; required with `store`.
     pub user: Option<String>,
-    /// For how many seconds a message in the store is tried, also without a network; two minutes if not given.
+    /// How many seconds a stored message is retried, including time offline; two minutes by default.
     pub sends_wait_s: Option<u64>,
 }
 
@@ -56,19 +56,19 @@ const REQUESTS_MAX: usize = 10_000;
 /// A year: the clock of a process is not reckoned further.
 const SENDS_WAIT_S_MAX: u64 = 365 * 24 * 3_600;
 
-/// Where a subscription begins.
+/// The starting point of a subscription.
 #[derive(Debug, Clone, Copy, uniffi::Enum)]
 pub enum Start {
-    /// With what comes from now on.
+    /// New entries only.
     Head,
-    /// With the first entry.
+    /// The beginning of the log.
     First,
-    /// After a place held from earlier.
+    /// After a previously saved position.
     After {
-        /// The place.
+        /// The last position that is not delivered.
         place: Place,
     },
-    /// After what the application has taken in an earlier run, if there is a store.
+    /// After the position that an earlier run has consumed, if there is a store.
     Stored,
 }
 
@@ -101,7 +101,7 @@ impl fmt::Debug for Client {
 
 #[uniffi::export]
 impl Client {
-    /// Begins to connect, and does not wait for it.
+    /// Starts connecting and returns immediately.
     #[uniffi::constructor]
     pub fn start(config: Config, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
         let trust = Trust::ca_file(Path::new(&config.ca))?;
@@ -111,7 +111,7 @@ impl Client {
             let asked = tokio::task::spawn_blocking(move || match lent.upgrade() {
                 Some(tokens) => tokens.token(),
                 None => Err(NoToken::Because {
-                    detail: "the application has let go of the client".to_owned(),
+                    detail: "the application has released the client".to_owned(),
                 }),
             });
             async move {
@@ -133,7 +133,7 @@ impl Client {
                 })
             })?,
             (Some(_), None) => {
-                let detail = "a store needs the name of its user".to_owned();
+                let detail = "`store` requires `user`".to_owned();
                 return Err(Failure::Wrong { detail });
             }
             (None, _) => return Self::start_with(defaults, config.server_name, tokens),
@@ -141,22 +141,22 @@ impl Client {
         Self::start_with(ClientConfig { store, ..defaults }, config.server_name, tokens)
     }
 
-    /// Waits until the session is open; fails if it never will be.
+    /// Waits until the session is open. Fails if the client is closed.
     pub async fn opened(&self) -> Result<(), Failure> {
         Ok(self.session.client.opened().await?)
     }
 
-    /// Has something done or read, and waits for the answer. Whoever stops waiting takes nothing back.
+    /// Sends a request and waits for the response. Cancelling the wait does not cancel the request.
     pub async fn request(&self, request: Request) -> Result<Answer, Failure> {
         carry_out(&self.session.client, request).await
     }
 
-    /// The same in two steps: the request is queued behind all earlier ones when this returns. It does not block.
+    /// Enqueues a request behind all earlier ones, without blocking. Await the response on the returned call.
     pub fn begin(&self, request: Request) -> Call {
         Call::begin(Arc::clone(&self.session), request)
     }
 
-    /// Begins to receive a channel.
+    /// Subscribes to a channel.
     pub async fn subscribe(&self, group: String, channel: String, start: Start) -> Result<Entries, Failure> {
         let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
         let from = match start {
@@ -169,7 +169,7 @@ impl Client {
         Ok(Entries::new(subscription, Arc::clone(&self.session)))
     }
 
-    /// Opens a channel for a screen. What the store has of it is there at once.
+    /// Opens a live view of a channel. Entries in the local store are available immediately.
     pub fn chat(&self, group: String, channel: String) -> Result<Chat, Failure> {
         let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
         let _inside = runtime()?.enter();
@@ -177,12 +177,12 @@ impl Client {
         Ok(Chat::new(chat, Arc::clone(&self.session)))
     }
 
-    /// The list of all channels, for one reader. What is known of it is there at once.
+    /// Opens a view of the channel list for one reader. The last known list is available immediately.
     pub fn channels(&self) -> Channels {
         Channels::new(Arc::clone(&self.session), Arc::clone(&self.list))
     }
 
-    /// Takes note that the user has read a channel up to a place; all devices learn of it. Returns at once.
+    /// Records the read position of a channel for all devices. Returns immediately.
     pub fn has_read(&self, group: String, channel: String, place: Place) -> Result<(), Failure> {
         let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
         let listed = self.list.lock().get(&group, &channel).map(|row| row.read);
@@ -197,39 +197,39 @@ impl Client {
         Ok(())
     }
 
-    /// The application has done with a channel up to a place; the next run goes on from there.
+    /// Marks a channel as processed up to a position, where the next run resumes.
     pub fn has_done(&self, group: String, channel: String, place: Place) -> Result<(), Failure> {
         let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
         Ok(self.session.client.has_done(&group, &channel, place.into())?)
     }
 
-    /// Messages that an earlier run has left; the first call gets them all.
+    /// Takes the unacknowledged messages of an earlier run. The first call returns all of them.
     pub fn unsent(&self) -> Vec<Arc<Unsent>> {
         let restored = self.session.client.take_restored().into_iter();
         restored.map(|pending| Arc::new(pending.into())).collect()
     }
 
-    /// How the session stands, once that is something else than `last`.
+    /// Returns the connection state as soon as it differs from `last`.
     pub async fn state(&self, last: Option<SessionState>) -> SessionState {
         state::after(&self.session.client, last.as_ref()).await
     }
 
-    /// Tells the edge that the application goes to the background, and sends nothing from then on.
+    /// Suspends the client when the app moves to the background: notifies the edge and then sends nothing.
     pub async fn background(&self) {
         self.session.client.background().await;
     }
 
-    /// Connects at once: the application is on the screen again, or a push has woken it.
+    /// Reconnects immediately, when the app is visible again or woken by a push.
     pub async fn foreground(&self) -> Result<(), Failure> {
         Ok(self.session.client.foreground().await?)
     }
 
-    /// Takes another network at once, when the system says that there is one.
+    /// Migrates the connection. Call it when the operating system reports a network change.
     pub async fn network_changed(&self) -> Result<(), Failure> {
         Ok(self.session.client.rebind().await?)
     }
 
-    /// Ends the session, and tells the edge.
+    /// Closes the session and notifies the edge.
     pub async fn disconnect(&self) {
         self.session.client.close().await;
     }

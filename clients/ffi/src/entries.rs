@@ -1,4 +1,4 @@
-//! What comes to a subscriber, also to one that stops waiting at any moment.
+//! A subscription that loses no event when a foreign caller cancels its wait.
 
 use std::sync::Arc;
 
@@ -8,16 +8,16 @@ use tokio::sync::{Mutex, watch};
 use crate::client::Session;
 use crate::types::{Event, Place};
 
-/// An event, with its number in its stream.
+/// An event and its ordinal in the stream.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Next {
-    /// From 1.
+    /// The ordinal, starting at 1.
     pub number: u64,
-    /// What has come.
+    /// The entry or gap.
     pub event: Event,
 }
 
-/// A channel's entries: in order, without a gap, each once. Letting go of it ends the subscription.
+/// A channel's entries: in order, without gaps and exactly once. Releasing the object unsubscribes.
 #[derive(Debug, uniffi::Object)]
 pub struct Entries {
     start: Place,
@@ -70,13 +70,13 @@ impl Entries {
 
 #[uniffi::export]
 impl Entries {
-    /// Every entry after this place comes.
+    /// The position after which every entry is delivered.
     pub fn start(&self) -> Place {
         self.start
     }
 
-    /// What comes after the event with the number `received`, 0 at first; nothing when the subscription has ended. Whoever asks has done with
-    /// that event, and whoever stops waiting misses nothing.
+    /// Returns the event after number `received` (0 at first), or nothing once the subscription has ended. The call
+    /// confirms event `received` as processed. Cancel-safe.
     pub async fn next(&self, received: u64) -> Option<Next> {
         let mut closed = self.closed.subscribe();
         tokio::select! {
@@ -86,7 +86,7 @@ impl Entries {
         }
     }
 
-    /// The application has done with the event of this number, and does not ask for the next one.
+    /// Confirms an event as processed without requesting the next one.
     pub fn done(&self, number: u64) {
         // Whoever asks for the next one says the same.
         if let Ok(taking) = self.taking.try_lock()
@@ -97,14 +97,14 @@ impl Entries {
         }
     }
 
-    /// Why the cluster has ended the subscription, once nothing comes any more.
+    /// The reason why the cluster ended the subscription, once the stream has ended.
     pub async fn ended(&self) -> Option<String> {
         let taking = self.taking.lock().await;
         let ended = taking.subscription.as_ref()?.ended()?;
         Some(ended.text.clone())
     }
 
-    /// Ends the subscription, also for whoever waits.
+    /// Unsubscribes, and wakes any pending `next`.
     pub async fn end(&self) {
         self.closed.send_replace(true);
         self.taking.lock().await.subscription = None;

@@ -1,45 +1,45 @@
-//! How things fail.
+//! Error types.
 
 use throng_client::{CloseReason, Code, ConnectError, NameError, RequestError, StoreError};
 
-/// Why something was not done.
+/// The error of every exported operation.
 #[derive(Debug, thiserror::Error, uniffi::Error)]
 pub enum Failure {
-    /// A request failed, after all retries.
+    /// A request has failed, after all retries.
     #[error("{detail}")]
     Refused {
-        /// The protocol's name of the reason, if it has one.
+        /// The name of the protocol error code, if there is one.
         code: Option<String>,
-        /// Whether the same may succeed later.
+        /// Whether a retry may succeed later.
         is_temporary: bool,
-        /// Whether it may have been done all the same.
+        /// Whether the request may have taken effect anyway.
         outcome_unknown: bool,
-        /// What happened, for people.
+        /// A human-readable description.
         detail: String,
     },
-    /// The session is over: it was refused, or closed.
+    /// The session was refused or is closed.
     #[error("{detail}")]
     Closed {
-        /// The protocol's name of the reason, if it has one.
+        /// The name of the protocol error code, if there is one.
         code: Option<String>,
-        /// What happened, for people.
+        /// A human-readable description.
         detail: String,
     },
-    /// The application asks for something that cannot be.
+    /// An invalid argument or configuration, or a local failure.
     #[error("{detail}")]
     Wrong {
-        /// What is wrong.
+        /// A human-readable description.
         detail: String,
     },
 }
 
-/// No token could be had; the client tries again.
+/// The token source has failed; the client retries.
 #[derive(Debug, thiserror::Error, uniffi::Error)]
 pub enum NoToken {
-    /// Why, for people.
+    /// The reason for the failure.
     #[error("{detail}")]
     Because {
-        /// What happened.
+        /// A human-readable description.
         detail: String,
     },
 }

@@ -1,7 +1,7 @@
-//! The state that belongs to one process, and `fork`.
+//! Per-process state and `fork` safety.
 //!
-//! A child inherits memory and no threads. So it gets a runtime of its own and leaves the parent's alone. The layer of a language that forks
-//! calls [`pause_for_fork`] first, and in the child neither uses nor frees the objects of the parent.
+//! A child inherits memory but no threads, so it gets its own runtime and never touches the parent's. A language layer
+//! calls [`pause_for_fork`] before forking, and neither uses nor frees the parent's objects in the child.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -83,7 +83,7 @@ impl Process {
     }
 }
 
-/// The library's threads stand still.
+/// A guard during which the library's threads are paused.
 #[derive(Debug, uniffi::Object)]
 pub struct Paused {
     resume: SyncSender<()>,
@@ -91,14 +91,15 @@ pub struct Paused {
 
 #[uniffi::export]
 impl Paused {
-    /// Lets them continue. For the parent only.
+    /// Resumes the threads. Call it in the parent only.
     pub fn resume(&self) {
         // The receiver is gone if there was nothing to pause.
         let _ = self.resume.try_send(());
     }
 }
 
-/// Stops the library's threads where they hold no process-wide lock, such as those of SQLite: in the child nobody would release it.
+/// Pauses the library's threads at a point where they hold no process-wide lock, such as SQLite's, which the child
+/// could never release.
 #[uniffi::export]
 pub fn pause_for_fork() -> Paused {
     let process = Process::current();

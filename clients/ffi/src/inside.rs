@@ -1,4 +1,4 @@
-//! Where sessions run.
+//! The tokio runtime that runs all sessions of a process.
 
 use std::future::{Future, pending};
 
@@ -15,7 +15,7 @@ pub fn runtime() -> Result<&'static Handle, Failure> {
         .runtime
         .get_or_init(|| begin().map_err(|error| error.to_string()));
     begun.as_ref().map_err(|error| Failure::Wrong {
-        detail: format!("no thread can be started: {error}"),
+        detail: format!("cannot start the runtime thread: {error}"),
     })
 }
 

@@ -1,7 +1,7 @@
-//! The SDK for other languages, by UniFFI. Each has a layer of its own over this, in its own manner: applications use that one.
+//! UniFFI bindings of the Rust SDK. Applications use the idiomatic Kotlin, Python or Swift layer on top of them.
 //!
-//! Everything that is asked of a cluster goes through [`Client::request`]: a function for each request would be code for each in every
-//! application. The crate refuses to know anything of a session: all it does is [`throng_client`]'s.
+//! Requests share one entry point, [`Client::request`], because each exported function adds generated code to every
+//! application. The crate has no session logic: it delegates to [`throng_client`].
 
 mod call;
 mod client;

@@ -1,4 +1,4 @@
-//! What can be asked of a cluster.
+//! The request and response types, and their dispatch to the Rust SDK.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,48 +8,48 @@ use throng_client::{ChannelId, Client, ClientMessageId, Direction, GroupId, Outg
 use crate::failure::Failure;
 use crate::types::{Ack, Page, Place, Unread};
 
-/// Something to be done or read.
+/// A request to the cluster.
 #[expect(
     missing_docs,
     reason = "the fields are what their names say, and each request says what it does with them"
 )]
 #[derive(Debug, Clone, uniffi::Enum)]
 pub enum Request {
-    /// Makes a group; succeeds again for whoever made it.
+    /// Creates a group. Idempotent for the creator.
     CreateGroup { group: String },
-    /// Makes a channel of a group.
+    /// Creates a channel in a group.
     CreateChannel { group: String, channel: String },
-    /// Becomes a member of a group.
+    /// Joins a group.
     Join { group: String },
-    /// Is a member no more.
+    /// Leaves a group.
     Leave { group: String },
-    /// Sends a message; under the same id it is stored once.
+    /// Sends a message. `id` is the idempotency key.
     Send {
         group: String,
         channel: String,
         body: Vec<u8>,
         id: Option<u64>,
     },
-    /// Gives a message another body.
+    /// Edits a message's body.
     Modify {
         group: String,
         channel: String,
         target: Place,
         body: Vec<u8>,
     },
-    /// Takes a message back.
+    /// Recalls a message.
     Recall {
         group: String,
         channel: String,
         target: Place,
     },
-    /// Takes somebody else's message away, for all.
+    /// Deletes another member's message for everyone.
     Delete {
         group: String,
         channel: String,
         target: Place,
     },
-    /// Sets and removes keys of a message.
+    /// Sets and removes key-value extensions of a message.
     Expand {
         group: String,
         channel: String,
@@ -57,7 +57,7 @@ pub enum Request {
         set: HashMap<String, String>,
         remove: Vec<String>,
     },
-    /// Reads entries next to one, which is not among them; before 0 are the last ones.
+    /// Reads a page before or after `anchor` (exclusive). Before 0 returns the newest entries.
     History {
         group: String,
         channel: String,
@@ -65,29 +65,29 @@ pub enum Request {
         after: bool,
         limit: u32,
     },
-    /// Lists the groups that the user is in, after a name.
+    /// Lists the user's groups, starting after the given name.
     Groups { after: Option<String> },
-    /// Lists the channels of a group that the user is in, after a name.
+    /// Lists the channels of a group that the user can access, starting after the given name.
     Channels { group: String, after: Option<String> },
-    /// Counts what the user has not read in channels of a group, after a name.
+    /// Reads a group's unread counts by channel, starting after the given name.
     Unread { group: String, after: Option<String> },
-    /// Puts a channel before others in the list, or takes that back.
+    /// Pins a channel to the top of the list, or unpins it.
     Pin {
         group: String,
         channel: String,
         pinned: bool,
     },
-    /// Keeps what the user has begun to write, for all devices; nothing for no draft.
+    /// Saves a draft for all devices; an empty body deletes it.
     KeepDraft {
         group: String,
         channel: String,
         body: Vec<u8>,
     },
-    /// Reads what the user has begun to write.
+    /// Reads the saved draft.
     ReadDraft { group: String, channel: String },
-    /// Takes a user out of a group.
+    /// Removes a user from a group.
     Kick { group: String, user: String },
-    /// Lets a user write nothing for so many seconds; 0 ends it.
+    /// Mutes a user for a number of seconds; 0 unmutes.
     Mute {
         group: String,
         user: String,
@@ -95,21 +95,21 @@ pub enum Request {
     },
 }
 
-/// What came of it.
+/// The response to a request.
 #[expect(missing_docs, reason = "each answer says what is in it")]
 #[derive(Debug, Clone, uniffi::Enum)]
 pub enum Answer {
-    /// It is done.
+    /// Success, without a result.
     Done,
-    /// The message, or the change, is stored.
+    /// The ack of a message or a change.
     Stored { ack: Ack },
-    /// Entries.
+    /// A page of history.
     Read { page: Page },
-    /// What the user has begun to write; nothing for no draft.
+    /// The saved draft; empty if there is none.
     Draft { body: Vec<u8> },
-    /// Names, ascending, and whether there are more.
+    /// A page of names in ascending order, and whether another page follows.
     Names { names: Vec<String>, more: bool },
-    /// Counts, by the names of channels, and whether there are more.
+    /// A page of unread counts by channel, and whether another page follows.
     Counts { channels: Vec<Unread>, more: bool },
 }
 
@@ -236,7 +236,7 @@ async fn changed(client: &Client, request: Request) -> Outcome {
         }
         _ => {
             return Err(Failure::Wrong {
-                detail: "it is not asked of a channel".to_owned(),
+                detail: "not a channel request".to_owned(),
             });
         }
     };

@@ -1,4 +1,4 @@
-//! What an application shows: a channel, and the list of all channels. Both are there before the network.
+//! Live views for user interfaces: one channel, and the channel list. Both work offline from the local store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,24 +15,24 @@ use crate::types::{Entry, Place};
 /// Between two attempts to read the list when it cannot be read for the moment.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// What a screen shows of a channel, one below the other.
+/// A row of a channel view.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum Row {
-    /// A message, as it is now.
+    /// A message in its current state.
     Message {
         /// The message.
         entry: Entry,
     },
-    /// There may be messages here: [`Chat::load`] brings them.
+    /// A gap that may contain messages; [`Chat::load`] fills it.
     NotLoaded {
-        /// The entry before them; 0 for none.
+        /// The sequence number before the gap; 0 at the start of the log.
         after: u64,
-        /// The entry after them.
+        /// The sequence number after the gap.
         before: u64,
     },
 }
 
-/// A channel on a screen.
+/// A live view of a channel.
 #[derive(Debug, uniffi::Object)]
 pub struct Chat {
     /// Nothing once it is closed.
@@ -40,12 +40,12 @@ pub struct Chat {
     _session: Arc<Session>,
 }
 
-/// What a screen shows, with the number of this state.
+/// A snapshot of a channel view.
 #[derive(Debug, Clone, uniffi::Record)]
 pub struct Shown {
-    /// Grows with each change.
+    /// Grows with every update.
     pub version: u64,
-    /// One below the other.
+    /// The rows, oldest first.
     pub rows: Vec<Row>,
 }
 
@@ -71,7 +71,7 @@ fn closed() -> Failure {
 
 #[uniffi::export]
 impl Chat {
-    /// What there is to be shown now. Fails once it is closed.
+    /// Returns the current snapshot. Fails once the view is closed.
     pub fn shown(&self) -> Result<Shown, Failure> {
         let chat = self.chat()?;
         let version = chat.version();
@@ -91,7 +91,7 @@ impl Chat {
         Ok(Shown { version, rows })
     }
 
-    /// Waits until there is something else to be shown than in a state. Fails when nothing comes any more.
+    /// Waits until the view differs from the snapshot `version`. An error is final.
     pub async fn changed(&self, version: u64) -> Result<(), Failure> {
         let (chat, mut open) = (self.chat()?, self.chat.subscribe());
         tokio::select! {
@@ -101,7 +101,7 @@ impl Chat {
         }
     }
 
-    /// Loads what lies next to an entry.
+    /// Loads a page before or after `anchor`.
     pub async fn load(&self, anchor: u64, after: bool) -> Result<(), Failure> {
         let direction = if after {
             Direction::After
@@ -111,56 +111,56 @@ impl Chat {
         Ok(self.chat()?.load(Seq(anchor), direction).await?)
     }
 
-    /// Hides a message from this user, on all devices and for good.
+    /// Hides a message from this user on all devices. This cannot be undone.
     pub async fn hide(&self, target: Place) -> Result<(), Failure> {
         let (epoch, seqs) = (Epoch(target.epoch), vec![Seq(target.seq)]);
         Ok(self.chat()?.hide(epoch, seqs).await?)
     }
 
-    /// Whether it was taken off the screen.
+    /// Whether the view is closed.
     pub fn is_closed(&self) -> bool {
         self.chat.borrow().is_none()
     }
 
-    /// Takes it off the screen, also for whoever waits.
+    /// Closes the view, and fails any pending `changed`.
     pub fn end(&self) {
         self.chat.send_replace(None);
     }
 }
 
-/// A channel in the list.
+/// A row of the channel list.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Listed {
-    /// The group.
+    /// The group of the channel.
     pub group: String,
-    /// The channel.
+    /// The channel's name.
     pub channel: String,
-    /// How many messages the user has not read.
+    /// The unread count.
     pub unread: u64,
-    /// How many of them mention the user.
+    /// The number of unread messages that mention the user.
     pub mentions: u64,
-    /// Whether only members on its access list get in.
+    /// Whether the channel is restricted to its access list.
     pub is_private: bool,
-    /// Whether it stands before others.
+    /// Whether the user has pinned the channel.
     pub is_pinned: bool,
-    /// Whether the user has begun to write something.
+    /// Whether the user has a saved draft.
     pub has_draft: bool,
     /// The last message, if there is one.
     pub last: Option<Last>,
 }
 
-/// The last message of a channel, as lists show it.
+/// The preview of a channel's last message.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Last {
-    /// Its number.
+    /// The sequence number.
     pub seq: u64,
-    /// When it was stored, in seconds since 1970.
+    /// The timestamp, in Unix seconds.
     pub at_s: u64,
     /// Whether it was recalled or deleted.
     pub is_gone: bool,
-    /// Who sent it, where the list says so.
+    /// The sender, if the row includes the content.
     pub sender: Option<String>,
-    /// What it says, where the list says so: long messages are not in it.
+    /// The body, if the row includes the content. Long messages are omitted.
     pub body: Option<Vec<u8>>,
 }
 
@@ -190,7 +190,7 @@ fn listed(group: &GroupId, row: &ListRow) -> Listed {
     }
 }
 
-/// The list of all channels of the user, for one reader.
+/// A live view of the user's channel list, for one reader.
 #[derive(Debug, uniffi::Object)]
 pub struct Channels {
     session: Arc<Session>,
@@ -218,14 +218,14 @@ impl Channels {
 
 #[uniffi::export]
 impl Channels {
-    /// The channels that are to be shown, as people want to see them: pinned ones first, then those with the newest messages.
+    /// Returns the visible channels in display order: pinned ones first, then by their last message, newest first.
     pub fn rows(&self) -> Vec<Listed> {
         let list = self.list.lock();
         let shown = list.shown().into_iter();
         shown.map(|(group, row)| listed(group, row)).collect()
     }
 
-    /// Waits until something in it has changed. The first time it is read. Fails when the client or the list is closed.
+    /// Waits until the list changes; the first call loads it. Fails once the client or the view is closed.
     pub async fn changed(self: Arc<Self>) -> Result<(), Failure> {
         let mut closed = self.closed.subscribe();
         let followed = async move {
@@ -251,7 +251,7 @@ impl Channels {
         }
     }
 
-    /// Reads it now: when this returns, it is as new as the cluster has it.
+    /// Syncs the list with the cluster now.
     pub async fn refresh(&self) -> Result<(), Failure> {
         let mut list = self.list.lock().clone();
         self.session.client.refresh_list(&mut list).await?;
@@ -259,7 +259,7 @@ impl Channels {
         Ok(())
     }
 
-    /// Ends whoever waits.
+    /// Closes the view, and fails any pending `changed`.
     pub fn end(&self) {
         self.closed.send_replace(true);
     }

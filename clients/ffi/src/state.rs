@@ -1,24 +1,24 @@
-//! How a session stands.
+//! The connection state.
 
 use throng_client::{CloseReason, State};
 
 use crate::failure::Failure;
 
-/// How a session stands.
+/// The connection state of a client.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum SessionState {
-    /// Requests wait: there is no session, or the cluster cannot be reached. The client goes on trying.
+    /// Requests are queued: there is no session, or the cluster is unreachable. The client keeps retrying.
     Waiting {
-        /// Why, for people; nothing before the first attempt has failed.
+        /// The last error, human-readable; absent until an attempt has failed.
         why: Option<String>,
     },
-    /// All is well.
+    /// The session is open and healthy.
     Open,
-    /// Over for good.
+    /// The client is closed permanently.
     Closed {
-        /// The protocol's name of the reason, if it has one.
+        /// The name of the protocol error code, if there is one.
         code: Option<String>,
-        /// Why, for people.
+        /// A human-readable description.
         why: String,
     },
 }

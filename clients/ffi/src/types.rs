@@ -1,15 +1,15 @@
-//! What applications get.
+//! The records and enums that are returned to applications.
 
 use std::collections::HashMap;
 
 use throng_client::{Delivery, Epoch, Position, Seq};
 
-/// A place in a channel's log: it names an entry.
+/// The position of an entry in a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
 pub struct Place {
-    /// Which log: it grows when the log was rebuilt.
+    /// The log's epoch, which grows when the log is rebuilt.
     pub epoch: u32,
-    /// The entry's number.
+    /// The sequence number.
     pub seq: u64,
 }
 
@@ -31,14 +31,14 @@ impl From<Place> for Position {
     }
 }
 
-/// A message is stored.
+/// The acknowledgement of a stored message or change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
 pub struct Ack {
-    /// Where.
+    /// Its position.
     pub place: Place,
-    /// When, in milliseconds since 1970.
+    /// The server timestamp, in Unix milliseconds.
     pub ts_ms: u64,
-    /// Whether an earlier attempt had stored it.
+    /// Whether an earlier attempt had already stored it.
     pub repeat: bool,
 }
 
@@ -55,26 +55,26 @@ impl From<throng_client::Ack> for Ack {
     }
 }
 
-/// An entry of a channel: a message, or a change to one.
+/// A log entry: a message, or a change to one.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Entry {
-    /// Where it is.
+    /// The entry's position.
     pub place: Place,
-    /// When it was stored, in milliseconds since 1970.
+    /// The server timestamp, in Unix milliseconds.
     pub ts_ms: u64,
     /// 1 is a message, 2 to 5 are changes to one.
     pub kind: u8,
-    /// The id it was sent under.
+    /// The sender's idempotency key.
     pub id: u64,
-    /// Who wrote it.
+    /// The sender's name.
     pub sender: String,
-    /// What it says. Of a change: what its message says now.
+    /// The body. For a change, the current body of the target message.
     pub body: Vec<u8>,
-    /// Of a change: the number of the message that it changes; else 0.
+    /// For a change, the sequence number of the target message; otherwise 0.
     pub target: u64,
-    /// Whether its content is gone: recalled, deleted, or not for this user.
+    /// Whether the content is missing: recalled, deleted, or targeted at other users.
     pub is_gone: bool,
-    /// What members have set on it.
+    /// The key-value extensions.
     pub expansion: HashMap<String, String>,
 }
 
@@ -97,14 +97,14 @@ impl Entry {
     }
 }
 
-/// Entries of a channel, ascending.
+/// A page of history.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Page {
-    /// The entries.
+    /// The entries, oldest first.
     pub entries: Vec<Entry>,
-    /// The last entry of the channel.
+    /// The position of the channel's newest entry.
     pub head: Place,
-    /// The oldest one that is kept.
+    /// The sequence number of the oldest retained entry.
     pub oldest: u64,
 }
 
@@ -120,16 +120,16 @@ impl From<throng_client::Page> for Page {
     }
 }
 
-/// What a user has not read of a channel.
+/// The unread count of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct Unread {
-    /// The channel.
+    /// The channel's name.
     pub channel: String,
-    /// Messages.
+    /// The number of unread messages.
     pub unread: u64,
 }
 
-/// What comes to a subscriber.
+/// An event of a subscription: an entry or a gap.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum Event {
     /// The next entry.
@@ -137,13 +137,13 @@ pub enum Event {
         /// The entry.
         entry: Entry,
     },
-    /// Entries are missing between two places: history has them, unless they are gone for good.
+    /// The stream skips a range. History has its entries, unless retention has removed them.
     Missing {
-        /// The last entry before them.
+        /// The last position before the gap.
         after: Place,
-        /// The last one of them.
+        /// The last position of the gap.
         up_to: Place,
-        /// Whether nothing brings them.
+        /// Whether retention has removed the entries permanently.
         for_good: bool,
     },
 }

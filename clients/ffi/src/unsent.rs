@@ -1,4 +1,4 @@
-//! Messages that an earlier run has left.
+//! Unacknowledged messages restored from the local store.
 
 use futures_util::future::{BoxFuture, FutureExt, Shared};
 use throng_client::{PendingSend, SendError};
@@ -8,7 +8,7 @@ use crate::types::Ack;
 
 type Answer = Shared<BoxFuture<'static, Result<throng_client::Ack, SendError>>>;
 
-/// A message that an earlier run of the application has left without an answer. The client sends it by itself.
+/// An unacknowledged message of an earlier run. The client retries it automatically.
 #[derive(Debug, uniffi::Object)]
 pub struct Unsent {
     group: String,
@@ -30,22 +30,22 @@ impl From<PendingSend> for Unsent {
 
 #[uniffi::export]
 impl Unsent {
-    /// The group that it goes to.
+    /// The destination group.
     pub fn group(&self) -> String {
         self.group.clone()
     }
 
-    /// The channel that it goes to.
+    /// The destination channel.
     pub fn channel(&self) -> String {
         self.channel.clone()
     }
 
-    /// What it says.
+    /// The message body.
     pub fn body(&self) -> Vec<u8> {
         self.body.clone()
     }
 
-    /// Waits until it is stored.
+    /// Waits for the ack.
     pub async fn stored(&self) -> Result<Ack, Failure> {
         Ok(self.answer.clone().await?.into())
     }

@@ -1,4 +1,4 @@
-//! Says hello in a channel, and prints what comes until that is there.
+//! Sends a message to a channel, and prints the deliveries up to that message.
 
 use std::{error::Error, path::Path, sync::Arc};
 
@@ -15,9 +15,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let trust = Trust::ca_file(Path::new(ca))?;
     let token = Arc::new(StaticToken(token.clone()));
     let config = ClientConfig::new(vec![edge.clone()], trust, token, DeviceId::new("hello")?);
-    let client = Client::connect(config).await?; // the first welcome, or why there is none
+    let client = Client::connect(config).await?; // waits for the session
 
-    client.create_group(&group).await?; // succeeds again for its creator
+    client.create_group(&group).await?; // idempotent for its creator
     client.create_channel(&group, &channel).await?;
     let mut entries = client.subscribe(&group, &channel, From::Head).await?;
     let ack = client.send(&group, &channel, "hello").await?; // committed by a quorum and on disk

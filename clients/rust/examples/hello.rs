@@ -1,4 +1,4 @@
-//! Connects, joins, subscribes, sends, prints what comes, closes.
+//! Connects, joins, subscribes, sends, prints the deliveries, closes.
 //!
 //! `cargo run -p throng-client --example hello -- EDGE CA.pem TOKEN GROUP CHANNEL TEXT`
 

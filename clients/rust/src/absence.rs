@@ -1,4 +1,4 @@
-//! Coming back to a channel after an absence, and reading what was left out.
+//! Resuming a channel's timeline after time offline, and loading the ranges that were skipped.
 
 use futures_util::future::join;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
@@ -12,17 +12,16 @@ use crate::held::Held;
 use crate::subscription::{From, Reader, Subscription};
 
 impl Client {
-    /// Opens a channel for a screen, whether its timeline holds something from earlier or nothing yet. Entries are delivered
-    /// after the last one that the timeline holds then.
+    /// Subscribes to a channel for display, continuing after the last entry of `timeline`, which may be empty.
     ///
-    /// If at most 300 entries are missing, all of them are delivered. If more are, the newest page is loaded into the timeline,
-    /// and deliveries begin after it: what lies between is [`NotLoaded`](crate::NotLoaded), and [`Self::load`] fills it when
-    /// the user scrolls there. After a long time without a connection, deliveries begin at the head as well. An
-    /// [`Event::Reset`](crate::Event::Reset) says so, and the application loads the newest page: the entries before
-    /// `to.seq.next()`.
+    /// If at most 300 entries are missing, all of them are delivered. Otherwise the newest page is loaded into the
+    /// timeline and deliveries start after it; the range in between is [`NotLoaded`](crate::NotLoaded), and
+    /// [`Self::load`] fills it when the user scrolls there. After a long disconnect, deliveries also restart at the
+    /// head. The subscription then yields an [`Event::Reset`](crate::Event::Reset), and the application loads the
+    /// newest page: the entries before `to.seq.next()`.
     ///
-    /// Entries that retention has removed meanwhile leave the timeline.
-    /// Messages from before the absence may have changed meanwhile: [`Self::refresh`] brings them up to date.
+    /// Entries that retention has removed are dropped from the timeline. Older messages may have changed in the
+    /// meantime: [`Self::refresh`] revalidates them.
     pub async fn resume(
         &self,
         group: &GroupId,
@@ -66,9 +65,10 @@ impl Client {
         Ok(subscription)
     }
 
-    /// Loads up to 300 entries before or after an entry, which is not among them, into a timeline. For a
-    /// [`NotLoaded`](crate::NotLoaded) these are those before its `before` or after its `after`, depending on the end from which
-    /// the user comes. A page may hold fewer entries: look again at [`Timeline::not_loaded`].
+    /// Loads up to 300 entries before or after `anchor` (exclusive) into a timeline.
+    ///
+    /// To fill a [`NotLoaded`](crate::NotLoaded) gap, load before its `before` or after its `after`, depending on the
+    /// scroll direction. A page may be short, so check [`Timeline::not_loaded`] again.
     pub async fn load(
         &self,
         group: &GroupId,

@@ -1,18 +1,18 @@
-//! Where an edge is: `HOST:PORT`.
+//! Parsing of edge addresses (`HOST:PORT`).
 //!
-//! What can never be connected to is refused before anything is tried. Whether a name stands for a machine is not known
-//! here: that may change while a client lives.
+//! Malformed addresses are rejected before any connection attempt. Host names are not resolved here, because DNS may
+//! change during a client's lifetime.
 
 use std::net::Ipv6Addr;
 use std::str::FromStr;
 
-/// Why a text is no address of an edge.
+/// An edge address is malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the edge `{address}` cannot be connected to: {why}")]
+#[error("invalid edge address `{address}`: {why}")]
 pub struct AddressError {
-    /// The text.
+    /// The address as configured.
     pub address: String,
-    /// What is wrong with it, and how it is written.
+    /// The problem, and the expected form.
     pub why: String,
 }
 
@@ -37,23 +37,23 @@ impl FromStr for Address {
 
 fn parse(text: &str) -> Result<Address, String> {
     if text.is_empty() {
-        return Err("it is empty; write HOST:PORT".to_owned());
+        return Err("the address is empty; write HOST:PORT".to_owned());
     }
     if let Some((scheme, rest)) = text.split_once("://") {
         let rest = rest.split('/').next().unwrap_or_default();
         return Err(format!(
-            "leave `{scheme}://` out and write HOST:PORT, as in `{rest}`"
+            "remove `{scheme}://` and write HOST:PORT, as in `{rest}`"
         ));
     }
     if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
-        return Err("there is a space or a line break in it".to_owned());
+        return Err("the address contains whitespace or a control character".to_owned());
     }
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => {
             let closed = rest.split_once(']');
             let (host, port) = closed.ok_or_else(|| "the bracket `]` is missing".to_owned())?;
             if !is_ipv6(host) {
-                return Err("there is no IPv6 address in the brackets".to_owned());
+                return Err("the brackets must contain an IPv6 address".to_owned());
             }
             (host, port.strip_prefix(':'))
         }
@@ -70,7 +70,7 @@ fn parse(text: &str) -> Result<Address, String> {
     };
     let port = port.ok_or_else(|| "the port is missing; write HOST:PORT".to_owned())?;
     let port = port.parse().ok().filter(|port| *port != 0);
-    let port = port.ok_or_else(|| "the port is a number from 1 to 65535; write HOST:PORT".to_owned())?;
+    let port = port.ok_or_else(|| "the port must be a number from 1 to 65535; write HOST:PORT".to_owned())?;
     check_host(host)?;
     let host = host.to_owned();
     Ok(Address { host, port })
@@ -92,14 +92,14 @@ fn check_host(host: &str) -> Result<(), String> {
     let strange = |c: &char| c.is_ascii() && !c.is_ascii_alphanumeric() && !"-_.".contains(*c);
     if let Some(strange) = host.chars().find(strange) {
         return Err(format!(
-            "there is no `{strange}` in a host's name; write HOST:PORT"
+            "`{strange}` is not allowed in a host name; write HOST:PORT"
         ));
     }
     // The root of all names may be written at the end.
     let labels = host.strip_suffix('.').unwrap_or(host).split('.');
     match labels.into_iter().all(|label| (1..=63).contains(&label.len())) {
         true => Ok(()),
-        false => Err("a part of the host's name between two dots has 1 to 63 bytes".to_owned()),
+        false => Err("each label of the host name must have 1 to 63 bytes".to_owned()),
     }
 }
 
@@ -126,31 +126,31 @@ mod tests {
     #[test]
     fn what_cannot_be_connected_to_says_what_is_wrong() {
         for (text, why) in [
-            ("", "it is empty"),
+            ("", "the address is empty"),
             ("edge-1", "the port is missing"),
             ("127.0.0.1", "the port is missing"),
-            ("edge-1:", "the port is a number"),
-            ("edge-1:0", "the port is a number"),
-            ("edge-1:65536", "the port is a number"),
-            ("edge-1:quic", "the port is a number"),
-            ("edge-1:4433/chat", "the port is a number"),
+            ("edge-1:", "the port must be a number"),
+            ("edge-1:0", "the port must be a number"),
+            ("edge-1:65536", "the port must be a number"),
+            ("edge-1:quic", "the port must be a number"),
+            ("edge-1:4433/chat", "the port must be a number"),
             (":4433", "the host is missing"),
-            (".:4433", "a part of the host's name"),
-            ("edge..example:4433", "a part of the host's name"),
+            (".:4433", "each label of the host name"),
+            ("edge..example:4433", "each label of the host name"),
             (
                 "https://edge-1:4433/",
-                "leave `https://` out and write HOST:PORT, as in `edge-1:4433`",
+                "remove `https://` and write HOST:PORT, as in `edge-1:4433`",
             ),
-            ("user@edge-1:4433", "there is no `@`"),
-            ("edge-1:4433,edge-2:4433", "there is no `:`"),
-            (" edge-1:4433", "there is a space"),
-            ("edge-1:4433\n", "there is a space"),
+            ("user@edge-1:4433", "`@` is not allowed"),
+            ("edge-1:4433,edge-2:4433", "`:` is not allowed"),
+            (" edge-1:4433", "the address contains whitespace"),
+            ("edge-1:4433\n", "the address contains whitespace"),
             ("::1", "write an IPv6 address in brackets"),
             ("2001:db8::1:4433", "write an IPv6 address in brackets"),
             ("[::1]", "the port is missing"),
             ("[::1]4433", "the port is missing"),
             ("[::1:4433", "the bracket `]` is missing"),
-            ("[edge-1]:4433", "there is no IPv6 address"),
+            ("[edge-1]:4433", "the brackets must contain"),
         ] {
             let refused = text.parse::<Address>().unwrap_err();
             assert!(refused.why.starts_with(why), "{text}: {refused}");

@@ -1,4 +1,4 @@
-//! Which channels of a group the user is in.
+//! Listing the user's channels in a group.
 
 use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::{ListedChannel, ReadChannels, UNSENT};
@@ -6,20 +6,20 @@ use throng_protocol::message::{ListedChannel, ReadChannels, UNSENT};
 use crate::client::Client;
 use crate::error::RequestError;
 
-/// Channels of a group that the user is in.
+/// A page of the channels of a group that the user can access.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Channels {
-    /// The channels, ascending by the bytes of their names.
+    /// The channels, in byte order of their names.
     pub channels: Vec<ListedChannel>,
-    /// The one to open first; `None` if the group names none, or the user is not in it.
+    /// The channel to open first; `None` if the group has no default or the user cannot access it.
     pub default_channel: Option<ChannelId>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 impl Client {
-    /// The channels of a group that the user is in, with names after another one; after none for the first. Goes on after
-    /// the last while there are `more`.
+    /// Lists the channels of a group that the user can access. Pass `None` for the first page, then the last name
+    /// returned while `more` is set.
     pub async fn channels(
         &self,
         group: &GroupId,

@@ -1,4 +1,4 @@
-//! A channel on a screen, kept current.
+//! A live view of one channel, for user interfaces.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -25,9 +25,10 @@ const TOGETHER_MAX: usize = 300;
 /// asked for.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A channel on a screen: its messages as they are now, on whichever device they were changed or hidden. [`Self::show`] has them at any time, and
-/// [`Self::changed`] waits for the next change. A channel may be on several screens; when the last one is dropped, nothing is received any
-/// more.
+/// A live view of a channel: its messages in their current state, including edits and hides from other devices.
+///
+/// [`Self::show`] reads the view at any time, and [`Self::changed`] waits for the next update. Several `Chat`s of one
+/// channel share a subscription, which ends when the last one is dropped.
 #[derive(Debug)]
 pub struct Chat {
     followed: Arc<Followed>,
@@ -58,8 +59,8 @@ struct Screen {
 }
 
 impl Client {
-    /// Opens a channel for a screen. What the local store has of it is there at once, and the rest as soon as there is a network. Call it
-    /// within a runtime of tokio, as [`Self::start`].
+    /// Opens a live view of a channel. Entries in the local store are available immediately, and the rest once the
+    /// client is connected. Like [`Self::start`], it must be called within a tokio runtime.
     pub fn chat(&self, group: &GroupId, channel: &ChannelId) -> Result<Chat, StoreError> {
         let mut chats = self.shared.chats.lock();
         chats.retain(|_, followed| followed.strong_count() > 0);
@@ -123,27 +124,30 @@ impl Chat {
         Self { followed, shown }
     }
 
-    /// Reads what there is to be shown: see [`Timeline::rows`]. Do no more than that in it: nothing changes meanwhile.
+    /// Calls `read` with the current timeline; see [`Timeline::rows`]. Updates are blocked during the call, so keep it
+    /// short.
     pub fn show<T>(&self, read: impl FnOnce(&Timeline) -> T) -> T {
         let timeline = self.followed.screen.timeline.lock();
         self.shown.store(self.version(), Ordering::SeqCst);
         read(&timeline)
     }
 
-    /// Counts changes to what is shown, for several readers of one `Chat`: read it before [`Self::show`].
+    /// A counter that grows with every update, for several readers of one `Chat`. Read it before [`Self::show`].
     pub fn version(&self) -> u64 {
         self.followed.screen.versions.borrow().0
     }
 
-    /// Waits until there is something else to be shown, for as long as there is no network. An error says that nothing comes any more: the
-    /// user is out of the channel, the channel is subscribed to beside its chats, or the client is closed. Cancel-safe.
+    /// Waits for the next update; while offline, it keeps waiting. Cancel-safe.
+    ///
+    /// An error is final: the user has lost access to the channel, the client has a separate subscription to it, or the
+    /// client is closed.
     pub async fn changed(&self) -> Result<(), RequestError> {
         let version = self.changed_since(self.shown.load(Ordering::SeqCst)).await?;
         self.shown.store(version, Ordering::SeqCst);
         Ok(())
     }
 
-    /// The same since a [`Self::version`]; gives the one that there is now.
+    /// Like [`Self::changed`], relative to a given [`Self::version`]. Returns the current version.
     pub async fn changed_since(&self, shown: u64) -> Result<u64, RequestError> {
         let mut versions = self.followed.screen.versions.subscribe();
         let news = versions.wait_for(|(version, ended)| *version != shown || ended.is_some());
@@ -157,8 +161,9 @@ impl Chat {
         Ok(version)
     }
 
-    /// Loads what lies before or after an entry, up to 300 entries, as for a [`Row::NotLoaded`](crate::Row::NotLoaded) that the user comes to. What
-    /// the local store has of it needs no network.
+    /// Loads up to 300 entries before or after `anchor`, typically when the user scrolls to a
+    /// [`Row::NotLoaded`](crate::Row::NotLoaded). Older entries that the local store has are loaded without the
+    /// network.
     pub async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
         let screen = &self.followed.screen;
         if direction == Direction::Before {
@@ -181,7 +186,7 @@ impl Chat {
         Ok(())
     }
 
-    /// Hides messages from this user, on all devices and for good.
+    /// Hides messages from this user on all devices. This cannot be undone.
     pub async fn hide(&self, epoch: Epoch, seqs: Vec<Seq>) -> Result<(), RequestError> {
         let screen = &self.followed.screen;
         screen
@@ -296,7 +301,7 @@ impl Screen {
 
     fn is_to_repeat(&self, done: Result<(), RequestError>) -> bool {
         let Err(error) = done else { return false };
-        tracing::debug!(%error, channel = %self.channel, "a chat is not brought up to date");
+        tracing::debug!(%error, channel = %self.channel, "cannot refresh a chat");
         error.class == Class::Retryable
     }
 

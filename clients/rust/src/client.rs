@@ -1,4 +1,4 @@
-//! The handle applications hold.
+//! The client handle, its basic requests and their results.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,110 +30,110 @@ pub(crate) fn new_id() -> ClientMessageId {
     ClientMessageId::new(now_ms(), rand::random::<u32>() ^ std::process::id())
 }
 
-/// A message is stored: committed by a quorum and on disk there.
+/// The acknowledgement of a message: a quorum of replicas has committed it and synced it to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ack {
-    /// The message's unique value.
+    /// The globally unique message id.
     pub id: MessageId,
-    /// The channel.
+    /// The channel's number.
     pub channel: ChannelNumber,
-    /// The log's incarnation.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
-    /// The message's position.
+    /// The message's sequence number.
     pub seq: Seq,
-    /// Its time stamp.
+    /// The server timestamp.
     pub ts: Ts,
-    /// Whether an earlier attempt had stored it.
+    /// Whether an earlier attempt had already stored the message.
     pub repeat: bool,
-    /// The key it was sent under.
+    /// The idempotency key.
     pub client_message_id: ClientMessageId,
 }
 
-/// A change is stored, and made.
+/// The acknowledgement of a change to a message: it is committed and applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Changed {
-    /// The position of the change: the version that the message has by it.
+    /// The position of the change entry, which is the message's new version.
     pub position: Position,
-    /// Its time stamp.
+    /// The server timestamp.
     pub ts: Ts,
-    /// Whether an earlier attempt had stored it.
+    /// Whether an earlier attempt had already stored the change.
     pub repeat: bool,
-    /// The last change of the message before this one; 0 for none. Somebody else has changed the message in
-    /// between if it is above what the caller knew.
+    /// The message's previous version; 0 if it was unchanged. A higher value than the caller knew indicates a
+    /// concurrent change.
     pub before: Seq,
 }
 
-/// Keys of a message's expansion.
+/// A page of a message's key-value extensions (`expansion`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expansion {
-    /// The last change of the message; 0 for none.
+    /// The sequence number of the message's last change; 0 if there is none.
     pub version: Seq,
-    /// Keys and their values, ascending by the keys' bytes.
+    /// The key-value pairs, in byte order of the keys.
     pub expansion: Vec<(String, String)>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 /// A page of history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// The channel.
+    /// The channel's number.
     pub channel: ChannelNumber,
-    /// The log's incarnation.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
-    /// The entry before the first of the page.
+    /// The sequence number that precedes the page's first entry.
     pub prev: Seq,
-    /// The last entry of the log.
+    /// The sequence number of the log's newest entry.
     pub head: Seq,
-    /// The entries, ascending.
+    /// The entries, oldest first.
     pub entries: Vec<Entry>,
-    /// The oldest entry that the log keeps: those before it are gone by retention, for good.
+    /// The oldest retained entry. Retention has permanently removed all earlier ones.
     pub oldest: Seq,
 }
 
-/// A right was taken away: by a kick or a mute.
+/// The result of a kick or a mute, which takes effect in each channel as a fence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fenced {
-    /// The version of the group that the change made.
+    /// The group version that the change created.
     pub version: u64,
-    /// Channels in which it does not hold yet, because their shard could not be reached; it will as
-    /// soon as it can.
+    /// Channels in which the fence is not yet in effect because their shard is unreachable. It takes effect when the
+    /// shard is back.
     pub pending: Vec<ChannelId>,
-    /// Further such channels that are not named.
+    /// The number of further pending channels that are not listed.
     pub more: u32,
 }
 
 impl Fenced {
-    /// Whether it holds in every channel: no message of the user is stored any more, and after a kick
-    /// nothing that is stored from now on reaches the user.
+    /// Whether the fence is in effect in every channel: no further message of the user is stored, and a kicked user
+    /// receives nothing stored from now on.
     pub fn is_done(&self) -> bool {
         self.pending.is_empty() && self.more == 0
     }
 }
 
-/// A send that an earlier run left without an answer; it is being repeated.
+/// An unacknowledged message restored from the local store. The client is already retrying it.
 #[derive(Debug)]
 pub struct PendingSend {
-    /// The group.
+    /// The destination group.
     pub group: GroupId,
-    /// The channel.
+    /// The destination channel.
     pub channel: ChannelId,
-    /// The message's key.
+    /// The idempotency key.
     pub client_message_id: ClientMessageId,
-    /// The message.
+    /// The body and its options.
     pub draft: Draft,
     pub(crate) answer: oneshot::Receiver<Result<Ack, SendError>>,
 }
 
 impl PendingSend {
-    /// Waits for the answer.
+    /// Waits for the ack.
     pub async fn answer(self) -> Result<Ack, SendError> {
         self.answer.await.unwrap_or_else(|_| Err(RequestError::closed()))
     }
 }
 
-/// One user's session. Clones share it; it closes when [`Self::close`] is called or the last clone
-/// is dropped.
+/// A handle to one user's session. Clones share the session, which ends on [`Self::close`] or when the last clone is
+/// dropped.
 #[derive(Debug, Clone)]
 pub struct Client {
     pub(crate) commands: Inbox,
@@ -146,7 +146,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Delivers a channel from a position on. One subscription per channel and client.
+    /// Subscribes to a channel, starting at `from`. A client can have one subscription per channel.
     pub async fn subscribe(
         &self,
         group: &GroupId,
@@ -173,8 +173,8 @@ impl Client {
         self.command(command, answer).await
     }
 
-    /// A page of the log from an entry or a time stamp on, which is itself not part of it. `Before` seq
-    /// 0 is the end. `limit` 0 leaves the size to the cluster.
+    /// Reads a page of history before or after a sequence number or timestamp (exclusive). `Before` seq 0 returns the
+    /// newest entries. A `limit` of 0 selects the server's default.
     pub async fn history(
         &self,
         group: &GroupId,
@@ -189,8 +189,7 @@ impl Client {
         Ok(page)
     }
 
-    /// The entries after a position, or with a time stamp later than one: a `Position` or a `Ts`.
-    /// `limit` 0 leaves the number to the cluster.
+    /// Incremental sync: reads the entries after a `Position` or a `Ts`. A `limit` of 0 selects the server's default.
     pub async fn sync(
         &self,
         group: &GroupId,
@@ -204,9 +203,10 @@ impl Client {
         Ok(page)
     }
 
-    /// Changes a message, named by its position, under a new id. Changes and sends of one channel are
-    /// stored in the order of the calls. Dropping the future does not take the change back; one without an
-    /// answer when the process ends may or may not have been made.
+    /// Changes the message at `target`, under a new idempotency key.
+    ///
+    /// Changes and sends of one channel are stored in call order. Dropping the future does not cancel the change.
+    /// Changes are not persisted locally: if the process exits before the ack, the outcome is unknown.
     pub async fn change(
         &self,
         group: &GroupId,
@@ -218,8 +218,8 @@ impl Client {
         self.change_with_id(group, channel, id, target, change).await
     }
 
-    /// Changes a message under an id of the application's: the same id and change again give the first
-    /// answer again. Ids of changes and of messages are of the same numbers.
+    /// Like [`Self::change`], under the given idempotency key: repeating the same change returns the original ack.
+    /// Changes and messages share one key space.
     pub async fn change_with_id(
         &self,
         group: &GroupId,
@@ -249,7 +249,7 @@ impl Client {
         })
     }
 
-    /// Gives a message another body; for its sender, and for whoever may modify messages of others.
+    /// Edits a message's body. Allowed for its sender, and for members who may edit others' messages.
     pub async fn modify(
         &self,
         group: &GroupId,
@@ -264,8 +264,9 @@ impl Client {
         self.change(group, channel, target, change).await
     }
 
-    /// [`Client::modify`], which changes whom the message mentions as well. Whoever is mentioned by it and was not finds
-    /// the message among their [`mentions`](Client::mentions), and whoever is not any more finds it there no longer.
+    /// Like [`Client::modify`], and also replaces the mentions. The message appears in the
+    /// [`mentions`](Client::mentions) of newly mentioned users, and disappears from those of users who are no longer
+    /// mentioned.
     pub async fn modify_mentioning(
         &self,
         group: &GroupId,
@@ -281,8 +282,8 @@ impl Client {
         self.change(group, channel, target, change).await
     }
 
-    /// Takes a message back: a hole stays in its place. For its sender, and for whoever may recall messages
-    /// of others.
+    /// Recalls a message, leaving a tombstone (a hole) at its position. Allowed for its sender, and for members who may
+    /// recall others' messages.
     pub async fn recall(
         &self,
         group: &GroupId,
@@ -292,7 +293,7 @@ impl Client {
         self.change(group, channel, target, Change::Recall).await
     }
 
-    /// Deletes a message for all; for whoever may.
+    /// Deletes a message for all members. Requires the permission `delete_messages`.
     pub async fn delete(
         &self,
         group: &GroupId,
@@ -302,8 +303,8 @@ impl Client {
         self.change(group, channel, target, Change::Delete).await
     }
 
-    /// Sets and removes keys of a message's expansion, at most 20; for every member. Of several who write one
-    /// key the last in the order of the log wins.
+    /// Sets and removes up to 20 of a message's key-value extensions. Allowed for every member. For each key, the last
+    /// write in log order wins.
     pub async fn expand(
         &self,
         group: &GroupId,
@@ -316,9 +317,11 @@ impl Client {
             .await
     }
 
-    /// The messages from `from` to `to`, at most 300 entries, that were changed after the entry `since`, as
-    /// they are now. A page may end early: ask again after its last entry until one is empty. The first
-    /// page's `head` is what is known then.
+    /// Reads the current state of the messages in `from..=to` (at most 300 entries) that have changed after the entry
+    /// `since`.
+    ///
+    /// A page may be short: continue after its last entry until a page is empty. The range is then current as of the
+    /// first page's `head`.
     pub async fn changes(
         &self,
         group: &GroupId,
@@ -338,8 +341,8 @@ impl Client {
         self.ask(read).await.map(Into::into)
     }
 
-    /// The position of what this user has stored under an id within the idempotency window, a message or a change;
-    /// `None` if there is nothing. A send that is still under way somewhere may be stored afterwards.
+    /// Looks up the message or change that this user stored under an idempotency key, within the idempotency window.
+    /// Returns `None` if there is none; a send that is still in flight may be stored later.
     pub async fn query_send(
         &self,
         group: &GroupId,
@@ -362,10 +365,11 @@ impl Client {
         }
     }
 
-    /// Messages of a channel by their places, at most 300, ascending, as they are now: what others quote. Places that
-    /// hold no message any more are left out; of a channel that the user is not in, or that is not there, each is a
-    /// [`Hole::NoPermission`](crate::Hole::NoPermission). A page may end early: ask again for those after its last entry until
-    /// one is empty.
+    /// Reads the current state of up to 300 messages by ascending sequence number, typically the originals of quotes.
+    ///
+    /// Positions that no longer hold a message are omitted. If the channel is inaccessible or does not exist, each
+    /// position returns a [`Hole::NoPermission`](crate::Hole::NoPermission). A page may be short: continue after its
+    /// last entry until a page is empty.
     pub async fn messages(
         &self,
         group: &GroupId,
@@ -383,8 +387,8 @@ impl Client {
         self.ask(read).await.map(Into::into)
     }
 
-    /// The keys of a message's expansion after one in the order of their bytes; after the empty one for the
-    /// first.
+    /// Reads a page of a message's key-value extensions, in byte order after the key `after`. Pass `""` for the first
+    /// page.
     pub async fn expansion(
         &self,
         group: &GroupId,
@@ -407,9 +411,10 @@ impl Client {
         })
     }
 
-    /// Ends a user's membership; for members with the permission `kick`. Await it before
-    /// sending a message that depends on it. Answers when every channel has it, or
-    /// names those that have not after two seconds. Succeeds again until the user comes back.
+    /// Removes a user from a group. Requires the permission `kick`. Idempotent until the user rejoins.
+    ///
+    /// Returns when the kick is in effect in every channel, or after two seconds with the channels that are still
+    /// pending. Await it before sending a message that depends on it.
     pub async fn kick(&self, group: &GroupId, user: &UserId) -> Result<Fenced, RequestError> {
         let kick = Kick {
             request: UNSENT,
@@ -419,8 +424,8 @@ impl Client {
         self.ask(kick).await.map(Into::into)
     }
 
-    /// Takes a user's right to send away for a while, counted from now by the cluster's clock; for
-    /// members with the permission `mute`. The user reads on. Mutes of one user are carried out in the order of the calls.
+    /// Mutes a user for `span` from now, by the cluster's clock; the user can still read. Requires the permission
+    /// `mute`. Mutes of one user are applied in call order.
     pub async fn mute(&self, group: &GroupId, user: &UserId, span: Duration) -> Result<Fenced, RequestError> {
         let (reply, answer) = oneshot::channel();
         let command = Command::MuteFor {
@@ -433,8 +438,7 @@ impl Client {
         Ok(fenced.into())
     }
 
-    /// Takes a user's right to send away until a moment of the cluster's clock, Unix milliseconds; 0
-    /// gives it back.
+    /// Mutes a user until a time in Unix milliseconds, by the cluster's clock. 0 unmutes.
     pub async fn mute_until(
         &self,
         group: &GroupId,
@@ -450,13 +454,13 @@ impl Client {
         self.ask(mute).await.map(Into::into)
     }
 
-    /// Creates a group, the caller being its first member. Succeeds again for its creator.
+    /// Creates a group with the caller as its first member. Idempotent for the creator.
     pub async fn create_group(&self, group: &GroupId) -> Result<(), RequestError> {
         let (request, group) = (UNSENT, group.clone());
         self.ask(CreateGroup { request, group }).await.map(drop)
     }
 
-    /// Creates a channel. Succeeds again for a member.
+    /// Creates a channel. Idempotent for members of the group.
     pub async fn create_channel(&self, group: &GroupId, channel: &ChannelId) -> Result<(), RequestError> {
         let create = CreateChannel {
             request: UNSENT,
@@ -466,7 +470,7 @@ impl Client {
         self.ask(create).await.map(drop)
     }
 
-    /// Joins a group. Succeeds again for a member.
+    /// Joins a group. Idempotent.
     pub async fn join(&self, group: &GroupId) -> Result<(), RequestError> {
         let (request, group) = (UNSENT, group.clone());
         self.ask(Join { request, group }).await.map(drop)
@@ -478,13 +482,13 @@ impl Client {
         self.ask(Leave { request, group }).await.map(drop)
     }
 
-    /// The resume vector: per subscription, what the application has consumed.
+    /// Returns the resume vector: the position that the application has consumed, per subscription.
     pub fn positions(&self) -> Vec<Place> {
         self.shared.positions()
     }
 
-    /// The application has done with a channel up to a place, whether or not it still subscribes to it: the next run goes on from there with
-    /// [`From::Stored`]. For subscriptions that are [confirmed by hand](Subscription::confirm_by_hand).
+    /// Marks a channel as processed up to `position`, even after unsubscribing. [`From::Stored`] resumes there in the
+    /// next run. For subscriptions with [manual confirmation](Subscription::confirm_by_hand).
     pub fn has_done(
         &self,
         group: &GroupId,
@@ -504,23 +508,27 @@ impl Client {
         })
     }
 
-    /// Sends that an earlier run left in the local store. They are repeated whether or not anybody
-    /// waits for them; the first call gets them all.
+    /// Takes the unacknowledged messages that an earlier run left in the local store. The first call returns all of
+    /// them. They are retried whether or not the application awaits them.
     pub fn take_restored(&self) -> Vec<PendingSend> {
         std::mem::take(&mut self.shared.restored.lock())
     }
 
-    /// Moves to a new UDP socket: call it when the system says that there is another network. The session goes on, by a new connection
-    /// if the edge does not answer on the one that there is. All clients that share the socket move with it.
+    /// Moves to a new UDP socket. Call it when the operating system reports a network change.
+    ///
+    /// The connection migrates; if the edge does not respond on it, the client reconnects. All clients that share the
+    /// socket move with it.
     pub async fn rebind(&self) -> Result<(), RequestError> {
         let (reply, answer) = oneshot::channel();
         let _ = self.controls.send(Control::Rebind(reply)).await;
         answer.await.unwrap_or_else(|_| Err(RequestError::closed()))
     }
 
-    /// Tells the edge that the client goes, with what was read and received, and sends nothing until [`Self::foreground`]: for an
-    /// application that leaves the screen of a phone. What is asked for meanwhile waits, and subscriptions stay. Returns when the edge has
-    /// been told; the process may be frozen after that.
+    /// Suspends the client, for a mobile app that moves to the background. It flushes read positions and delivery acks,
+    /// disconnects, and sends nothing until [`Self::foreground`].
+    ///
+    /// New requests are queued and subscriptions are kept. Returns once the edge has been notified; the process may
+    /// then be frozen.
     pub async fn background(&self) {
         let (reply, answer) = oneshot::channel();
         if self.controls.send(Control::Background(reply)).await.is_ok() {
@@ -528,31 +536,31 @@ impl Client {
         }
     }
 
-    /// The application is on the screen again, or a push has woken it: connects at once, and goes on where everything was.
+    /// Resumes after [`Self::background`], when the app is visible again or woken by a push: reconnects immediately and
+    /// continues all requests and subscriptions.
     pub async fn foreground(&self) -> Result<(), RequestError> {
         let (reply, answer) = oneshot::channel();
         let _ = self.controls.send(Control::Foreground(reply)).await;
         answer.await.unwrap_or_else(|_| Err(RequestError::closed()))
     }
 
-    /// Ends the current connection abruptly; the client reconnects by itself. For faults on purpose.
-    /// Tells whether there was a connection, and how many requests were in flight on it.
+    /// Fault injection: aborts the current connection, after which the client reconnects. Returns the number of
+    /// requests that were in flight, or `None` without a connection.
     pub async fn drop_connection(&self) -> Option<usize> {
         let (reply, answer) = oneshot::channel();
         let _ = self.controls.send(Control::DropConnection(reply)).await;
         answer.await.unwrap_or_default()
     }
 
-    /// Stops the client for a while, as a frozen process would: nothing is read, written or timed.
-    /// Returns when it goes on.
+    /// Fault injection: stops all IO and timers for `duration`, like a frozen process. Returns when the client resumes.
     pub async fn pause_reading(&self, duration: Duration) {
         let (reply, answer) = oneshot::channel();
         let _ = self.controls.send(Control::Freeze(duration, reply)).await;
         let _ = answer.await;
     }
 
-    /// Closes the session: requests without an answer fail, subscriptions end, positions are saved.
-    /// Returns when the edge has been told.
+    /// Closes the session: pending requests fail, subscriptions end and positions are saved. Returns once the edge has
+    /// been notified.
     pub async fn close(&self) {
         let (reply, answer) = oneshot::channel();
         if self.controls.send(Control::Close(reply)).await.is_ok() {
@@ -560,8 +568,8 @@ impl Client {
         }
     }
 
-    /// Asks for whatever applications ask for, by its frame. For SDKs in other languages that are made of this one: frames get
-    /// new fields, so applications use the calls above.
+    /// Sends any request frame, for SDKs that are built on this one. Frames gain fields between releases, so
+    /// applications use the typed methods.
     #[doc(hidden)]
     pub async fn ask<A: Ask>(&self, ask: A) -> Result<A::Answer, RequestError> {
         let (reply, answer) = oneshot::channel();

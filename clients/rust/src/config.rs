@@ -1,4 +1,4 @@
-//! What a client is made from.
+//! Client configuration and token sources.
 
 use std::fmt;
 use std::future::Future;
@@ -12,18 +12,18 @@ use throng_transport::{ClientEndpoint, Trust};
 use crate::driver::server_name;
 use crate::store::{LocalStore, MemoryStore};
 
-/// Why there is no token.
+/// A [`TokenSource`] failed to provide a token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no token: {0}")]
 pub struct TokenError(pub String);
 
-/// Where tokens come from. Asked once per connection: tokens are short-lived.
+/// Provides access tokens. Called once per connection, because tokens are short-lived.
 pub trait TokenSource: Send + Sync + 'static {
-    /// A token that is valid now.
+    /// Returns a currently valid token.
     fn token(&self) -> BoxFuture<'static, Result<String, TokenError>>;
 }
 
-/// One token for as long as it lasts; for tools and tests.
+/// A fixed token, usable until it expires. For tools and tests.
 #[derive(Clone)]
 pub struct StaticToken(pub String);
 
@@ -39,7 +39,7 @@ impl TokenSource for StaticToken {
     }
 }
 
-/// A token source from a function that fetches or signs one.
+/// Creates a token source from an async function that fetches or signs a token.
 pub fn token_fn<F, Fut>(fetch: F) -> Arc<dyn TokenSource>
 where
     F: Fn() -> Fut + Send + Sync + 'static,
@@ -58,33 +58,34 @@ where
     Arc::new(Fetch(fetch))
 }
 
-/// What a [`crate::Client`] is made from.
+/// The configuration of a [`crate::Client`].
 #[derive(Clone)]
 pub struct ClientConfig {
-    /// Edges, `host:port`. The client goes to the quickest one; chance decides between edges that are equally near, and their order
-    /// here is a hint.
+    /// Edge addresses, as `host:port`. The client connects to the one with the lowest latency and breaks ties at
+    /// random; the order is only a hint.
     pub edges: Vec<String>,
-    /// The name on the edges' certificates. With the default, `localhost`, a certificate for the host in `edges` does as well.
+    /// The name to verify in the edges' certificates. With the default, `localhost`, a certificate for the host in
+    /// `edges` is accepted too.
     pub server_name: String,
-    /// Whose certificates are believed. Clone one per process.
+    /// The trusted certificate authorities. Create one per process and clone it.
     pub trust: Trust,
-    /// Where tokens come from.
+    /// The source of access tokens.
     pub tokens: Arc<dyn TokenSource>,
-    /// This installation.
+    /// Identifies this installation.
     pub device: DeviceId,
-    /// A UDP socket shared with other clients of this process; `None` opens one.
+    /// A UDP socket shared with other clients of this process; `None` opens a new one.
     pub endpoint: Option<Arc<ClientEndpoint>>,
-    /// What outlives the process.
+    /// Persists unacknowledged messages and subscription positions across restarts.
     pub store: Arc<dyn LocalStore>,
-    /// Seed of all jitter, and of what chance decides between edges that are equally near.
+    /// Seeds retry jitter and the tie-break between edges.
     pub seed: u64,
     /// How long a request is retried before it fails.
     pub request_deadline: Duration,
-    /// How long [`crate::Client::connect`] tries before it gives up.
+    /// The timeout of [`crate::Client::connect`].
     pub connect_timeout: Duration,
-    /// Most requests without an answer; further ones wait.
+    /// The maximum number of pending requests; further calls wait.
     pub requests_max: usize,
-    /// Deliveries a subscription holds for its application before reading pauses.
+    /// The number of deliveries that a subscription buffers before backpressure pauses reading.
     pub subscription_buffer: usize,
 }
 
@@ -99,8 +100,8 @@ impl fmt::Debug for ClientConfig {
 }
 
 impl ClientConfig {
-    /// A configuration with the defaults: a socket and a memory store of its own, two minutes for a
-    /// request, half a minute to connect, 1,024 requests and 256 deliveries held at most.
+    /// Creates a configuration with the defaults: a dedicated socket, a [`MemoryStore`], a request deadline of 2
+    /// minutes, a connect timeout of 30 s, 1,024 pending requests and 256 buffered deliveries.
     pub fn new(edges: Vec<String>, trust: Trust, tokens: Arc<dyn TokenSource>, device: DeviceId) -> Self {
         Self {
             edges,

@@ -1,8 +1,7 @@
-//! The one task behind a client: it drives the machine over whatever connection there is.
+//! The client's task: it drives the sans-IO session state machine over the current connection.
 //!
-//! Inputs are the handle's commands, frames, and time; every turn ends by carrying out what the
-//! machine asks for. It owns reconnecting; what is in flight and where subscriptions stand is the
-//! machine's.
+//! Its inputs are the handle's commands, frames and timers; each turn ends by executing the machine's effects. The
+//! driver owns reconnection, and the machine tracks in-flight requests and subscription positions.
 
 mod absence;
 mod commands;
@@ -433,7 +432,7 @@ impl Driver {
                     error,
                 } => self.push_end(&(group, channel), &error),
                 ClientEvent::Drain { reason, edges } => {
-                    tracing::debug!(%reason, "the edge drains");
+                    tracing::debug!(%reason, "the edge is draining");
                     self.edges.name(edges);
                 }
                 ClientEvent::Disconnect(reason) => self.disconnect = Some(reason),
@@ -469,7 +468,7 @@ impl Driver {
             .map(|refusal| refusal.message.as_str());
         self.watched.note(match self.welcomed {
             true => {
-                let silent = self.machine.is_silent().then_some("the edge does not answer");
+                let silent = self.machine.is_silent().then_some("the edge is not responding");
                 let unserved = self.unserved.as_deref();
                 refusal.or(unserved).or(self.given_up.as_deref()).or(silent)
             }

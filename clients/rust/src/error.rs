@@ -1,28 +1,28 @@
-//! How things fail, and what to do about it.
+//! Error types.
 
 use throng_protocol::code::{Class, Code};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::message;
 use throng_protocol::session::client::{CommandError, RequestError as MachineError};
 
-/// Why a request failed, after all retries.
+/// A request has failed, after all retries.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct RequestError {
-    /// The protocol's code, where there is one this build knows.
+    /// The protocol error code, if there is one and this build knows it.
     pub code: Option<Code>,
-    /// The code's number on the wire; 0 where this client gave up by itself.
+    /// The numeric code; 0 for a local failure without one.
     pub number: u16,
     /// Whether the same request may succeed later.
     pub class: Class,
-    /// What happened, for people.
+    /// A human-readable description.
     pub text: String,
-    /// The request was attempted and its outcome is unknown: it may have been carried out, also if a
-    /// later attempt was refused for good. A send repeated under the same id is still stored once.
+    /// The request was sent and may have taken effect, even if a later attempt was refused permanently. Resending a
+    /// message under the same idempotency key still stores it only once.
     pub outcome_unknown: bool,
 }
 
-/// Why a send failed.
+/// A send has failed, after all retries.
 pub type SendError = RequestError;
 
 impl RequestError {
@@ -63,8 +63,8 @@ impl From<MachineError> for RequestError {
             },
             MachineError::Deadline { attempted, last } => Self {
                 text: match &last {
-                    Some(last) => format!("no answer within the deadline; last: {}", last.message),
-                    None => "no answer within the deadline".to_owned(),
+                    Some(last) => format!("request timed out; last error: {}", last.message),
+                    None => "request timed out".to_owned(),
                 },
                 code: last.as_ref().and_then(message::Error::known_code),
                 number: last.map_or(0, |last| last.code),
@@ -83,7 +83,7 @@ impl From<CommandError> for RequestError {
                 code: Some(Code::MessageTooLarge),
                 number: Code::MessageTooLarge.number(),
                 class: Class::Fatal,
-                text: format!("a body has at most {BODY_BYTES_MAX} bytes, this one has {bytes}"),
+                text: format!("a body of {bytes} bytes exceeds the limit of {BODY_BYTES_MAX}"),
                 outcome_unknown: false,
             },
             CommandError::MessageTooLarge(_) => Self {
@@ -118,53 +118,54 @@ impl From<CommandError> for RequestError {
     }
 }
 
-/// Why a client is closed.
+/// The reason why a client is closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CloseReason {
     /// The application closed it.
     #[error("closed by the application")]
     Local,
-    /// The cluster refused the session: a wrong, expired or foreign token, or no version in common.
+    /// The cluster refused the session: the token is invalid, expired or of another cluster, or there is no common
+    /// protocol version.
     #[error("refused: {text}")]
     Refused {
-        /// The code.
+        /// The protocol error code, if this build knows it.
         code: Option<Code>,
-        /// Its number on the wire.
+        /// The numeric code.
         number: u16,
-        /// What the cluster said.
+        /// The server's error message.
         text: String,
     },
-    /// No edge's certificate is trusted, or none speaks this protocol.
-    #[error("no edge can be trusted: {0}")]
+    /// No edge presented a trusted certificate, or none supports this protocol.
+    #[error("TLS handshake failed with every edge: {0}")]
     Untrusted(String),
     /// The token source failed before the first connection.
     #[error(transparent)]
     Token(#[from] crate::config::TokenError),
 }
 
-/// Why a client could not be made.
+/// A client could not be started or connected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
-    /// The configuration names no edge.
+    /// The configuration lists no edge.
     #[error("no edge is configured")]
     NoEdge,
     /// No UDP socket could be opened.
     #[error("cannot open a UDP socket: {0}")]
     Socket(String),
-    /// What an earlier run left could not be read.
-    #[error("the local store cannot be read: {0}")]
+    /// The local store could not be loaded.
+    #[error("cannot load the local store: {0}")]
     Store(#[from] crate::store::StoreError),
-    /// No edge let the client in; trying again with the same configuration will not help.
+    /// The session was refused. Retrying with the same configuration will not help.
     #[error(transparent)]
     Closed(#[from] CloseReason),
-    /// No edge answered in time, or none takes clients now; or the address of one is none, and nothing was tried.
+    /// No edge accepted the connection before the timeout, or an edge address is malformed and no attempt was made.
     #[error("{}", unreachable(edges, *seconds, last))]
     Unreachable {
-        /// The edges.
+        /// The edge addresses.
         edges: String,
-        /// How long it was tried; 0 for an address that is none.
+        /// How long the client tried; 0 for a malformed address.
         seconds: u64,
-        /// What happened last.
+        /// The last error.
         last: String,
     },
 }
@@ -172,7 +173,7 @@ pub enum ConnectError {
 fn unreachable(edges: &str, seconds: u64, last: &str) -> String {
     match seconds {
         0 => last.to_owned(),
-        _ => format!("no edge of {edges} took this client within {seconds} s; last: {last}"),
+        _ => format!("cannot connect to any of {edges} within {seconds} s; last error: {last}"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which groups the user is in.
+//! Listing the user's groups.
 
 use throng_protocol::ids::GroupId;
 use throng_protocol::message::{ReadGroups, UNSENT};
@@ -6,18 +6,18 @@ use throng_protocol::message::{ReadGroups, UNSENT};
 use crate::client::Client;
 use crate::error::RequestError;
 
-/// Groups that the user is in.
+/// A page of the user's groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Groups {
-    /// The groups, ascending by the bytes of their names.
+    /// The groups, in byte order of their names.
     pub groups: Vec<GroupId>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 impl Client {
-    /// The groups that the user is in, on whichever device they were joined: up to 100 with names after another one, or the first ones.
-    /// Ask again with the last name while there are `more`.
+    /// Lists the user's groups, up to 100 per page, including those joined on other devices. Pass `None` for the first
+    /// page, then the last name returned while `more` is set.
     pub async fn groups(&self, after: Option<&GroupId>) -> Result<Groups, RequestError> {
         let (request, after) = (UNSENT, after.cloned());
         let found = self.ask(ReadGroups { request, after }).await?;

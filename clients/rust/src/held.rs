@@ -1,4 +1,4 @@
-//! Timelines that are brought up to date.
+//! Access to a timeline that is either borrowed or shared behind a lock.
 
 use parking_lot::Mutex;
 use throng_protocol::timeline::Timeline;

@@ -1,4 +1,4 @@
-//! What the user hides for themselves.
+//! Hiding messages for one user ("delete for me").
 
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Seq};
 use throng_protocol::message::{Hide, ReadHidden, UNSENT};
@@ -6,20 +6,20 @@ use throng_protocol::message::{Hide, ReadHidden, UNSENT};
 use crate::client::Client;
 use crate::error::RequestError;
 
-/// Messages that the user has hidden.
+/// A page of the messages that the user has hidden in a channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hidden {
-    /// The channel's epoch, of which the places are.
+    /// The epoch that the sequence numbers belong to.
     pub epoch: Epoch,
-    /// The places, ascending.
+    /// The sequence numbers, ascending.
     pub seqs: Vec<Seq>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 impl Client {
-    /// Hides messages of a channel from the user, at most 300, on all the user's devices and for nobody else. There is no
-    /// way back. Hidden again, they stay hidden.
+    /// Hides up to 300 messages from this user on all devices; other members are unaffected. Idempotent, and cannot be
+    /// undone.
     pub async fn hide(
         &self,
         group: &GroupId,
@@ -39,8 +39,8 @@ impl Client {
         Ok(())
     }
 
-    /// What the user has hidden of a channel after a place, on whatever device; after 0 for the first. Goes on after the
-    /// last while there are `more`; if the epoch changes on the way, from 0 again.
+    /// Lists the messages that the user has hidden in a channel on any device. Pass 0 for the first page, then the last
+    /// sequence number returned while `more` is set. Restart from 0 if the epoch changes between pages.
     pub async fn hidden(
         &self,
         group: &GroupId,

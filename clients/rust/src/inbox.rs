@@ -1,8 +1,8 @@
-//! Calls on their way to the driver, in the order in which they began.
+//! The FIFO queue of calls from client handles to the driver.
 //!
-//! A bounded channel does not keep that order: of callers who wait for room, each writes when its task happens to run. Here
-//! a call has its place before it waits for anything, so the order holds whichever tasks the calls come from, and no task
-//! that is slow to run holds up another's call.
+//! A bounded channel would lose call order: callers that wait for capacity enqueue whenever their task is next
+//! scheduled. Here a call is enqueued before its first await, so the order holds across tasks, and a slow task cannot
+//! delay another task's call.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

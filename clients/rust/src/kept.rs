@@ -1,4 +1,4 @@
-//! What the local store keeps of channels, and reads of it without a network.
+//! The offline cache: writing entries and the channel list to the local store, and reading them back.
 
 use throng_protocol::channel_list::ChannelList;
 use throng_protocol::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq};
@@ -10,13 +10,13 @@ use crate::store::StoreError;
 /// What is not kept is asked for again.
 pub(crate) fn noted(saved: Result<(), StoreError>) {
     if let Err(error) = saved {
-        tracing::warn!(%error, "the local store does not keep what came");
+        tracing::warn!(%error, "cannot write to the local store");
     }
 }
 
 impl Client {
-    /// Puts what the local store has of a channel into a timeline, also without a network: up to 300 entries before one, or the last
-    /// ones for 0. Then [`Self::resume`] goes on where they end.
+    /// Fills a timeline from the local store, without the network: up to 300 entries before `before`, or the newest
+    /// ones for 0. [`Self::resume`] then continues after them.
     pub fn stored(
         &self,
         group: &GroupId,
@@ -27,8 +27,8 @@ impl Client {
         self.store.fill(group, channel, timeline, before)
     }
 
-    /// The list of channels as the local store has it, also without a network; an empty one if it has none. [`Self::list_changed`] goes
-    /// on with it.
+    /// Returns the channel list from the local store, without the network; empty if none is stored.
+    /// [`Self::list_changed`] updates it incrementally.
     pub fn stored_list(&self) -> Result<ChannelList, StoreError> {
         self.store.load_list()
     }
@@ -102,7 +102,7 @@ impl Client {
         }
         let epoch = self.store.epoch(group, channel);
         epoch
-            .inspect_err(|error| tracing::warn!(%error, "the local store cannot be read"))
+            .inspect_err(|error| tracing::warn!(%error, "cannot read the local store"))
             .ok()?
     }
 

@@ -1,10 +1,9 @@
 //! The Rust SDK of throng.
 //!
-//! A [`Client`] is one user's session: it connects to the quickest edge, moves to another when one is lost,
-//! resumes every subscription where it stood, and repeats sends under their id until they are
-//! answered. It is the one owner of retries between an application and the log. It refuses to know
-//! what is in a body, to interpret history, and to keep anything on disk by itself: that is a
-//! [`LocalStore`]'s business.
+//! A [`Client`] is one user's session. It connects to the edge with the lowest latency, fails over to another one,
+//! resumes every subscription from its position, and retries sends under their idempotency key until they are
+//! acknowledged. It is the only layer between an application and the log that retries. Message bodies are opaque to it,
+//! and persistence is delegated to a [`LocalStore`]. Messages with options are built with [`OutgoingMessage`].
 //!
 //! ```text
 //!  Client ── commands ──► driver task ── ClientMachine (throng-protocol, no IO)
@@ -12,7 +11,10 @@
 //!  Subscription ◄─ entries ───┴── Link (throng-transport): control stream, live lanes, bulk
 //! ```
 //!
-//! One task per client; a slow [`Subscription`] stops the reading of deliveries, never drops any.
+//! Each client is one tokio task. A slow [`Subscription`] applies backpressure; deliveries are never dropped.
+//!
+//! Structs with public fields and enums are either frozen or `#[non_exhaustive]`, so later releases do not break code
+//! that constructs or matches them.
 
 mod absence;
 mod address;

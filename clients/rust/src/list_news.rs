@@ -1,5 +1,5 @@
-//! What a client has heard of the list of all channels. A list knows which of it has been taken in, so that each list of an application is
-//! brought up to date by itself.
+//! The buffer of list updates that a client has received. Each `ChannelList` has its own cursor into it, so an
+//! application's lists are updated independently.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -118,9 +118,11 @@ fn note_soon(shared: &Arc<Shared>) {
 }
 
 impl Client {
-    /// Waits until something in the list of all channels has changed, and brings the list up to date: new messages, what the user has read on
-    /// other devices, groups and channels gained or lost. The first call with a list returns at once. Changes are told a second or two after
-    /// they were made, all of a second together. Cancel-safe.
+    /// Waits for a change to the channel list and applies it to `list`: new messages, read positions from other
+    /// devices, groups and channels gained or lost. Cancel-safe.
+    ///
+    /// The first call with a given list does not wait for a change. Updates are batched per second and arrive one to
+    /// two seconds after the change.
     pub async fn list_changed(&self, list: &mut ChannelList) -> Result<(), RequestError> {
         let Some(heard) = self.shared.list_news.after(list.heard()).await else {
             return Err(RequestError::closed());

@@ -1,4 +1,4 @@
-//! The list of all channels, and what the user keeps in it.
+//! The channel list (conversation list), and its per-user state: pins, hidden channels and drafts.
 
 use bytes::Bytes;
 use throng_protocol::channel_list::ChannelList;
@@ -10,25 +10,25 @@ use crate::client::Client;
 use crate::error::RequestError;
 
 impl Client {
-    /// Brings the list of all channels up to date: an empty one gets everything, and any other what has changed, however long ago that was.
-    /// An application may store a list with `serde`, and go on with it on any edge.
+    /// Syncs the channel list once: an empty list is loaded in full, and any other receives only the changes,
+    /// regardless of its age. A list can be persisted with `serde` and resumed at any edge.
     pub async fn refresh_list(&self, list: &mut ChannelList) -> Result<(), RequestError> {
         while list.apply(self.ask(list.question()).await?) {}
         self.keep_list(list);
         Ok(())
     }
 
-    /// Says that the user has read everything that a list shows, in all channels and for all devices. What has come since stays unread.
+    /// Marks everything that `list` reflects as read, in all channels and on all devices. Newer messages stay unread.
     pub async fn mark_all_read(&self, list: &ChannelList) -> Result<(), RequestError> {
         self.ask(list.mark_all_read()).await.map(drop)
     }
 
-    /// Puts a channel before others in the user's list, or takes that back.
+    /// Pins a channel to the top of the user's list, or unpins it.
     pub async fn pin(&self, group: &GroupId, channel: &ChannelId, pinned: bool) -> Result<(), RequestError> {
         self.keep(group, channel, KeepChange::Pin(pinned)).await
     }
 
-    /// Takes a channel out of the user's list until there is a message after a place; [`Position::default`] brings it back.
+    /// Hides a channel from the user's list until it has a message after `up_to`. [`Position::default`] unhides it.
     pub async fn hide_channel(
         &self,
         group: &GroupId,
@@ -38,8 +38,8 @@ impl Client {
         self.keep(group, channel, KeepChange::Hide(up_to)).await
     }
 
-    /// Keeps what the user has begun to write in a channel, for all devices: up to 4 KB, and nothing for no draft. Call it when the user
-    /// pauses, and no more than every 2 s.
+    /// Saves a channel's draft for all devices: at most 4 KB, and an empty draft deletes it. Call it when the user
+    /// pauses typing, at most every 2 s.
     pub async fn keep_draft(
         &self,
         group: &GroupId,
@@ -49,7 +49,7 @@ impl Client {
         self.keep(group, channel, KeepChange::Draft(draft.into())).await
     }
 
-    /// What the user has begun to write in a channel, on whichever device; empty for nothing.
+    /// Reads the draft that any of the user's devices has saved for a channel; empty if there is none.
     pub async fn draft(&self, group: &GroupId, channel: &ChannelId) -> Result<Bytes, RequestError> {
         let read = ReadDraft {
             request: UNSENT,

@@ -1,4 +1,4 @@
-//! Where the user was mentioned.
+//! Listing the messages that mention the user.
 
 use throng_protocol::ids::GroupId;
 use throng_protocol::message::{ReadMentions, UNSENT};
@@ -10,22 +10,24 @@ use crate::error::RequestError;
 /// A page of mentions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mentioned {
-    /// The mentions, the newest first.
+    /// The mentions, newest first.
     pub mentions: Vec<Mention>,
-    /// What to ask with for those that follow; to be kept between runs as well.
+    /// The cursor for the next call. It can be persisted across restarts.
     pub next: String,
-    /// Whether there may be more now.
+    /// Whether more mentions may be available now.
     pub more: bool,
-    /// Parts of the cluster that did not answer: what they hold comes with `next`.
+    /// The number of shards that did not respond. A later call with `next` returns their mentions.
     pub missing: u32,
 }
 
 impl Client {
-    /// Where the user was mentioned in a group, the newest first, at most 50; 0 leaves the number to the cluster. An empty
-    /// `since` begins; the `next` of each answer goes on with older ones while there are `more`, and brings what is new
-    /// from then on. Nothing comes twice.
+    /// Lists the user's mentions in a group, newest first, at most 50 per page. A `limit` of 0 selects the server's
+    /// default.
     ///
-    /// Mentions in messages that the user has hidden are included. To leave them out, compare with [`Self::hidden`].
+    /// Start with an empty `since`, then pass each page's `next`: it returns older mentions while `more` is set, and
+    /// new ones from then on. No mention is returned twice.
+    ///
+    /// Mentions in messages that the user has hidden are included. To filter them out, compare with [`Self::hidden`].
     pub async fn mentions(
         &self,
         group: &GroupId,
@@ -35,7 +37,8 @@ impl Client {
         self.read_mentions(group, since, false, limit).await
     }
 
-    /// The same without the rest of the older ones: only what came after the first answer that `since` goes back to.
+    /// Like [`Self::mentions`], but skips the remaining older mentions: returns only those that are newer than the
+    /// first page of the cursor `since`.
     pub async fn new_mentions(
         &self,
         group: &GroupId,

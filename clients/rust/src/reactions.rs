@@ -1,11 +1,11 @@
-//! Reactions to messages, as an example of what expansions are for.
+//! Emoji reactions, built on key-value extensions (`expansion`).
 //!
-//! Every member's reaction is a key of its own, so that nobody overwrites another's, and whoever shows the message counts
-//! the keys. A message has at most 300 of them; where more people react, the back end of the app keeps the counts in keys of
-//! its own (`👍` = `1024`) and members tell it by signals.
+//! Each member's reaction has its own key, so writes never conflict, and readers count the keys. A message holds at
+//! most 300 keys. For larger audiences, members signal their reactions to the app's back end, which stores the totals
+//! in keys of its own (`👍` = `1024`).
 //!
-//! Every member may write every key, also one that names another member. Who reacted is therefore read from the log, which
-//! has the sender of each change: [`Reactions`]. [`counts`] alone believes the keys.
+//! Any member can write any key, including one that names another member. [`Reactions`] therefore attributes a reaction
+//! to the sender of the change in the log; only [`counts`] trusts the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +23,11 @@ const DIGEST_CHARS: usize = 10;
 /// Fewest characters of a digest: of 300 members who react to one message, two share one in a million cases.
 const DIGEST_CHARS_MIN: usize = 6;
 
-/// The key of a member's reaction, for [`Client::expand`](crate::Client::expand) to set or to remove. `member` is whatever
-/// tells members apart in the app, such as the user's name. A key has at most 32 bytes: a digest stands for a member with a
-/// longer name. Reactions of more than 24 bytes, such as some families in emoji, are in the value as well: use [`set`].
+/// Returns the key of a member's reaction, to set or remove with [`Client::expand`](crate::Client::expand). `member` is
+/// any string that identifies the member in the app, such as the user name.
+///
+/// Keys have at most 32 bytes, so a long name is replaced by a hash. Reactions of more than 24 bytes, such as some
+/// family emoji, also need a value: use [`set`].
 #[must_use]
 pub fn key(reaction: &str, member: &str) -> String {
     let plain = format!("{reaction}{BY}{member}");
@@ -42,7 +44,7 @@ pub fn key(reaction: &str, member: &str) -> String {
     format!("{reaction}{BY}{DIGEST}{digest}")
 }
 
-/// The key and the value with which [`Client::expand`](crate::Client::expand) sets a member's reaction, of whatever length.
+/// Returns the key and value that set a member's reaction of any length with [`Client::expand`](crate::Client::expand).
 #[must_use]
 pub fn set(reaction: &str, member: &str) -> (String, String) {
     let value = if is_in_value(reaction) { reaction } else { "" };
@@ -74,14 +76,14 @@ fn read<'a>(key: &'a str, value: &'a str) -> Option<(&'a str, &'a str)> {
     }
 }
 
-/// Whether a key of an expansion stands for a reaction.
+/// Whether a key-value pair encodes a reaction.
 #[must_use]
 pub fn is_one(key: &str, value: &str) -> bool {
     read(key, value).is_some()
 }
 
-/// How many keys of a message's expansion stand for each reaction; its other keys are passed over. A member who writes keys
-/// in the name of others counts as often: [`Reactions`] tells who really reacted.
+/// Counts a message's keys per reaction, ignoring other keys. Keys forged in other members' names are counted too; use
+/// [`Reactions`] for verified counts.
 #[must_use]
 pub fn counts(expansion: &[(String, String)]) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
@@ -91,21 +93,21 @@ pub fn counts(expansion: &[(String, String)]) -> BTreeMap<&str, usize> {
     counts
 }
 
-/// A reaction to a message, by who set it.
+/// A reaction, attributed to the user who set it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reaction {
-    /// The reaction.
+    /// The reaction, usually an emoji.
     pub reaction: String,
-    /// Who set it, as the log says.
+    /// The sender of the entry that set it.
     pub user: UserId,
-    /// The same by number; 0 for the app itself, which reacts for its members.
+    /// That sender's number; 0 for the app's back end, which reacts on behalf of members.
     pub user_number: UserNumber,
-    /// For whom the key says it is. To be believed of the app itself alone.
+    /// The member named in the key. Trustworthy only if `user_number` is 0.
     pub member: String,
 }
 
-/// The reactions that an entry of the log sets, by its sender: of a message those it began with, of a change to its
-/// expansion those that are still there.
+/// Returns the reactions that an entry sets, attributed to its sender: a message's initial reactions, or those of an
+/// extension change that still exist.
 #[must_use]
 pub fn set_by(entry: &Entry) -> Vec<Reaction> {
     let set = entry.expansion.iter();
@@ -122,9 +124,11 @@ fn of(entry: &Entry, key: &str, value: &str) -> Option<Reaction> {
     })
 }
 
-/// Who reacted to the messages of a channel. It takes the entries of the log, from deliveries and from pages, in any order,
-/// and believes their senders and no key: of a key that several have written the last writer counts, and whoever
-/// writes many keys counts once. It knows reactions as far back as it was given entries.
+/// Tracks the reactions in one channel, from entries of deliveries and pages in any order.
+///
+/// Reactions are attributed to the senders of entries, never to the names in keys. For each key the last writer wins,
+/// and a user counts once per reaction however many keys they write. Only entries passed to [`Self::follow`] are
+/// reflected.
 #[derive(Debug, Clone, Default)]
 pub struct Reactions {
     /// By message and key: the last entry that wrote it, and what it set, if anything.
@@ -132,7 +136,7 @@ pub struct Reactions {
 }
 
 impl Reactions {
-    /// Takes an entry.
+    /// Applies an entry.
     pub fn follow(&mut self, entry: &Entry) {
         let is = |kind: EntryKind| entry.kind == kind.number();
         let message = if is(EntryKind::Message) {
@@ -171,12 +175,12 @@ impl Reactions {
         self.keys.retain(|(of, _), _| *of != message);
     }
 
-    /// Lets go of what is known of messages before one.
+    /// Drops the reactions to all messages before `message`.
     pub fn forget_before(&mut self, message: Seq) {
         self.keys = self.keys.split_off(&(message, String::new()));
     }
 
-    /// The reactions to a message, each member's once.
+    /// Returns the reactions to a message, deduplicated per member.
     pub fn to(&self, message: Seq) -> impl Iterator<Item = &Reaction> {
         let from = (message, String::new());
         let of_message = self

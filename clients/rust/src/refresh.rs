@@ -1,4 +1,4 @@
-//! Bringing a timeline up to date.
+//! Revalidating the messages of a timeline against block versions.
 
 use throng_protocol::block::BlockVersions;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
@@ -11,8 +11,8 @@ use crate::error::RequestError;
 use crate::held::Held;
 
 impl Client {
-    /// Which blocks of 300 entries have changed from `from` to `to`, however far apart, after the entry `since`. The answer
-    /// is of the range up to its `through`: ask again after that for the rest.
+    /// Returns the blocks of 300 entries in `from..=to` that have changed after the entry `since`. The range may have
+    /// any length; the response covers it up to `through`, so continue after that for the rest.
     pub async fn versions(
         &self,
         group: &GroupId,
@@ -32,9 +32,9 @@ impl Client {
         Ok(self.ask(read).await?.found)
     }
 
-    /// Brings the messages that a timeline holds of a channel up to date with the log's entry `head`, as after a time away:
-    /// asks where there are changes if much is stale, and then for those changes alone. What an error leaves stale is
-    /// asked for by the next call.
+    /// Revalidates a timeline's messages up to the entry `head`, typically after time offline. For a large stale range
+    /// it first reads the block versions, and then fetches only the changed blocks. After an error, the next call
+    /// continues with the ranges that are still stale.
     pub async fn refresh(
         &self,
         group: &GroupId,

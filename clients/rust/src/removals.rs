@@ -1,8 +1,10 @@
-//! Reconciles open chats and the local store with removals that no delivery announces: hides on other devices, and retention.
+//! Reconciles open chats and the local store with removals that no delivery announces: hides on other devices, and
+//! retention.
 //!
-//! Both change the channel's row in the list of all channels (SPEC 5.7, 5.8). So one task per client follows that list, with a version of its
-//! own. A changed row names the oldest entry, and is the cue to read the channel's hidden messages again. The version is the checkpoint in
-//! the store: the next run checks only the channels that have changed since. A channel that is new to the store is checked too.
+//! Both change the channel's row in the channel list (SPEC 5.7, 5.8), so one task per client follows that list with its
+//! own list version. A changed row has the oldest retained entry, and triggers a reload of the channel's hidden
+//! messages. The version is the checkpoint in the store: the next run checks only the channels that have changed since,
+//! and those that are new to the store.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};

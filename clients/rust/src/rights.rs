@@ -1,4 +1,4 @@
-//! What the user may do in a group.
+//! The user's permissions in a group.
 
 use throng_protocol::ids::{GroupId, RoleId};
 use throng_protocol::message::{ReadRights, UNSENT};
@@ -6,28 +6,29 @@ use throng_protocol::message::{ReadRights, UNSENT};
 use crate::client::Client;
 use crate::error::RequestError;
 
-/// What a member may do.
+/// A member's permissions, roles and mute status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rights {
-    /// The permissions, by the names that the Server API has for them: `send`, `kick`, `mention_all`.
+    /// The permissions, by their names in the Server API, such as `send`, `kick` and `mention_all`.
     pub permissions: Vec<String>,
     /// The user's roles.
     pub roles: Vec<RoleId>,
-    /// Until when the user may not write, by the cluster's clock, Unix milliseconds; 0 for a user who is not muted.
+    /// The end of the user's mute in Unix milliseconds, by the cluster's clock; 0 if the user is not muted.
     pub muted_until_ms: u64,
 }
 
 impl Rights {
-    /// Whether a permission is among them.
+    /// Whether the user has a permission.
     pub fn may(&self, permission: &str) -> bool {
         self.permissions.iter().any(|held| held == permission)
     }
 }
 
 impl Client {
-    /// What the user may do in a group now: for an application that offers nobody what would be refused. Nothing tells of a
-    /// change; ask again when the group is opened, and after a `forbidden` or `muted`. An edge of the release before does not know the
-    /// question, and the call ends at its deadline.
+    /// Reads the user's current rights in a group, so that an application offers only permitted actions.
+    ///
+    /// Changes are not pushed: query again when the group is opened, and after a `forbidden` or `muted` error. An edge
+    /// of the first release ignores this request, and the call then fails at its deadline.
     pub async fn rights(&self, group: &GroupId) -> Result<Rights, RequestError> {
         let (request, group) = (UNSENT, group.clone());
         let rights = self.ask(ReadRights { request, group }).await?;

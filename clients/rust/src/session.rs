@@ -1,4 +1,4 @@
-//! A client's session as its application sees it: how it begins, how it stands, and what it waits for.
+//! Starting a session and observing its connection state.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,10 +17,10 @@ use crate::inbox::Inbox;
 /// Controls on their way to the driver: few, and each is handled at once.
 const CONTROLS_MAX: usize = 16;
 
-/// What a client is doing.
+/// The connection state of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
-    /// No session now; requests wait.
+    /// There is no session; requests are queued.
     Connecting {
         /// Failed attempts since the last session.
         attempts: u32,
@@ -31,20 +31,20 @@ pub enum State {
         edge: Arc<str>,
         /// Its address, as configured.
         address: Arc<str>,
-        /// Counts this client's connections, from 1.
+        /// The ordinal of this connection, starting at 1.
         connection: u32,
     },
-    /// Over for good.
+    /// The client is closed permanently.
     Closed(CloseReason),
 }
 
-/// What keeps a client waiting: it has no session, or the cluster cannot carry out what is asked for. The client goes on
-/// trying by itself.
+/// The reason why requests are stalled: there is no session, or the cluster cannot serve them. The client keeps
+/// retrying.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// Since when. Much is over within a second: show what lasts longer.
+    /// When the stall began. Most last less than a second and need not be shown.
     pub since: Instant,
-    /// What happened last, for people: which edge did not answer, or what the cluster said.
+    /// The last error, human-readable: the edge that timed out, or the server's error message.
     pub why: Arc<str>,
 }
 
@@ -96,7 +96,7 @@ impl Watched {
 }
 
 impl Client {
-    /// Connects, and waits until the session is open or cannot be.
+    /// Connects, and waits until the session is open, is refused, or `connect_timeout` has passed.
     pub async fn connect(config: ClientConfig) -> Result<Self, ConnectError> {
         let timeout = config.connect_timeout;
         let edges = config.edges.join(", ");
@@ -110,14 +110,15 @@ impl Client {
                 seconds: timeout.as_secs().max(1),
                 last: match &*client.session.trouble.borrow() {
                     Some(trouble) => trouble.why.to_string(),
-                    None => "there was no time for an answer".to_owned(),
+                    None => "timed out before the first response".to_owned(),
                 },
             }),
         }
     }
 
-    /// Begins to connect, and does not wait for it: requests do. For applications that show how it goes
-    /// ([`Self::state`], [`Self::trouble`]), or that start without a network. It tries for as long as the client lives.
+    /// Starts connecting and returns immediately; requests are queued until the session is open. The client retries for
+    /// as long as it lives. For applications that start offline or display the connection state ([`Self::state`],
+    /// [`Self::trouble`]).
     pub fn start(config: ClientConfig) -> Result<Self, ConnectError> {
         if config.edges.is_empty() {
             return Err(ConnectError::NoEdge);
@@ -160,7 +161,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Waits until the session is open; an error says why it never will be.
+    /// Waits until the session is open. Fails if the client is closed.
     pub async fn opened(&self) -> Result<(), CloseReason> {
         let settled = |state: &State| !matches!(state, State::Connecting { .. });
         match self.state().wait_for(settled).await.as_deref() {
@@ -170,18 +171,18 @@ impl Client {
         }
     }
 
-    /// What the client is doing, and every change of it.
+    /// Watches the connection state.
     pub fn state(&self) -> watch::Receiver<State> {
         self.session.state.clone()
     }
 
-    /// What keeps the client waiting, and every change of it; `None` while all is well. It covers what [`Self::state`] does
-    /// not: a session that is open at an edge which cannot reach the rest of the cluster.
+    /// Watches the reason why requests are stalled; `None` while the client is healthy. Unlike [`Self::state`], it also
+    /// covers an open session whose edge cannot reach the rest of the cluster.
     pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
         self.session.trouble.clone()
     }
 
-    /// Who the client's token is for, as the cluster said; `None` before the first session.
+    /// Returns the authenticated user; `None` before the first session.
     pub fn user(&self) -> Option<(UserId, UserNumber)> {
         self.session.user.borrow().clone()
     }

@@ -1,4 +1,4 @@
-//! Signals: sent once, heard if one listens.
+//! Signals: ephemeral events with at-most-once delivery, such as typing indicators.
 
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ impl Listeners {
     }
 }
 
-/// The signals that come to a client, of all groups. An application that falls behind misses the oldest.
+/// A client's incoming signals from all groups. If the application lags, the oldest signals are dropped.
 #[derive(Debug)]
 pub struct Signals {
     receiver: broadcast::Receiver<Arc<Signalled>>,
@@ -62,7 +62,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// The next signal; `None` when the client is closed. Cancel-safe.
+    /// Receives the next signal; `None` once the client is closed. Cancel-safe.
     pub async fn recv(&mut self) -> Option<Signalled> {
         loop {
             match self.receiver.recv().await {
@@ -73,12 +73,12 @@ impl Signals {
         }
     }
 
-    /// How many signals came and were dropped because they were not taken in time.
+    /// The number of signals dropped because the application lagged.
     pub fn missed(&self) -> u64 {
         self.missed
     }
 
-    /// The signals as a futures `Stream`.
+    /// Converts the receiver into a futures `Stream`.
     pub fn into_stream(self) -> impl Stream<Item = Signalled> {
         futures_util::stream::unfold(self, async |mut signals| {
             let signal = signals.recv().await?;
@@ -88,10 +88,13 @@ impl Signals {
 }
 
 impl Client {
-    /// Signals something to whoever is online: that somebody types, that a call has begun, where a cursor is. It goes to who is
-    /// subscribed to the channel, or with `None` to any channel of the group; and if the signal names users, to those of them,
-    /// with `None` whatever they are subscribed to. It is never stored and is tried once: the answer says that it was passed
-    /// on, not that anybody heard it, and after an error some may have.
+    /// Sends a signal to online members, such as a typing indicator, a call invitation or a cursor position.
+    ///
+    /// It goes to the subscribers of `channel`, or with `None` to the subscribers of any channel of the group. If the
+    /// signal lists users, only they receive it; with `None`, regardless of their subscriptions.
+    ///
+    /// A signal is never stored or retried. Success means that it was forwarded, not that it was received, and after an
+    /// error it may still have reached some users.
     pub async fn signal(
         &self,
         group: &GroupId,
@@ -102,8 +105,8 @@ impl Client {
         self.ask(signal).await.map(drop)
     }
 
-    /// The signals that come to this client from now on, of all groups. None comes twice; some may be missing, and they are in
-    /// no order with messages.
+    /// Receives this client's signals from now on, from all groups. Signals are never duplicated, may be lost, and are
+    /// not ordered relative to messages.
     pub fn signals(&self) -> Signals {
         Signals {
             receiver: self.shared.signals.listen(),

@@ -1,6 +1,6 @@
-//! What outlives a process: positions and sends without an answer, and for those who want it also entries and the list of channels.
+//! Local persistence: unacknowledged messages and subscription positions, and optionally entries and the channel list.
 //!
-//! Calls come from the client's task and must be quick; an implementation on disk queues writes.
+//! The client's task calls the store, so calls must not block for long; a disk-backed store queues its writes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,41 +16,42 @@ use throng_protocol::timeline::{Stale, Timeline};
 use crate::client::Page;
 use crate::unsent::UnsentMessage;
 
-/// The store failed.
+/// A [`LocalStore`] operation has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct StoreError(pub String);
 
-/// A send without an answer.
+/// An unacknowledged message whose options fit into a [`Draft`]. [`UnsentMessage`] is the general form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredSend {
-    /// The group.
+    /// The destination group.
     pub group: GroupId,
-    /// The channel.
+    /// The destination channel.
     pub channel: ChannelId,
-    /// The message's key.
+    /// The idempotency key.
     pub client_message_id: ClientMessageId,
-    /// When it first went out, server time; `None` if it never did.
+    /// The time of the first attempt in Unix milliseconds, by the cluster's clock; `None` before that attempt.
     pub first_attempt_ms: Option<u64>,
-    /// The message.
+    /// The body and its options.
     pub draft: Draft,
 }
 
-/// What an earlier run left.
+/// The state that an earlier run has persisted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stored {
-    /// Sends without an answer, in the order they were given.
+    /// The unacknowledged messages, in send order.
     pub sends: Vec<StoredSend>,
-    /// The positions the application had consumed.
+    /// The subscription positions that the application had consumed.
     pub positions: Vec<Place>,
 }
 
-/// Keeps what outlives a process.
+/// Persists a client's state across restarts.
 pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
-    /// What an earlier run left.
+    /// Loads the state of the previous run.
     fn load(&self) -> Result<Stored, StoreError>;
 
-    /// Keeps a send, or its first attempt. A send is refused if this fails.
+    /// Persists a message, or updates it with the time of its first attempt. Called by the default
+    /// [`Self::save_unsent`].
     fn save_send(&self, send: &StoredSend) -> Result<(), StoreError>;
 
     /// Persists a message before it is sent, and again with the time of its first attempt. If the first call fails, the
@@ -68,7 +69,7 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         Ok(self.load()?.sends.into_iter().map(Into::into).collect())
     }
 
-    /// A send has been answered.
+    /// Removes a message that was acknowledged or has failed.
     fn remove_send(
         &self,
         group: &GroupId,
@@ -76,34 +77,34 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         id: ClientMessageId,
     ) -> Result<(), StoreError>;
 
-    /// The application has consumed everything up to here. Comes about once a second and at the
-    /// close: after a crash the last second is delivered again.
+    /// Records that the application has consumed a channel up to `place`. Called about once a second and on close, so a
+    /// crash redelivers up to a second of entries.
     fn save_position(&self, place: &Place) -> Result<(), StoreError>;
 
-    /// The same, and it is kept when this returns: where a subscription begins, and where it is when the client closes or goes to the
-    /// background. The process may be killed the next moment.
+    /// Like [`Self::save_position`], but the position must be written before the call returns, because the process may
+    /// be killed at once. Called when a subscription starts, and when the client closes or moves to the background.
     fn save_position_at_once(&self, place: &Place) -> Result<(), StoreError> {
         self.save_position(place)
     }
 
-    /// How long a message may wait for its answer, also without a network: `None` for no longer than any other request.
+    /// How long a message is retried, including time offline; `None` uses the client's `request_deadline`.
     fn sends_wait(&self) -> Option<Duration> {
         None
     }
 
-    /// Whether the store keeps entries and the list of channels. The methods below are only called if it does.
+    /// Whether the store also caches entries and the channel list. The methods below are needed only if it does.
     fn keeps_entries(&self) -> bool {
         false
     }
 
-    /// Keeps a page of a channel: one that was asked for, or what was delivered. One without entries says which are gone, by its
-    /// `oldest`.
+    /// Caches a page of a channel, from history or from deliveries. A page without entries reports retention through
+    /// its `oldest`.
     fn save_page(&self, group: &GroupId, channel: &ChannelId, page: Page) -> Result<(), StoreError> {
         let _ = (group, channel, page);
         Ok(())
     }
 
-    /// Keeps the changed messages of a stretch: all of them, as they were when the log ended at the page's `head`.
+    /// Caches all changed messages of a range, in their state as of the page's `head`.
     fn save_changes(
         &self,
         group: &GroupId,
@@ -127,7 +128,7 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         Ok(())
     }
 
-    /// Puts what is kept of a channel into a timeline: up to 300 entries before one, or the last ones for 0.
+    /// Fills a timeline from the cache: up to 300 entries before `before`, or the newest ones for 0.
     fn fill(
         &self,
         group: &GroupId,
@@ -146,8 +147,8 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         Ok(timeline.last().map(|last| last.epoch))
     }
 
-    /// Stores an opaque checkpoint, after everything that was saved before: hides and retention up to there have been applied to the
-    /// store. Without one, each start checks all stored channels.
+    /// Stores an opaque checkpoint, ordered after all earlier writes: hides and retention up to it have been applied to
+    /// the store. Without a checkpoint, each start checks all stored channels.
     fn save_checkpoint(&self, checkpoint: &[u8]) -> Result<(), StoreError> {
         let _ = checkpoint;
         Ok(())
@@ -158,19 +159,19 @@ pub trait LocalStore: Send + Sync + fmt::Debug + 'static {
         Ok(Vec::new())
     }
 
-    /// Keeps the list of channels, in place of the one before.
+    /// Replaces the cached channel list.
     fn save_list(&self, list: &ChannelList) -> Result<(), StoreError> {
         let _ = list;
         Ok(())
     }
 
-    /// The list that was kept last; an empty one if there is none.
+    /// Loads the cached channel list; empty if there is none.
     fn load_list(&self) -> Result<ChannelList, StoreError> {
         Ok(ChannelList::default())
     }
 }
 
-/// A store that lasts as long as its process; share it between clients to hand over.
+/// An in-memory store. Pass it from one client to the next to hand over state within a process.
 #[derive(Debug, Default)]
 pub struct MemoryStore {
     stored: Mutex<Memory>,

@@ -1,4 +1,4 @@
-//! A channel's entries as a stream.
+//! Subscriptions: a channel's entries as an ordered stream.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,79 +19,77 @@ use crate::driver::Command;
 use crate::error::RequestError;
 use crate::inbox::Inbox;
 
-/// Where a subscription begins.
+/// The starting point of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum From {
-    /// After the last entry: what comes from now on.
+    /// After the newest entry: new entries only.
     Head,
-    /// Before the first entry: everything.
+    /// At the beginning of the log.
     Start,
-    /// After a position held from earlier.
+    /// After a previously saved position.
     Position(Position),
-    /// After the last entry with this time stamp or an earlier one.
+    /// After the last entry with this timestamp or an earlier one.
     Ts(Ts),
-    /// After what the local store holds for the channel; after the last entry if it holds nothing.
+    /// After the channel's position in the local store; like `Head` if none is stored.
     Stored,
 }
 
-/// One entry, delivered.
+/// A delivered log entry: a message, or a change to one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
-    /// The group.
+    /// The group of the channel.
     pub group: GroupId,
-    /// The channel.
+    /// The channel's name.
     pub channel: ChannelId,
     /// The channel's number.
     pub channel_number: ChannelNumber,
-    /// The log's incarnation.
+    /// The epoch of the channel's log.
     pub epoch: Epoch,
-    /// The entry before this one, for this subscriber.
+    /// The sequence number of the previous entry for this subscriber.
     pub prev: Seq,
-    /// The entry's position.
+    /// The entry's sequence number.
     pub seq: Seq,
-    /// Its time stamp.
+    /// The server timestamp.
     pub ts: Ts,
-    /// What it is, see [`EntryKind::number`](crate::EntryKind::number): 1 is a message, 2 to 5 are changes to one,
-    /// 6 tells of a change to a message of another channel that messages here quote.
+    /// The entry kind, see [`EntryKind::number`](crate::EntryKind::number): 1 is a message, 2 to 5 are changes to one,
+    /// and 6 announces a change to a message of another channel that is quoted in this one.
     pub kind: u8,
-    /// Its unique value.
+    /// The globally unique id.
     pub id: MessageId,
-    /// Who sent it.
+    /// The sender's name.
     pub sender: UserId,
-    /// Who sent it, by number.
+    /// The sender's number.
     pub sender_number: UserNumber,
-    /// The sender's key.
+    /// The sender's idempotency key.
     pub client_message_id: ClientMessageId,
-    /// The body. Of a change: its target's, as it is now.
+    /// The body. For a change, the current body of the target message.
     pub body: Bytes,
-    /// Of a change: the message it changes.
+    /// For a change, the sequence number of the target message.
     pub target: Seq,
-    /// Of a message: the last change that is in what is here; of a change: the last one of its target before
-    /// it. 0 for none.
+    /// For a message, the last change that this copy includes. For a change, the target's previous change. 0 if there
+    /// is none.
     pub version: Seq,
-    /// Why there is no content, see [`Hole::number`](crate::Hole::number); 0 if there is. Of a change: its target's.
+    /// The reason why the content is missing, see [`Hole::number`](crate::Hole::number); 0 if it is present. For a
+    /// change, that of the target.
     pub hole: u8,
-    /// Of a message its expansion; of a change to one, what it set.
+    /// For a message, its key-value extensions. For an extension change, the pairs that it set.
     pub expansion: Vec<(String, String)>,
-    /// Of a change to an expansion: the keys it touched that are not there any more.
+    /// For an extension change, the affected keys that no longer exist.
     pub removed: Vec<String>,
-    /// Of a message: its expansion is not here; [`Client::expansion`] brings it.
-    ///
-    /// [`Client::expansion`]: crate::Client::expansion
+    /// For a message, its extensions are omitted: read them with [`Client::expansion`](crate::Client::expansion).
     pub keys_elsewhere: bool,
-    /// How many entries of the log up to this one count as unread.
+    /// The running total of log entries that count as unread, up to this one.
     pub counted: u64,
-    /// What it is beside its body; `None` for an ordinary message. Of an entry of kind 6: its quote is the message that
-    /// has changed.
+    /// The message options; `None` for a plain message. For kind 6, the quote identifies the message that has changed.
     pub qualities: Option<Box<Qualities>>,
-    /// The edge it came from.
+    /// The name of the edge that delivered it.
     pub edge: Arc<str>,
-    /// The client's connection it came over, counted from 1.
+    /// The ordinal of the connection that delivered it, starting at 1.
     pub connection: u32,
 }
 
 impl Delivery {
-    /// The position of the entry: what names a message to whoever changes it.
+    /// Returns the entry's position, which identifies a message in changes and quotes.
     pub fn position(&self) -> Position {
         Position {
             epoch: self.epoch,
@@ -99,7 +97,7 @@ impl Delivery {
         }
     }
 
-    /// The entry as pages have it, for a [`Timeline`](crate::Timeline).
+    /// Converts the delivery into an [`Entry`] for a [`Timeline`](crate::Timeline).
     pub fn entry(&self) -> Entry {
         Entry {
             seq: self.seq,
@@ -121,25 +119,25 @@ impl Delivery {
     }
 }
 
-/// What comes to a subscriber.
+/// An event of a subscription: an entry or a gap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The next entry.
     Delivery(Box<Delivery>),
-    /// Entries do not go on after the position held, because the log was rebuilt or the user was out
-    /// of the group in between; of a subscription by [`Client::resume`](crate::Client::resume) also because more than 300
-    /// entries came while there was no connection. The application loads what is between by history.
+    /// The stream skips a range, because the log was rebuilt or the user was temporarily out of the group. A
+    /// subscription from [`Client::resume`](crate::Client::resume) also skips if it missed more than 300 entries while
+    /// disconnected. The application loads the range from history.
     Reset {
-        /// The position held before.
+        /// The last position before the gap.
         from: Position,
-        /// The position after which entries go on.
+        /// The position after which deliveries continue.
         to: Position,
     },
-    /// The next entries are gone by retention, for good: nothing brings them.
+    /// Retention has permanently removed the next entries.
     Gone {
-        /// The position held: the entries after it are gone,
+        /// The last position before the removed range.
         from: Position,
-        /// up to this one.
+        /// The last removed position.
         to: Position,
     },
 }
@@ -219,9 +217,8 @@ impl Progress {
     }
 }
 
-/// A channel's entries: in order, without a gap, each once, over all connections. Dropping it
-/// unsubscribes. The stream ends when the client closes, or the cluster ends the subscription
-/// ([`Self::ended`]).
+/// A channel's entries: in order, without gaps and exactly once, across reconnects. Dropping it unsubscribes. The
+/// stream ends when the client closes or the cluster ends the subscription ([`Self::ended`]).
 #[derive(Debug)]
 pub struct Subscription {
     pub(crate) id: u64,
@@ -242,12 +239,12 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// The group.
+    /// The group of the channel.
     pub fn group(&self) -> &GroupId {
         &self.group
     }
 
-    /// The channel.
+    /// The channel's name.
     pub fn channel(&self) -> &ChannelId {
         &self.channel
     }
@@ -257,51 +254,50 @@ impl Subscription {
         self.number
     }
 
-    /// Every entry after this position comes.
+    /// The position after which every entry is delivered.
     pub fn start(&self) -> Position {
         self.start
     }
 
-    /// Why it starts there: a position of another epoch, beyond the log, or from before the user was
-    /// out of the group starts at the head, and one before everything that is kept with the oldest entry.
+    /// The reason for [`Self::start`]. A requested position of another epoch, beyond the head, or from before the user
+    /// was out of the group starts at the head. One that is older than retention starts at the oldest entry.
     pub fn start_reason(&self) -> Start {
         self.start_reason
     }
 
-    /// The time stamp of the entry at [`Self::start`]; `None` if there is none or the edge did not hold it.
+    /// The timestamp of the entry at [`Self::start`]; `None` if there is no such entry or the edge did not have it.
     pub fn start_ts(&self) -> Option<Ts> {
         (self.start_ts != Ts(0)).then_some(self.start_ts)
     }
 
-    /// The last entry of the log when the subscription began.
+    /// The newest entry of the log when the subscription started.
     pub fn head(&self) -> Seq {
         self.head
     }
 
-    /// Everything up to here was taken from this stream.
+    /// The position of the last event that the application has received.
     pub fn position(&self) -> Position {
         self.consumed.lock().taken
     }
 
-    /// The last [`Event::Reset`], for whoever takes entries alone: that position, and the one after which
-    /// they continued.
+    /// The `from` and `to` of the last [`Event::Reset`], for callers of [`Self::recv`].
     pub fn last_reset(&self) -> Option<(Position, Position)> {
         self.reset
     }
 
-    /// Why the cluster ended the subscription, once the stream has ended; `code` is `NotMember` for a
-    /// user who was kicked or has left. One who joins again subscribes again.
+    /// The reason why the cluster ended the subscription, once the stream has ended. The `code` is `NotMember` if the
+    /// user was kicked or has left; after rejoining, subscribe again.
     pub fn ended(&self) -> Option<&RequestError> {
         self.ended.as_ref()
     }
 
-    /// The next entry; `None` when the stream has ended. Cancel-safe.
+    /// Receives the next entry, skipping gap events; `None` once the stream has ended. Cancel-safe.
     pub async fn recv(&mut self) -> Option<Delivery> {
         std::future::poll_fn(|context| self.poll_delivery(context)).await
     }
 
-    /// The next entry, or that entries do not go on where they should, which may be long before the next
-    /// one comes; `None` when the stream has ended. Cancel-safe.
+    /// Receives the next entry or gap; `None` once the stream has ended. A gap is reported immediately, without waiting
+    /// for the next entry. Cancel-safe.
     pub async fn recv_event(&mut self) -> Option<Event> {
         std::future::poll_fn(|context| self.poll_event(context)).await
     }
@@ -317,13 +313,13 @@ impl Subscription {
         }
     }
 
-    /// From now on the application says by [`Self::confirm`] what it has done with. Without this, it has done with an entry when it asks
-    /// for the next one or closes the client.
+    /// Switches to manual confirmation: only [`Self::confirm`] marks entries as processed. By default, an entry counts
+    /// as processed when the application requests the next one or closes the client.
     pub fn confirm_by_hand(&self) {
         self.consumed.lock().by_hand = true;
     }
 
-    /// The application has done with everything that it has taken: the next run does not get it again from its local store.
+    /// Marks all entries received so far as processed, so that [`From::Stored`] resumes after them in the next run.
     pub fn confirm(&self) {
         self.note_handled(true);
     }

@@ -1,4 +1,4 @@
-//! What the user has read, and what is unread.
+//! Read positions and unread counts.
 
 use throng_protocol::cluster::ReadUpTo;
 use throng_protocol::ids::{ChannelId, GroupId};
@@ -8,27 +8,27 @@ use crate::client::Client;
 use crate::driver::{Command, Noted};
 use crate::error::RequestError;
 
-/// What the user has not read of channels of a group.
+/// A page of a group's unread counts, by channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unread {
-    /// The channels that the user is in, ascending by the bytes of their names.
+    /// The channels that the user can access, in byte order of their names.
     pub channels: Vec<UnreadChannel>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
-/// What the user has not read, by group.
+/// A page of the user's unread counts, by group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Totals {
-    /// The groups that the user is in, ascending by the bytes of their names.
+    /// The user's groups, in byte order of their names.
     pub groups: Vec<GroupTotal>,
-    /// Whether there are more after the last.
+    /// Whether another page follows.
     pub more: bool,
 }
 
 impl Client {
-    /// How many messages the user has not read in each group, exact: up to 100 groups with names after another one, or the first ones. Ask
-    /// again with the last name while there are `more`.
+    /// Reads exact unread counts by group, up to 100 groups per page. Pass `None` for the first page, then the last
+    /// name returned while `more` is set.
     pub async fn unread_groups(&self, after: Option<&GroupId>) -> Result<Totals, RequestError> {
         let (request, after) = (UNSENT, after.cloned());
         let found = self.ask(ReadTotals { request, after }).await?;
@@ -38,8 +38,8 @@ impl Client {
         })
     }
 
-    /// What the user has not read of a group, by channel and exact, whichever device it was read on: up to 100 channels with names after
-    /// another one, or the first ones. Ask again with the last name while there are `more`.
+    /// Reads a group's exact unread counts by channel, across all devices, up to 100 channels per page. Pass `None` for
+    /// the first page, then the last name returned while `more` is set.
     pub async fn unread(&self, group: &GroupId, after: Option<&ChannelId>) -> Result<Unread, RequestError> {
         let read = ReadUnread {
             request: UNSENT,
@@ -53,14 +53,16 @@ impl Client {
         })
     }
 
-    /// Takes note that the user has read a channel up to a place, and returns at once. The cluster hears of it every 5 s at most, of the last
-    /// place alone; what it has not answered is told again, also after it was away. `read` has the generation that [`Self::unread`] or the
-    /// list has told last. If another device has marked messages as unread since, only what is read after that counts.
+    /// Records the read position of a channel and returns immediately. The client reports only the latest position, at
+    /// most every 5 s, and retries until it is acknowledged, even across outages.
+    ///
+    /// `read` must have the latest generation from [`Self::unread`] or the channel list. If another device has since
+    /// marked messages as unread, only positions with the new generation count.
     pub fn has_read(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
         self.note(group, channel, |noted| noted.read(read));
     }
 
-    /// The same, told at once: for when the user leaves the channel or hides the window.
+    /// Like [`Self::has_read`], but reports immediately. Call it when the user leaves the channel or hides the window.
     pub fn has_left(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
         self.note(group, channel, |noted| {
             noted.read(read);
@@ -68,7 +70,7 @@ impl Client {
         });
     }
 
-    /// [`Self::has_read`] for SDKs in other languages, whose applications pass no generation: that of `read` is only a lower bound.
+    /// [`Self::has_read`] for SDKs whose applications pass no generation: that of `read` is only a lower bound.
     #[doc(hidden)]
     pub fn has_read_in_any_generation(&self, group: &GroupId, channel: &ChannelId, read: ReadUpTo) {
         let listed = self.shared.removals.generation(&(group.clone(), channel.clone()));
@@ -86,8 +88,11 @@ impl Client {
         self.commands.leave(Command::Report);
     }
 
-    /// Says up to where the user has read a channel, for all devices, and waits for the answer. Returns what holds: of two places the later one, and that of
-    /// another device if messages were marked as unread there since. `read` has the generation that [`Self::unread`] or this has told last.
+    /// Advances the read position of a channel for all devices, and waits for the response. `read` must have the latest
+    /// generation from [`Self::unread`] or from this method.
+    ///
+    /// Returns the effective position: the higher one within a generation, or that of another device that has since
+    /// marked messages as unread.
     pub async fn mark_read(
         &self,
         group: &GroupId,
@@ -97,9 +102,11 @@ impl Client {
         self.report(group, channel, read, false).await
     }
 
-    /// Marks what comes after a place as unread again, for all devices. `read` has the generation that [`Self::unread`], the list or this has
-    /// told last. Returns what holds: if another device has marked messages since, that stays, and a call with the generation returned marks
-    /// this place.
+    /// Marks the messages after a position as unread, for all devices. `read` must have the latest generation from
+    /// [`Self::unread`], the channel list or this method.
+    ///
+    /// Returns the effective position. If another device has since marked messages as unread, its mark wins; call again
+    /// with the returned generation to override it.
     pub async fn mark_unread(
         &self,
         group: &GroupId,

@@ -1,4 +1,4 @@
-//! Channels: how far they were read, and their entries.
+//! Per-channel state: subscription positions and cached entries.
 
 use bytes::Bytes;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
@@ -10,7 +10,7 @@ use throng_client::{
 use crate::queue::Job;
 use crate::{failed, frames};
 
-/// Entries that are kept of a channel: weeks of a lively one, and some megabytes.
+/// The maximum number of cached entries per channel: weeks of an active channel, and a few megabytes.
 pub const ENTRIES_MAX: u32 = 10_000;
 
 /// Entries that are put into a timeline at a time, as many as a page has.

@@ -12,7 +12,7 @@ const REQUEST: u64 = 1;
 
 fn frame(bytes: &[u8]) -> Result<Frame, StoreError> {
     let frame = frame::decode(&mut BytesMut::from(bytes)).map_err(failed)?;
-    frame.ok_or_else(|| failed("it holds a frame that cannot be read"))
+    frame.ok_or_else(|| failed("a cached frame is truncated"))
 }
 
 pub fn of_entry(entry: &Entry) -> Bytes {
@@ -31,5 +31,5 @@ pub fn of_entry(entry: &Entry) -> Bytes {
 pub fn entry(bytes: &[u8]) -> Result<Entry, StoreError> {
     let page = Page::decode(&frame(bytes)?).map_err(failed)?;
     let entry = page.entries.into_iter().next();
-    entry.ok_or_else(|| failed("it holds nothing in place of an entry"))
+    entry.ok_or_else(|| failed("a cached frame has no entry"))
 }

@@ -1,4 +1,4 @@
-//! What a client keeps on a device: a [`LocalStore`] in a file of SQLite.
+//! A [`LocalStore`] backed by SQLite: the outbox and the offline cache of a device.
 //!
 //! ```no_run
 //! # use std::{path::Path, sync::Arc};
@@ -9,10 +9,10 @@
 //! # }
 //! ```
 //!
-//! Messages without an answer are in the file before they are sent, and removals before the screen shows them. Everything else is
-//! written by a thread a moment later, many changes at once: what a crash takes with it is asked for again.
+//! A message is written to the file before it is sent, and a removal before it is displayed. All other writes are batched
+//! by a background thread; anything that a crash loses is fetched again.
 //!
-//! The crate refuses to know what is shown: a [`Timeline`] makes messages of entries.
+//! The crate stores log entries and does not interpret them: a [`Timeline`] applies changes to messages.
 
 mod channels;
 mod frames;
@@ -35,7 +35,8 @@ use queue::{Job, Queue};
 
 pub use channels::ENTRIES_MAX;
 
-/// The store of one user in a file. A file is one user's: for each that signs in on a device there is another.
+/// A [`LocalStore`] in a SQLite file. A file belongs to one user: use a separate one for each user who signs in on a
+/// device.
 pub struct SqliteStore {
     queue: Arc<Queue>,
     writer: Option<JoinHandle<()>>,
@@ -50,11 +51,12 @@ impl fmt::Debug for SqliteStore {
 
 /// An error of SQLite for people.
 fn failed(error: impl fmt::Display) -> StoreError {
-    StoreError(format!("the store on this device: {error}"))
+    StoreError(format!("local store: {error}"))
 }
 
 impl SqliteStore {
-    /// Opens the store of a user, creating the file. One of another user or of a newer build is refused.
+    /// Opens a user's store, creating the file if needed. Fails if the file belongs to another user or has a newer
+    /// format.
     pub fn open(path: &Path, user: &UserId) -> Result<Self, StoreError> {
         let connection = schema::open(path, user)?;
         let queue = Arc::new(Queue::new(connection));
@@ -71,21 +73,21 @@ impl SqliteStore {
         })
     }
 
-    /// Lets a message wait for its answer for so long, also without a network, in place of the client's `request_deadline`. The next process
-    /// begins anew.
+    /// Retries each message for up to `wait`, including time offline, instead of the client's `request_deadline`. The
+    /// period restarts with each process.
     #[must_use]
     pub fn let_sends_wait(mut self, wait: Duration) -> Self {
         self.sends_wait = Some(wait);
         self
     }
 
-    /// Forgets a channel: its entries and what was read of it. Messages without an answer stay.
+    /// Deletes a channel's cached entries and subscription position. Unacknowledged messages are kept.
     pub fn forget(&self, group: &GroupId, channel: &ChannelId) -> Result<(), StoreError> {
         self.queue
             .with(|connection| channels::forget(connection, group, channel))
     }
 
-    /// Keeps all threads out of SQLite for this store until the guard is dropped, so that a `fork` copies none of its locks while held.
+    /// Blocks this store's access to SQLite until the guard is dropped, so that a `fork` does not copy a held lock.
     #[doc(hidden)]
     #[must_use]
     pub fn pause(&self) -> impl Sized + '_ {
@@ -97,7 +99,7 @@ impl Drop for SqliteStore {
     fn drop(&mut self) {
         self.queue.close();
         if self.writer.take().is_some_and(|writer| writer.join().is_err()) {
-            tracing::error!("the thread of the store on this device has panicked");
+            tracing::error!("the writer thread of the local store has panicked");
         }
     }
 }

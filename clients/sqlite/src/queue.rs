@@ -1,7 +1,7 @@
-//! What waits to be written, and the thread that writes it.
+//! The write-behind queue and its writer thread.
 //!
-//! The locks are the standard library's. parking_lot lists waiting threads in a global table, and after a `fork` the entry of the
-//! parent's writer would dangle there.
+//! It uses the standard library's locks: parking_lot lists waiting threads in a global table, where the entry of the
+//! parent's writer would dangle after a `fork`.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -131,7 +131,7 @@ impl Queue {
                 }
             };
             if let (false, Err(error)) = (failed, &written) {
-                tracing::warn!(%error, "what comes is not kept on this device for now");
+                tracing::warn!(%error, "cannot write to the local store; retrying");
             }
             failed = written.is_err();
             if is_closed {

@@ -1,15 +1,15 @@
-//! The tables, and whose they are.
+//! The database schema, its format version and the file's owner.
 //!
 //! | table | a row is |
 //! |---|---|
-//! | `about` | something about the whole file: whose it is, the list of channels, the checkpoint of removals |
-//! | `channels` | a channel: its log's epoch, its oldest entry, and up to where the application has read |
-//! | `sends` | a message without an answer, in the order in which they were given |
-//! | `entries` | an entry of a channel, as it came last |
-//! | `stretches` | entries of a channel that are here without a gap, and up to where the changes to them are |
+//! | `about` | file metadata: the owner, the channel list, the checkpoint of removals |
+//! | `channels` | a channel: its epoch, its oldest retained entry and its subscription position |
+//! | `sends` | an unacknowledged message, in send order |
+//! | `entries` | the latest known state of a log entry |
+//! | `stretches` | a contiguous range of cached entries, and the entry up to which its changes are applied |
 //! | `hidden` | an entry that the user has hidden; its row in `entries` has no content |
 //!
-//! Messages and entries are frames of the client protocol, which every later build reads.
+//! Messages and entries are stored as frames of the client protocol, which every later release can decode.
 
 use std::path::Path;
 use std::time::Duration;
@@ -81,7 +81,7 @@ pub fn open(path: &Path, user: &UserId) -> Result<Connection, StoreError> {
         FORMAT => {}
         newer => {
             let text = format!(
-                "{} has format {newer}, and this build reads {FORMAT}: it was written by a newer one",
+                "{} has format {newer}, but this build supports format {FORMAT}: a newer release wrote it",
                 path.display()
             );
             return Err(StoreError(text));

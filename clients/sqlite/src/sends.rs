@@ -1,4 +1,4 @@
-//! Messages without an answer.
+//! The outbox: unacknowledged messages.
 
 use rusqlite::{Connection, params};
 use throng_client::{ChannelId, ClientMessageId, GroupId, StoreError, UnsentMessage};
@@ -52,7 +52,7 @@ pub fn all(connection: &Connection) -> Result<Vec<UnsentMessage>, StoreError> {
         match UnsentMessage::decode(&frame.map_err(failed)?) {
             Ok(send) => sends.push(send),
             // It must not keep the others from being sent.
-            Err(error) => tracing::warn!(%error, "a message on this device is not sent again"),
+            Err(error) => tracing::warn!(%error, "skipping an unreadable message in the local store"),
         }
     }
     Ok(sends)

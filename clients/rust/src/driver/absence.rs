@@ -1,7 +1,8 @@
-//! Another network, and an application that goes to the background and comes back.
+//! Network changes, and suspending in the background.
 //!
-//! Links move to a new address by themselves. Whether the edge has noticed is asked at once; while it is silent, all edges are asked for
-//! a new link, also the one that the client is at. In the background the client has told its edge that it goes, and sends nothing.
+//! Connections migrate to a new local address by themselves. The client probes the edge immediately; while the edge is
+//! silent, it also dials all edges, including the current one. In the background the client is disconnected and sends
+//! nothing.
 
 use std::convert::Infallible;
 use std::future::pending;

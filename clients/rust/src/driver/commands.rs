@@ -1,4 +1,4 @@
-//! Commands of the handle, and their answers.
+//! Executes the handle's commands and routes their responses.
 
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ impl Driver {
             return;
         }
         if let Err(error) = self.config.store.save_unsent(&message) {
-            let text = format!("the local store does not take the message: {error}");
+            let text = format!("cannot save the message in the local store: {error}");
             let _ = reply.send(Err(RequestError::local(Class::Retryable, text)));
             return;
         }
@@ -235,7 +235,7 @@ impl Driver {
                 self.begin_subscription(key, reader, &at, reply);
             }
             (reply, Ok(_)) => {
-                let error = RequestError::local(Class::Fatal, "an answer of another kind");
+                let error = RequestError::local(Class::Fatal, "unexpected response type");
                 self.fail(reply, error);
             }
         }
@@ -259,7 +259,7 @@ impl Driver {
         if let Some(Reply::Send { message, .. }) = self.replies.get_mut(&op) {
             message.first_attempt_ms = Some(first_attempt_ms);
             if let Err(error) = self.config.store.save_unsent(message) {
-                tracing::warn!(%error, "the local store does not keep a send's first attempt");
+                tracing::warn!(%error, "cannot save the time of a message's first attempt");
             }
         }
     }
@@ -267,7 +267,7 @@ impl Driver {
     fn forget_send(&self, message: &UnsentMessage) {
         let (group, channel, id) = (message.group(), message.channel(), message.id());
         if let Err(error) = self.config.store.remove_send(group, channel, id) {
-            tracing::warn!(%error, "the local store does not forget a send; it will be repeated");
+            tracing::warn!(%error, "cannot remove a message from the local store; the next run will retry it");
         }
     }
 
@@ -306,7 +306,7 @@ impl Driver {
         }
         match save(&*self.config.store) {
             Ok(()) => drop(self.saved.insert(key, place.position)),
-            Err(error) => tracing::warn!(%error, "the local store does not keep a position"),
+            Err(error) => tracing::warn!(%error, "cannot save a subscription position"),
         }
     }
 }

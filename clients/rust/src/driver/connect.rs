@@ -1,4 +1,4 @@
-//! From no connection to a link: which edge, how long to wait, when to give up.
+//! Establishing a connection: edge selection, backoff and fatal failures.
 
 use std::future::Future;
 use std::net::SocketAddr;

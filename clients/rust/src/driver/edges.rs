@@ -1,6 +1,6 @@
-//! What a client knows of the edges it may go to: which there are, and how far each is.
+//! The known edges and their measured latencies.
 //!
-//! Who takes part in a race of handshakes, and when each begins, is decided here; the race itself is `race`.
+//! Decides which edges join a handshake race and when each starts; `race` runs it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,9 +1,8 @@
-//! The next link: it comes about while the client still has one.
+//! Make-before-break failover: opens the next connection while the current one is still up.
 //!
-//! There are four reasons for it. The edge is silent, it does not serve, it wants its clients to leave, or a quicker one may be
-//! there again. Whatever the reason, other edges are asked in a race, and the client moves when one of them has a link for it.
-//! What is in flight then goes out again under its key, and subscriptions go on from their positions. If the reason
-//! is gone before that, the client stays.
+//! There are four triggers: the edge is silent, it is not serving, it is draining, or a faster edge may be back. In
+//! each case the client races other edges and moves when one accepts. In-flight requests are resent under their
+//! idempotency keys, and subscriptions resume from their positions. If the trigger clears first, the client stays.
 
 use std::future::pending;
 use std::time::Duration;
@@ -92,7 +91,7 @@ impl Driver {
 
     /// The edge says whether it can carry out requests.
     pub(super) fn handle_service(&mut self, serves: bool, reason: String, edges: Vec<String>) {
-        tracing::debug!(serves, %reason, "the edge says whether it serves");
+        tracing::debug!(serves, %reason, "the edge's service status has changed");
         self.unserved = (!serves).then_some(reason);
         if serves {
             self.shared.removals.note_changed();

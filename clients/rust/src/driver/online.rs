@@ -1,4 +1,4 @@
-//! One connection, from its control stream to its end.
+//! The event loop of one connection, from opening its control stream to its close.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -226,7 +226,9 @@ impl Driver {
             }
             Some(Control::DropConnection(reply)) => {
                 let _ = reply.send(Some(self.machine.requests_in_flight()));
-                Some(Leave::Reconnect("dropped on purpose".to_owned()))
+                Some(Leave::Reconnect(
+                    "connection dropped by the application".to_owned(),
+                ))
             }
             Some(Control::Rebind(reply) | Control::Foreground(reply)) => {
                 if !self.welcomed {
@@ -271,7 +273,7 @@ impl Driver {
             ),
             DisconnectReason::Server(error) => {
                 self.retry_after = Duration::from_millis(u64::from(error.retry_after_ms));
-                Leave::Reconnect(format!("{} says: {}", self.address, error.message))
+                Leave::Reconnect(format!("error from {}: {}", self.address, error.message))
             }
             other => Leave::Reconnect(other.to_string()),
         }
@@ -289,7 +291,7 @@ impl Driver {
     /// code alone: the frame that says the same can be overtaken by it.
     async fn link_ended(&mut self, online: &mut Online) -> Leave {
         let Ok(closed) = tokio::time::timeout(FAREWELL, online.link.closed()).await else {
-            return Leave::Reconnect("the edge ended the control stream".to_owned());
+            return Leave::Reconnect("the edge closed the control stream".to_owned());
         };
         let LinkClosed::Peer { code, reason } = &closed else {
             return Leave::Reconnect(closed.to_string());

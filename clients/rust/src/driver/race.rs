@@ -1,4 +1,4 @@
-//! A race of handshakes: several edges are asked, the quickest has the client.
+//! Handshake racing, as in Happy Eyeballs: dials several edges and keeps the fastest.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -128,13 +128,13 @@ pub(super) async fn compare(
     let Some(other) = finish.won.take() else {
         return finish;
     };
-    other.link.close(CLOSE_NORMAL, "only to see how far it is");
+    other.link.close(CLOSE_NORMAL, "latency probe");
     let pair = [(here.clone(), Duration::ZERO), (other.address, HEAD_START)];
     let pair = pair.map(|(address, after)| Candidate { address, after });
     let second = race(endpoint, name, pair.into(), limit, None).await;
     finish.took.extend(second.took);
     match second.won {
-        Some(won) if won.address == here => won.link.close(CLOSE_NORMAL, "the client stays"),
+        Some(won) if won.address == here => won.link.close(CLOSE_NORMAL, "keeping the current connection"),
         won => finish.won = won,
     }
     finish

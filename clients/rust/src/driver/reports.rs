@@ -1,5 +1,5 @@
-//! Up to where the user has read, on its way to the cluster: the last place of each channel, every five seconds at most. A place is kept until
-//! it is answered, however long the cluster is away.
+//! Coalesced reporting of read positions: the latest one per channel, at most every five seconds. A position is retried
+//! until it is acknowledged, however long the outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -314,7 +314,7 @@ impl Driver {
                 _ => Some(read),
             },
             Err(MachineError::Refused(refused) | MachineError::RefusedLater(refused)) => {
-                tracing::debug!(%refused.message, "a place that was read is not taken");
+                tracing::debug!(%refused.message, "a read position was refused");
                 // It is over, and tells nothing of what holds.
                 (refused.class == Class::Fatal).then(ReadUpTo::default)
             }

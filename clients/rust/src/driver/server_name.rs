@@ -1,4 +1,4 @@
-//! Under which name an edge's certificate is taken.
+//! The server name against which an edge's certificate is verified.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

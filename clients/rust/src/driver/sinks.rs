@@ -1,8 +1,7 @@
-//! The driver's ends of subscriptions.
+//! The sending side of subscriptions, with backpressure.
 //!
-//! Each holds a bounded queue and, once that is full, what the frame at hand still brought. While
-//! any overflows, no delivery stream is read: QUIC's flow control then slows the edge down, and
-//! nothing is dropped.
+//! Each has a bounded queue, plus an overflow for the rest of the current frame. While any subscription overflows, no
+//! delivery stream is read: QUIC flow control then slows the edge down, and nothing is dropped.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The token of the next session: asked for while its link comes about.
+//! Fetches the next session's token concurrently with the handshake.
 
 use std::future::pending;
 
