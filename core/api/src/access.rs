@@ -1,4 +1,4 @@
-//! Access lists: who gets into private channels.
+//! Access control lists (ACLs) of private channels.
 
 use axum::Json;
 use axum::extract::State;
@@ -19,30 +19,31 @@ use crate::input::{Input, Names, Parameters, limit};
 use crate::members::{Members, MembersAfter, NewMembers};
 use crate::people::known_number;
 
-/// Who gets into a channel, apart from the members on its list.
+/// A channel's access list, excluding individually listed members.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewAccess {
-    /// Whether only who is on the list gets in.
+    /// Whether the channel is restricted to its access list.
     private: bool,
-    /// Roles on the list, all of them; none if not given. Not `everyone`: that is a public channel.
+    /// The complete set of roles with access; default empty. `everyone` is not allowed: use a public channel.
     #[serde(default)]
     #[schema(value_type = Vec<String>, example = json!(["moderator"]))]
     roles: Vec<RoleId>,
-    /// User groups on the list, all of them; none if not given. With the roles at most 100.
+    /// The complete set of user groups with access; default empty. At most 100 roles and user groups in
+    /// total.
     #[serde(default)]
     #[schema(value_type = Vec<String>, example = json!(["staff"]))]
     user_groups: Vec<UserGroupId>,
 }
 
-/// Who gets into a channel, apart from the members on its list.
+/// A channel's access list, excluding individually listed members.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Access {
-    /// Whether only who is on the list gets in.
+    /// Whether the channel is restricted to its access list.
     private: bool,
-    /// Roles on the list, in the order of their names.
+    /// Roles with access, sorted by name.
     roles: Vec<String>,
-    /// User groups on the list, in the order of their names.
+    /// User groups with access, sorted by name.
     user_groups: Vec<String>,
 }
 
@@ -56,7 +57,7 @@ impl From<AccessList> for Access {
     }
 }
 
-/// Look at who gets into a channel
+/// Get a channel's access list
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/access",
@@ -66,8 +67,8 @@ impl From<AccessList> for Access {
         ("channel" = String, Path, description = "The channel"),
     ),
     responses(
-        (status = OK, description = "Its access list, apart from members", body = Access),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = OK, description = "The access list, excluding individual members", body = Access),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn get_access(
@@ -81,10 +82,10 @@ pub async fn get_access(
     }
 }
 
-/// Make a channel private or public, and say which roles and user groups get in
+/// Set a channel's privacy, roles and user groups
 ///
-/// Members who are named one by one stay as they are. Whoever does not get into a private channel does not learn that it
-/// exists. Who gains access has it at once; who loses it reads nothing that is sent from `done` on.
+/// Individually listed members are unchanged. A private channel is invisible to members without access. New
+/// access takes effect at once; a member who loses access cannot read messages sent after `done`.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/access",
@@ -96,8 +97,8 @@ pub async fn get_access(
     ),
     request_body = NewAccess,
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group, channel, role or user group", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group, channel, role or user group", body = ErrorBody),
     ),
 )]
 pub async fn put_access(
@@ -119,9 +120,9 @@ pub async fn put_access(
     done.map_err(|error| error.in_fields(invalid))
 }
 
-/// List the members on the access list of a channel
+/// List the members on a channel's access list
 ///
-/// Those who are named one by one, and not who gets in by a role or a user group.
+/// Returns individually listed members only, not those with access through a role or a user group.
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
@@ -132,8 +133,8 @@ pub async fn put_access(
         MembersAfter,
     ),
     responses(
-        (status = OK, description = "A page of members, maybe not full", body = Members),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = OK, description = "A page of members, possibly short", body = Members),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn list_listed(
@@ -150,9 +151,9 @@ pub async fn list_listed(
     page(ask(&api, caller, group, question).await?)
 }
 
-/// Put members on the access list of a channel
+/// Add members to a channel's access list
 ///
-/// Those who are on it stay. A place on the list ends with the membership: whoever leaves and comes back is not on it.
+/// Existing entries are kept. An entry ends with the group membership and is not restored on rejoining.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/access/members",
@@ -164,8 +165,8 @@ pub async fn list_listed(
     ),
     request_body = NewMembers,
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or channel, or a user is no member", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or channel, or a user is not a member", body = ErrorBody),
     ),
 )]
 pub async fn let_in(
@@ -186,9 +187,9 @@ pub async fn let_in(
     .await
 }
 
-/// Take a user off the access list of a channel
+/// Remove a user from a channel's access list
 ///
-/// Whoever gets in by a role or a user group as well still does.
+/// Access through a role or a user group is unaffected.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/access/members/{user}",
@@ -200,8 +201,8 @@ pub async fn let_in(
         Deciding,
     ),
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group, channel or user", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group, channel or user", body = ErrorBody),
     ),
 )]
 pub async fn put_out(

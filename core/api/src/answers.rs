@@ -1,4 +1,4 @@
-//! Answers that several requests have.
+//! Response types and helpers shared by several endpoints.
 
 use serde::Serialize;
 use throng_protocol::cluster::{GroupRequest, Reply, Request};
@@ -8,21 +8,21 @@ use utoipa::ToSchema;
 use crate::error::ApiError;
 use crate::{Api, unexpected};
 
-/// What taking a right away came to.
+/// The result of a change that may revoke rights, with its propagation status.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Fenced {
-    /// The version of the group that the change made.
+    /// The group version that the change produced.
     pub version: u64,
-    /// Whether it holds in every channel. If not, it holds in each of `pending` before anything more is
-    /// sent there.
+    /// Whether the change is in effect in every channel. If not, each channel in `pending` applies it before
+    /// it accepts another message.
     pub done: bool,
-    /// Channels whose shard has not taken the change yet.
+    /// Channels whose shard has not acknowledged the change yet.
     pub pending: Vec<String>,
-    /// Further such channels, not named.
+    /// The number of further pending channels that are not listed.
     pub more: u32,
 }
 
-/// The answer to a kick or a mute.
+/// Executes a request that may create a fence, such as a kick or a mute.
 pub async fn fenced(api: &Api, request: Request) -> Result<Fenced, ApiError> {
     match api.ask(request).await? {
         Reply::Fenced {
@@ -39,7 +39,7 @@ pub async fn fenced(api: &Api, request: Request) -> Result<Fenced, ApiError> {
     }
 }
 
-/// How far a group has come, and the shards that may know of mentions in it.
+/// The group's current version and the shards that may hold its mentions.
 pub async fn extent(
     api: &Api,
     app: &AppId,

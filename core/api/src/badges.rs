@@ -1,4 +1,4 @@
-//! What a user has not read, for the number on an app's icon.
+//! A user's total unread count, for the badge on an app icon.
 
 use std::collections::BTreeMap;
 
@@ -21,20 +21,20 @@ use crate::memberships::memberships;
 use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
 
-/// What a user has not read.
+/// A user's unread counts.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct Badge {
-    /// How many messages, in all groups.
+    /// Unread messages in all groups.
     unread: u64,
-    /// How many of them mention the user.
+    /// Unread messages that mention the user.
     mentions: u64,
-    /// How many messages by group, of groups that have some.
+    /// Unread messages per group; groups with none are omitted.
     groups: BTreeMap<String, u64>,
 }
 
-/// Count what a user has not read
+/// Get a user's unread counts
 ///
-/// Exact, and the same as the user's devices show.
+/// The counts are exact and match those on the user's devices.
 #[utoipa::path(
     get,
     path = "/v1/users/{user}/unread",
@@ -42,7 +42,7 @@ pub struct Badge {
     params(("user" = String, Path, description = "The user")),
     responses(
         (status = OK, description = "The counts", body = Badge),
-        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded: ask again", body = ErrorBody),
+        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry", body = ErrorBody),
     ),
 )]
 pub async fn count_unread(
@@ -76,7 +76,7 @@ pub async fn count_unread(
     }
 }
 
-/// What is unread in the channels of some groups.
+/// Counts the unread messages in the channels of the given groups.
 async fn counts(
     api: &Api,
     app: &AppId,

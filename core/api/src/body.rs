@@ -1,5 +1,5 @@
-//! The body of a request as back ends and what is between them and us send it: whole, within its bound, as it is and in UTF-8.
-//! What it comes as instead is named, with what to do.
+//! Request body validation: a body must be complete, within the size limit, uncompressed and UTF-8. Errors
+//! name the encoding that was found and the fix.
 
 use std::str;
 
@@ -11,14 +11,14 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use crate::error::ApiError;
 use crate::limits::BODY_BYTES_MAX;
 
-/// What some editors and shells put before a text in UTF-8; RFC 8259, 8.1 lets a reader pass over it.
+/// Some editors and shells prepend it to UTF-8; RFC 8259, 8.1 allows a parser to ignore it.
 const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
 
-/// How whatever gzip has compressed begins.
+/// The magic number of gzip.
 const GZIP: &[u8] = b"\x1F\x8B";
 
-/// The codings of HTTP that compress. Anything else in `Content-Encoding`, such as `utf-8`, is a mistake that says nothing of the
-/// body.
+/// HTTP content codings that compress. Any other `Content-Encoding`, such as `utf-8`, is a client mistake and
+/// is ignored.
 const COMPRESSIONS: &[&str] = &[
     "gzip",
     "x-gzip",
@@ -29,18 +29,18 @@ const COMPRESSIONS: &[&str] = &[
     "zstd",
 ];
 
-/// The text of a request's body; empty where there is none.
+/// A request body; empty if the request has none.
 #[derive(Debug)]
 pub struct Text(Bytes);
 
 impl Text {
-    /// Waits for the whole body.
+    /// Reads the whole body.
     pub async fn of(request: Request) -> Result<Self, ApiError> {
         let compressed = compressed(request.headers());
         let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
         let body = body.map_err(|error| match error.is::<LengthLimitError>() {
-            true => ApiError::too_large(format!("the body has more than {BODY_BYTES_MAX} bytes")),
-            false => ApiError::invalid(format!("the body did not come whole: {error}")),
+            true => ApiError::too_large(format!("the body exceeds {BODY_BYTES_MAX} bytes")),
+            false => ApiError::invalid(format!("the body is incomplete: {error}")),
         })?;
         let body = body.to_bytes();
         match compressed {
@@ -49,7 +49,7 @@ impl Text {
         }
     }
 
-    /// The text without what surrounds it.
+    /// Decodes the body, without its byte order mark and surrounding whitespace.
     pub fn read(&self) -> Result<&str, ApiError> {
         let bytes = self.0.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.0);
         match bytes {
@@ -65,14 +65,14 @@ impl Text {
         let text = str::from_utf8(bytes).map_err(|error| {
             let at = error.valid_up_to();
             ApiError::invalid(format!(
-                "the body is not in UTF-8 from byte {at} on; send it in UTF-8, whatever its `charset` says"
+                "the body is not valid UTF-8 at byte {at}; send it in UTF-8, regardless of its `charset`"
             ))
         })?;
         Ok(text.trim_ascii())
     }
 }
 
-/// How a body was compressed, by its sender or on its way; `None` if it was not.
+/// The compression applied by the client or a proxy, if any.
 fn compressed(headers: &HeaderMap) -> Option<String> {
     let of = |name| {
         headers
@@ -113,7 +113,7 @@ mod tests {
             (b"{\0}\0", "UTF-16"),
             (b"\0{\0}", "UTF-16"),
             (b"\x1F\x8B\x08\0", "gzip"),
-            (b"{\"text\": \"gr\xFC\xDFe\"}", "from byte 12 on"),
+            (b"{\"text\": \"gr\xFC\xDFe\"}", "at byte 12;"),
         ] {
             let refused = read(bytes).unwrap_err();
             assert!(refused.contains(named), "{refused}");

@@ -1,4 +1,4 @@
-//! Whose back end asks: decided by its key, before anything else of a request is looked at.
+//! API key authentication, which runs before a handler reads its arguments.
 
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use crate::input;
 use crate::key::Key;
 use crate::{Api, unexpected};
 
-/// The app whose back end asks.
+/// The authenticated app.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     pub app: AppId,
@@ -28,7 +28,7 @@ impl FromRequestParts<Api> for Caller {
         let is_known = known.as_ref().is_some_and(|keys| key.is_among(keys));
         // An app that is not known and a key that is not its own get the same answer.
         if !is_known && !key.is_among(&confirmed(api, key.app(), known.is_some()).await?) {
-            return Err(ApiError::unauthorized("the key is not one of its app"));
+            return Err(ApiError::unauthorized("the API key is unknown or revoked"));
         }
         api.parameters.check(parts)?;
         Ok(Self {
@@ -39,17 +39,18 @@ impl FromRequestParts<Api> for Caller {
 
 fn presented(parts: &Parts) -> Result<Key, ApiError> {
     let header = input::header(&parts.headers, header::AUTHORIZATION)?;
-    let header = header.ok_or_else(|| ApiError::unauthorized("give `Authorization: Bearer KEY`"))?;
+    let header =
+        header.ok_or_else(|| ApiError::unauthorized("missing header `Authorization: Bearer KEY`"))?;
     let text = header.to_str().ok().and_then(|text| {
         let (scheme, key) = text.split_once(' ')?;
         scheme.eq_ignore_ascii_case("bearer").then_some(key.trim())
     });
     text.and_then(Key::parse)
-        .ok_or_else(|| ApiError::unauthorized("the header is not `Authorization: Bearer KEY`"))
+        .ok_or_else(|| ApiError::unauthorized("expected the header `Authorization: Bearer KEY`"))
 }
 
-/// An app's keys, as a quorum knows them from now on: one that is not among those known a moment ago may have been made
-/// since (`anew`).
+/// Reads an app's keys from a quorum. `anew` bypasses the cache, since a key that is missing from it may have
+/// just been created.
 async fn confirmed(api: &Api, app: &AppId, anew: bool) -> Result<Vec<ApiKey>, ApiError> {
     let came = Instant::now();
     // Wrong keys must not become as many reads of a quorum: one asks, and the answer is for all that wait.

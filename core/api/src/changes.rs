@@ -1,4 +1,5 @@
-//! Changes to messages: by the app itself, or for a member.
+//! Editing, recalling and deleting messages and setting their key-value extensions (`expansion`), as the app
+//! or on behalf of a member.
 
 use std::collections::BTreeMap;
 
@@ -21,104 +22,105 @@ use crate::people::by as right;
 use crate::qualities::Mentioned;
 use crate::{Api, now_ms, unexpected};
 
-/// Another body for a message.
+/// An edit of a message.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewBody {
-    /// The member who changes it; the app itself if not given.
+    /// The acting member; defaults to the app.
     #[schema(value_type = String, required = false, example = "ann")]
     #[serde(default, deserialize_with = "named")]
     by: Option<UserId>,
-    /// The body as text.
+    /// The new body as text.
     #[schema(example = "better")]
     text: Option<String>,
-    /// The body in base64, in place of `text`; at most 128 KiB.
+    /// The new body in base64, instead of `text`; at most 128 KiB.
     body: Option<String>,
-    /// Whom the message mentions from then on; whom it did before if not given.
+    /// The new mentions; unchanged if omitted.
     mentions: Option<Mentioned>,
 }
 
-/// Who takes a message back.
+/// A recall of a message.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Recalling {
-    /// The member; the app itself if not given.
+    /// The acting member; defaults to the app.
     #[schema(value_type = String, required = false, example = "ann")]
     #[serde(default, deserialize_with = "named")]
     by: Option<UserId>,
 }
 
-/// Who deletes a message.
+/// Query parameters for deleting a message.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Deleting {
-    /// The member; the app itself if not given.
+    /// The acting member; defaults to the app.
     #[param(value_type = Option<String>)]
     by: Option<UserId>,
 }
 
-/// Keys to set and to remove: 1 to 20 together, each once.
+/// Extension keys to set and remove: 1 to 20 distinct keys in total.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewKeys {
-    /// The member who changes them; the app itself if not given.
+    /// The acting member; defaults to the app.
     #[schema(value_type = String, required = false, example = "ann")]
     #[serde(default, deserialize_with = "named")]
     by: Option<UserId>,
-    /// Keys of 1 to 32 bytes and their values of at most 4,096 bytes.
+    /// Keys to set (1 to 32 bytes) and their values (at most 4,096 bytes).
     #[serde(default, deserialize_with = "pairs")]
     set: BTreeMap<String, String>,
-    /// Keys that go.
+    /// Keys to remove.
     #[serde(default)]
     remove: Vec<String>,
 }
 
-/// What became of a change.
+/// The ack of a change.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Changed {
-    /// What names the change: its epoch and its seq.
+    /// The id of the change: its epoch and seq.
     #[schema(example = "1-43")]
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
-    /// The place of the change in the log: the version that the message has by it.
+    /// The sequence number of the change, which becomes the message's version.
     seq: u64,
-    /// Its time stamp.
+    /// The timestamp of the change.
     ts: String,
-    /// Whether an earlier request with the same idempotency key made it.
+    /// Whether this is a duplicate of an earlier request with the same idempotency key.
     repeat: bool,
-    /// The last change of the message before this one; 0 for none.
+    /// The seq of the previous change to the message; 0 if none.
     before: u64,
 }
 
-/// Where a page of keys begins.
+/// Pagination of extension keys.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Behind {
-    /// The `next` of the page before: its last key.
+    /// The `next` of the previous page, which is its last key.
     after: Option<String>,
 }
 
-/// The expansion of a message.
+/// The key-value extensions of a message.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Expansion {
-    /// The last change of the message; 0 for none.
+    /// The seq of the last change to the message; 0 if none.
     version: u64,
     /// Keys and their values.
     keys: BTreeMap<String, String>,
-    /// Whether there are more after the last.
+    /// Whether more keys follow.
     more: bool,
-    /// `after` of the next page; none when this one is the last.
+    /// The `after` of the next page; null on the last page.
     next: Option<String>,
 }
 
 type Target = (GroupId, ChannelId, String);
 
-/// Give a message another body
+/// Edit a message
 ///
-/// A member may do so with messages of their own, and with others' by the permission `modify_others`; the app with all.
+/// Members may edit their own messages, and those of others with the permission `modify_others`. The app may
+/// edit any message.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
@@ -126,17 +128,17 @@ type Target = (GroupId, ChannelId, String);
     params(
         ("group" = String, Path, description = "The group"),
         ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message's `place`: its epoch and its seq, as in 1-42"),
-        ("Idempotency-Key" = Option<String>, Header, description = "As of a message"),
+        ("message" = String, Path, description = "The message id (`place`): epoch and seq, such as 1-42"),
+        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
     ),
     request_body = NewBody,
     responses(
-        (status = OK, description = "It has another body", body = Changed),
-        (status = FORBIDDEN, description = "The member may not, or is muted", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "Something else had the same idempotency key, or the channel is archived", body = ErrorBody),
+        (status = OK, description = "The message was edited", body = Changed),
+        (status = FORBIDDEN, description = "The member lacks permission or is muted", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
+        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
         (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
-        (status = PAYLOAD_TOO_LARGE, description = "The body is over 128 KiB", body = ErrorBody),
+        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB", body = ErrorBody),
     ),
 )]
 pub async fn modify_message(
@@ -164,9 +166,9 @@ pub async fn modify_message(
     changed.map_err(|error| error.in_fields(invalid))
 }
 
-/// Take a message back
+/// Recall a message
 ///
-/// A hole stays in its place; nothing of its body and its expansion is shown any more.
+/// Leaves a placeholder (`hole`). The body and the extensions are no longer returned.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/recall",
@@ -174,15 +176,15 @@ pub async fn modify_message(
     params(
         ("group" = String, Path, description = "The group"),
         ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message's `place`"),
-        ("Idempotency-Key" = Option<String>, Header, description = "As of a message"),
+        ("message" = String, Path, description = "The message id (`place`)"),
+        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
     ),
     request_body = Option<Recalling>,
     responses(
-        (status = OK, description = "It is taken back", body = Changed),
-        (status = FORBIDDEN, description = "The member may not", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "Something else had the same idempotency key, or the channel is archived", body = ErrorBody),
+        (status = OK, description = "The message was recalled", body = Changed),
+        (status = FORBIDDEN, description = "The member lacks permission", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
+        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
         (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
     ),
 )]
@@ -196,7 +198,7 @@ pub async fn recall_message(
     change(&api, caller, target, &headers, new.by, Change::Recall.into()).await
 }
 
-/// Delete a message for all
+/// Delete a message for everyone
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
@@ -204,16 +206,16 @@ pub async fn recall_message(
     params(
         ("group" = String, Path, description = "The group"),
         ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message's `place`"),
-        ("Idempotency-Key" = Option<String>, Header, description = "As of a message"),
+        ("message" = String, Path, description = "The message id (`place`)"),
+        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
         Deleting,
     ),
     responses(
-        (status = OK, description = "It is deleted", body = Changed),
-        (status = FORBIDDEN, description = "The member may not", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "Something else had the same idempotency key, or the channel is archived", body = ErrorBody),
-        (status = GONE, description = "The message was deleted before", body = ErrorBody),
+        (status = OK, description = "The message was deleted", body = Changed),
+        (status = FORBIDDEN, description = "The member lacks permission", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
+        (status = CONFLICT, description = "The idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
+        (status = GONE, description = "The message is already deleted", body = ErrorBody),
     ),
 )]
 pub async fn delete_message(
@@ -226,9 +228,9 @@ pub async fn delete_message(
     change(&api, caller, target, &headers, deleting.by, Change::Delete.into()).await
 }
 
-/// Set and remove keys of a message's expansion
+/// Set and remove key-value extensions of a message
 ///
-/// Of several who write one key the last in the order of the log wins.
+/// Concurrent writes to one key are resolved in log order: the last write wins.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
@@ -236,15 +238,15 @@ pub async fn delete_message(
     params(
         ("group" = String, Path, description = "The group"),
         ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message's `place`"),
-        ("Idempotency-Key" = Option<String>, Header, description = "As of a message"),
+        ("message" = String, Path, description = "The message id (`place`)"),
+        ("Idempotency-Key" = Option<String>, Header, description = "1 to 128 bytes; shares its namespace with the keys of messages"),
     ),
     request_body = NewKeys,
     responses(
-        (status = OK, description = "They are set and removed", body = Changed),
-        (status = FORBIDDEN, description = "The member may not, or is muted", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such message, group, channel or member", body = ErrorBody),
-        (status = CONFLICT, description = "The message would have more than 300 keys, something else had the same idempotency key, or the channel is archived", body = ErrorBody),
+        (status = OK, description = "The extensions were updated", body = Changed),
+        (status = FORBIDDEN, description = "The member lacks permission or is muted", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group, channel or member", body = ErrorBody),
+        (status = CONFLICT, description = "The message would exceed 300 keys, the idempotency key was used for a different request, or the channel is archived", body = ErrorBody),
         (status = GONE, description = "The message was recalled or deleted", body = ErrorBody),
     ),
 )]
@@ -264,7 +266,7 @@ pub async fn expand_message(
     changed.map_err(|error| error.in_fields(invalid))
 }
 
-/// Read the expansion of a message
+/// Get the key-value extensions of a message
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}/expansion",
@@ -272,12 +274,12 @@ pub async fn expand_message(
     params(
         ("group" = String, Path, description = "The group"),
         ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message's `place`"),
+        ("message" = String, Path, description = "The message id (`place`)"),
         Behind,
     ),
     responses(
-        (status = OK, description = "Keys and their values, by the bytes of the keys", body = Expansion),
-        (status = NOT_FOUND, description = "There is no such message, group or channel", body = ErrorBody),
+        (status = OK, description = "Keys and values, sorted bytewise by key", body = Expansion),
+        (status = NOT_FOUND, description = "No such message, group or channel", body = ErrorBody),
     ),
 )]
 pub async fn read_expansion(
@@ -355,7 +357,7 @@ async fn change(
     }
 }
 
-/// Parses the place in a field or a path parameter.
+/// Parses a message id (`place`) from a field or a path parameter.
 pub fn position(field: &str, place: &str) -> Result<Position, ApiError> {
     let parts = place.split_once('-');
     let position = parts.and_then(|(epoch, seq)| {
@@ -367,11 +369,11 @@ pub fn position(field: &str, place: &str) -> Result<Position, ApiError> {
     // One text for one place.
     let position = position.filter(|at: &Position| self::place(at.epoch, at.seq) == place);
     position.ok_or_else(|| {
-        ApiError::invalid("a message's place is its epoch and its seq, as in 1-42").in_fields(&[field])
+        ApiError::invalid("a message's place must be its epoch and its seq, as in 1-42").in_fields(&[field])
     })
 }
 
-/// The place of a message, by which this API names it.
+/// Formats a message id (`place`).
 pub fn place(epoch: Epoch, seq: Seq) -> String {
     format!("{epoch}-{seq}")
 }

@@ -1,4 +1,4 @@
-//! Channels of a group.
+//! Endpoints to create, list, archive and delete channels, and to set a group's default channel.
 
 use axum::Json;
 use axum::extract::State;
@@ -23,24 +23,24 @@ use crate::{Api, unexpected};
 /// A channel.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Channel {
-    /// Its name.
+    /// The channel name.
     channel: String,
-    /// Its number, as frames of the protocol have it.
+    /// The channel number used in protocol frames.
     number: String,
 }
 
-/// A channel in a list.
+/// A channel and its settings.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Listed {
-    /// Its name.
+    /// The channel name.
     channel: String,
-    /// Its number, as frames of the protocol have it.
+    /// The channel number used in protocol frames.
     number: String,
-    /// Whether members only read it.
+    /// Whether the channel is read-only for members.
     archived: bool,
-    /// How long its entries are kept.
+    /// The retention policy.
     retention: Kept,
-    /// Whether only members on its access list get in.
+    /// Whether the channel is restricted to its access list.
     private: bool,
 }
 
@@ -68,52 +68,52 @@ impl From<ChannelInfo> for Channel {
 /// A page of channels.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Channels {
-    /// Channels in the order of their names.
+    /// Channels, sorted by name.
     channels: Vec<Listed>,
-    /// `after` of the next page, which may be empty; none when this one is not full.
+    /// The `after` of the next page, which may be empty; null if this page is not full.
     next: Option<String>,
 }
 
-/// Where a page of channels begins.
+/// Pagination of channels.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ChannelsAfter {
-    /// The `next` of the page before.
+    /// The `next` of the previous page.
     #[param(value_type = Option<String>)]
     after: Option<ChannelId>,
-    /// Most channels; 500 if not given.
+    /// Page size; default 500.
     #[param(minimum = 1, maximum = 500)]
     limit: Option<u32>,
 }
 
-/// How a channel is made.
+/// Query parameters for creating a channel.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct NewChannel {
-    /// Whether it is private from its beginning, with nobody on its access list; not if not given.
+    /// Whether to create the channel as private, with an empty access list; default false.
     private: Option<bool>,
 }
 
 /// Create a channel
 ///
-/// Members of the group send into it and read it; into a private one only those on its access list. Done again it
-/// changes nothing.
+/// A public channel is open to all members of the group, a private one to those on its access list.
+/// Idempotent.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}",
     tag = "channels",
     params(
         ("group" = String, Path, description = "The group"),
-        ("channel" = String, Path, description = "Its name, 1 to 64 bytes"),
+        ("channel" = String, Path, description = "The name, 1 to 64 bytes"),
         NewChannel,
     ),
     responses(
         (status = OK, description = "The channel", body = Channel),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
-        (status = FORBIDDEN, description = "The group has as many channels as it is allowed", body = ErrorBody),
-        (status = CONFLICT, description = "A private one is asked for, and it is there and public", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+        (status = FORBIDDEN, description = "The group has reached its channel limit", body = ErrorBody),
+        (status = CONFLICT, description = "A private channel was requested, but a public one exists", body = ErrorBody),
     ),
 )]
 pub async fn put_channel(
@@ -142,7 +142,7 @@ pub async fn put_channel(
     params(("group" = String, Path, description = "The group"), ChannelsAfter),
     responses(
         (status = OK, description = "A page of channels", body = Channels),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn list_channels(
@@ -168,7 +168,7 @@ pub async fn list_channels(
     Ok(Json(Channels { channels, next }))
 }
 
-/// Look at a channel
+/// Get a channel
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}",
@@ -179,7 +179,7 @@ pub async fn list_channels(
     ),
     responses(
         (status = OK, description = "The channel", body = Listed),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn get_channel(
@@ -195,8 +195,8 @@ pub async fn get_channel(
 
 /// Delete a channel
 ///
-/// With all that is in it, for good: for members there is none from `done` on, and its name may be used anew. Done again
-/// it changes nothing.
+/// Permanently deletes the channel and its contents. After `done`, members no longer see it and the name can
+/// be reused. Idempotent.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}",
@@ -207,8 +207,8 @@ pub async fn get_channel(
         Deciding,
     ),
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group; or no such channel for the member who asks", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group, or no such channel for the acting member", body = ErrorBody),
     ),
 )]
 pub async fn delete_channel(
@@ -238,15 +238,15 @@ pub async fn delete_channel(
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DefaultChannel {
-    /// Its name; none for a group without one.
+    /// The channel name; null for no default channel.
     #[schema(value_type = Option<String>, example = "general")]
     channel: Option<ChannelId>,
 }
 
-/// Name the default channel of a group
+/// Set the default channel of a group
 ///
-/// The one that clients are to open first: shown with the group, and told to clients that ask for its channels. A channel that is
-/// deleted is none any more.
+/// Clients should open this channel first. It is returned with the group and in a client's channel list.
+/// Deleting the channel clears the setting.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/default-channel",
@@ -254,8 +254,8 @@ pub struct DefaultChannel {
     params(("group" = String, Path, description = "The group"), Deciding),
     request_body = DefaultChannel,
     responses(
-        (status = OK, description = "It is done", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = OK, description = "Committed", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn set_default_channel(
@@ -277,7 +277,7 @@ pub async fn set_default_channel(
 
 /// Archive a channel
 ///
-/// Members read it and write nothing to it any more (`channel_archived`); the app itself still may.
+/// The channel becomes read-only for members (`channel_archived`). The app can still write.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/archive",
@@ -288,8 +288,8 @@ pub async fn set_default_channel(
         Deciding,
     ),
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn archive_channel(
@@ -301,7 +301,7 @@ pub async fn archive_channel(
     archive(&api, caller, group, channel, &deciding, true).await
 }
 
-/// Open an archived channel again
+/// Unarchive a channel
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/channels/{channel}/archive",
@@ -312,8 +312,8 @@ pub async fn archive_channel(
         Deciding,
     ),
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn reopen_channel(

@@ -1,4 +1,4 @@
-//! What a request says of the message or the signal that it sends: its id and its body.
+//! Extracts the client message id and the body of a message or signal from a request.
 
 use axum::http::{HeaderMap, HeaderName};
 use base64::Engine as _;
@@ -10,13 +10,13 @@ use throng_protocol::ids::ClientMessageId;
 use crate::error::ApiError;
 use crate::input::header;
 
-/// The header of a request that may be asked again without being carried out twice.
+/// The header that makes a request safe to retry.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
-/// Bytes of an idempotency key at most: a UUID has 36.
+/// Maximum length of an idempotency key; a UUID has 36 bytes.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;
 
-/// The id of a message: made from its idempotency key, so that the same key is the same id.
+/// The client message id, derived deterministically from the idempotency key.
 pub fn client_message_id(headers: &HeaderMap) -> Result<ClientMessageId, ApiError> {
     let Some(key) = header(headers, IDEMPOTENCY_KEY)? else {
         // All back ends of an app are one sender, for which 32 random bits beside the time would be few.
@@ -24,7 +24,7 @@ pub fn client_message_id(headers: &HeaderMap) -> Result<ClientMessageId, ApiErro
     };
     let key = key.as_bytes();
     if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
-        let text = format!("an idempotency key has 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes");
+        let text = format!("an idempotency key must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes");
         return Err(ApiError::invalid(text));
     }
     let digest = digest::digest(&digest::SHA256, key);
@@ -39,7 +39,7 @@ pub fn body(text: Option<String>, body: Option<String>) -> Result<Bytes, ApiErro
             Ok(body) => Ok(body.into()),
             Err(error) => Err(ApiError::invalid(format!("`body` is not base64: {error}"))),
         },
-        _ => Err(ApiError::invalid("give `text` or `body`, one of them")),
+        _ => Err(ApiError::invalid("provide exactly one of `text` and `body`")),
     }
 }
 

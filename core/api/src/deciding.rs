@@ -1,4 +1,4 @@
-//! Decisions about who may do what in a group, as several requests make them.
+//! Access control commands and queries shared by several endpoints.
 
 use axum::Json;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -16,18 +16,18 @@ use crate::limits::LOOKUPS_AT_ONCE;
 use crate::members::{Member, Members};
 use crate::people::known_number;
 use crate::{Api, now_ms, unexpected};
-/// Who decides about a channel.
+/// The actor of a channel management request.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Deciding {
-    /// The member, who needs the permission `manage` and must get into the channel; the app itself if not given.
+    /// The acting member, who needs the permission `manage` and access to the channel; defaults to the app.
     #[param(value_type = Option<String>)]
     by: Option<UserId>,
 }
 
 impl Deciding {
-    /// The member's number; none for the app itself.
+    /// The member's user number; `None` for the app.
     pub async fn number(
         &self,
         api: &Api,
@@ -41,7 +41,7 @@ impl Deciding {
     }
 }
 
-/// Makes a change of who gets into channels, for the app itself.
+/// Executes an access change as the app.
 pub async fn change(
     api: &Api,
     caller: Caller,
@@ -51,7 +51,7 @@ pub async fn change(
     change_by(api, caller, group, &Deciding { by: None }, change).await
 }
 
-/// Makes a change of who gets into channels.
+/// Executes an access change as a member or as the app.
 pub async fn change_by(
     api: &Api,
     caller: Caller,
@@ -64,7 +64,7 @@ pub async fn change_by(
     Ok(Json(fenced(api, request).await?))
 }
 
-/// Asks who gets into channels.
+/// Executes an access query.
 pub async fn ask(
     api: &Api,
     caller: Caller,
@@ -78,12 +78,12 @@ pub async fn ask(
     }
 }
 
-/// For an answer to another question.
+/// The error for a reply of the wrong type.
 pub fn unlike(answer: AccessAnswer) -> ApiError {
     unexpected(&Reply::Access(answer))
 }
 
-/// A page of members that a list or a user group names.
+/// Converts a page of the members of an access list or a user group.
 pub fn page(answer: AccessAnswer) -> Result<Json<Members>, ApiError> {
     let AccessAnswer::Members { members, next } = answer else {
         return Err(unlike(answer));
@@ -94,7 +94,7 @@ pub fn page(answer: AccessAnswer) -> Result<Json<Members>, ApiError> {
     Ok(Json(Members { members, next }))
 }
 
-/// Users with their numbers; all must be members.
+/// Resolves users to their numbers; all must be members.
 pub async fn numbered(
     api: &Api,
     app: &AppId,
@@ -102,7 +102,10 @@ pub async fn numbered(
     users: Vec<UserId>,
 ) -> Result<Vec<(UserId, UserNumber)>, ApiError> {
     if users.len() > MEMBERS_PAGE_MAX as usize {
-        let text = format!("{} users, {MEMBERS_PAGE_MAX} are allowed at once", users.len());
+        let text = format!(
+            "{} users, at most {MEMBERS_PAGE_MAX} are allowed per request",
+            users.len()
+        );
         return Err(ApiError::invalid(text).in_fields(&["users"]));
     }
     let numbered = users.into_iter().map(|user| async move {

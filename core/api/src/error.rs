@@ -1,4 +1,4 @@
-//! Refusals as back ends see them: the protocol's numbered codes under an HTTP status.
+//! Error responses: the protocol's error codes mapped to HTTP statuses.
 
 use axum::Json;
 use axum::http::{StatusCode, header};
@@ -10,14 +10,14 @@ use utoipa::ToSchema;
 
 use crate::limits::RETRY_AFTER_S;
 
-/// Why a request was refused.
+/// The body of an error response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ErrorBody {
     /// The error.
     pub error: ErrorDetail,
 }
 
-/// A numbered error, as in the specification of the protocol, section 8.
+/// An error with a code from section 8 of the protocol specification.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ErrorDetail {
     /// The number of the code.
@@ -26,13 +26,13 @@ pub struct ErrorDetail {
     /// The name of the code.
     #[schema(example = "not_member")]
     pub name: String,
-    /// What happened, for people.
+    /// A human-readable description.
     pub text: String,
-    /// Whether the same request may succeed later.
+    /// Whether a retry of the same request may succeed.
     pub retryable: bool,
 }
 
-/// A refusal.
+/// An error that is returned to the back end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {
     status: StatusCode,
@@ -53,7 +53,7 @@ impl ApiError {
         }
     }
 
-    /// What was given is not what is asked for.
+    /// The request is malformed or has an invalid value.
     pub fn invalid(text: impl Into<String>) -> Self {
         Self::new(Code::InvalidField, text)
     }
@@ -66,7 +66,7 @@ impl ApiError {
         self
     }
 
-    /// The request has no key, or one that is not the app's.
+    /// The API key is missing or invalid.
     pub fn unauthorized(text: impl Into<String>) -> Self {
         Self::new(Code::TokenInvalid, text)
     }
@@ -75,10 +75,10 @@ impl ApiError {
         Self::new(Code::MessageTooLarge, text)
     }
 
-    /// The body was compressed, by this coding.
+    /// The body is compressed with `coding`.
     pub fn compressed(coding: &str) -> Self {
         let text =
-            format!("the body is compressed with {coding}; send it as it is, without `Content-Encoding`");
+            format!("the body is compressed with {coding}; send it uncompressed, without `Content-Encoding`");
         Self {
             status: StatusCode::UNSUPPORTED_MEDIA_TYPE,
             ..Self::invalid(text)
@@ -88,14 +88,14 @@ impl ApiError {
     pub fn too_slow() -> Self {
         Self::new(
             Code::Unavailable,
-            "the request took too long; it may have been carried out",
+            "the request timed out; it may have been executed",
         )
     }
 
     pub fn no_such_path(path: &str) -> Self {
         let text = match path.len() > 1 && path.ends_with('/') {
             // Not taken for the path without it: where a name was left out by mistake something else would be meant.
-            true => "no path ends with a slash; leave it out, or give the name that is to follow it",
+            true => "the path ends with a slash; remove it or append the missing name",
             false => "there is no such path; see /openapi.json",
         };
         Self {
@@ -105,7 +105,7 @@ impl ApiError {
     }
 
     pub fn no_such_method() -> Self {
-        let text = "the path has no such method; see /openapi.json";
+        let text = "method not allowed for this path; see /openapi.json";
         Self {
             status: StatusCode::METHOD_NOT_ALLOWED,
             ..Self::invalid(text)

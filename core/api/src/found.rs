@@ -1,5 +1,7 @@
-//! Channels by their names, and what their shards are asked. For a member there is no channel that is closed to them: that is
-//! answered in the same words, under the same status and after the same work as for a name that no channel has.
+//! Channel lookup by name, and requests to a channel's shard.
+//!
+//! To a member, an inaccessible channel is indistinguishable from a nonexistent one: the error text, the
+//! status and the work done are the same.
 
 use throng_protocol::cluster::{ChannelInfo, GroupRequest, MetaRequest, Reply, Request};
 use throng_protocol::code::Code;
@@ -9,7 +11,7 @@ use throng_protocol::placement::PlacementKey;
 use crate::error::ApiError;
 use crate::{Api, unexpected};
 
-/// A channel by its name, for the app itself.
+/// Looks up a channel as the app.
 pub async fn found(
     api: &Api,
     app: AppId,
@@ -25,11 +27,12 @@ pub async fn found(
     }
 }
 
-/// The channel that a member writes to, or the app itself.
+/// Resolves the channel for a write by a member or the app.
 ///
-/// Whether a member gets in is decided by the channel's shard, with the write: it alone knows what they sent before they
-/// lost access, and answers that again. So for a member a name without a channel is a channel as well, at the shard that would hold
-/// it and under a number that none has: the shard refuses it, as late as one that is closed.
+/// The channel's shard checks access as part of the write, because only it can deduplicate a retry of a
+/// message sent before access was lost. For a member, an unknown name therefore resolves to an unused channel
+/// number on the shard that would hold the channel, which rejects it as late as it rejects an inaccessible
+/// one.
 pub async fn written(
     api: &Api,
     app: &AppId,
@@ -55,8 +58,8 @@ pub async fn written(
     })
 }
 
-/// Asks the shard of a channel. It knows channels by their numbers, and does not say which of two reasons there are for a
-/// refusal of the whole channel.
+/// Sends a request to a channel's shard. The shard knows channels by number only and does not distinguish an
+/// unknown channel from an inaccessible one.
 pub async fn ask(api: &Api, info: &ChannelInfo, request: Request) -> Result<Reply, ApiError> {
     api.ask(request).await.map_err(|error| match error.code() {
         Code::ChannelUnknown => {

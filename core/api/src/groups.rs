@@ -1,4 +1,4 @@
-//! Groups.
+//! Endpoints to create, list and delete groups, and to set their limits and join policy.
 
 use axum::Json;
 use axum::extract::State;
@@ -20,11 +20,11 @@ use crate::input::{self, Input, Names, Parameters};
 use crate::people::number;
 use crate::{Api, unexpected};
 
-/// A group to be.
+/// A group to create.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewGroup {
-    /// Who is its creator and first member, and may do everything in it.
+    /// The creator and first member, who has all permissions.
     #[schema(value_type = String, min_length = 1, max_length = 64, example = "ann")]
     creator: UserId,
 }
@@ -32,84 +32,84 @@ pub struct NewGroup {
 /// A group.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Group {
-    /// Its name.
+    /// The group name.
     group: String,
-    /// The version of its members and channels; grows with every change.
+    /// The version of the group's members and channels; increases with every change.
     version: u64,
-    /// Its creator, while a member.
+    /// The creator, while still a member.
     creator: Option<String>,
-    /// How many members it has.
+    /// The number of members.
     members: u64,
-    /// How many channels it has.
+    /// The number of channels.
     channels: u32,
-    /// The channel that clients are to open first, if the group names one.
+    /// The channel that clients should open first, if set.
     default_channel: Option<String>,
-    /// How much its members may do at once.
+    /// The limits in effect.
     limits: Limits,
-    /// Who becomes a member.
+    /// The join policy.
     policy: Policy,
 }
 
-/// Where a page of groups begins.
+/// Pagination of groups.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Paging {
-    /// The `next` of the page before.
+    /// The `next` of the previous page.
     #[param(value_type = Option<String>)]
     pub after: Option<GroupId>,
-    /// Most groups; 500 if not given.
+    /// Page size; default 500.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<u32>,
 }
 
-/// Groups.
+/// A page of groups.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Groups {
-    /// Their names.
+    /// The group names.
     pub groups: Vec<String>,
-    /// `after` of the next page, if there may be one.
+    /// The `after` of the next page, if there may be one.
     pub next: Option<String>,
 }
 
-/// Who becomes a member of a group.
+/// The join policy of a group.
 #[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
-    /// By whom.
+    /// How users become members.
     join: Join,
 }
 
-/// By whom users become members.
+/// How users become members.
 #[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Join {
-    /// By the app, and by themselves: every user of the app whose client asks for it.
+    /// The app adds members, and any user of the app may join from a client.
     Open,
-    /// By the app alone.
+    /// Only the app adds members.
     Closed,
 }
 
-/// How much the members of a group may do at once. What is not given is as the cluster is configured.
+/// Per-group limits. An omitted limit takes the cluster's configured default.
 #[derive(Debug, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
-    /// Bytes of a message's body.
+    /// Maximum size of a message body, in bytes.
     #[schema(maximum = 131_072, example = 4096)]
     body_bytes: Option<u32>,
-    /// Keys of a message's expansion.
+    /// Maximum number of extension keys per message.
     #[schema(maximum = 300)]
     expansion_keys: Option<u32>,
-    /// Bytes of a value in an expansion.
+    /// Maximum size of an extension value, in bytes.
     #[schema(maximum = 4096)]
     expansion_value_bytes: Option<u32>,
-    /// Members a message may be for alone.
+    /// Maximum number of recipients of a targeted message.
     #[schema(maximum = 300)]
     targets: Option<u32>,
-    /// Roles, user groups and users that a message mentions together.
+    /// Maximum total of roles, user groups and users mentioned in a message.
     #[schema(maximum = 100)]
     mentions: Option<u32>,
-    /// Channels of the group.
+    /// Maximum number of channels in the group.
     #[schema(maximum = 10_000)]
     channels: Option<u32>,
 }
@@ -158,16 +158,16 @@ impl From<Limits> for GroupLimits {
 
 /// Create a group
 ///
-/// Done again for the same creator it changes nothing.
+/// Idempotent for the same creator.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}",
     tag = "groups",
-    params(("group" = String, Path, description = "Its name, 1 to 64 bytes")),
+    params(("group" = String, Path, description = "The name, 1 to 64 bytes")),
     request_body = NewGroup,
     responses(
         (status = OK, description = "The group", body = Group),
-        (status = CONFLICT, description = "Another user created it", body = ErrorBody),
+        (status = CONFLICT, description = "The group exists with a different creator", body = ErrorBody),
     ),
 )]
 pub async fn put_group(
@@ -188,15 +188,15 @@ pub async fn put_group(
     }
 }
 
-/// Look at a group
+/// Get a group
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}",
     tag = "groups",
-    params(("group" = String, Path, description = "Its name")),
+    params(("group" = String, Path, description = "The group")),
     responses(
         (status = OK, description = "The group", body = Group),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn get_group(
@@ -209,17 +209,17 @@ pub async fn get_group(
 
 /// Delete a group
 ///
-/// With all its channels and members, for good. Who was connected is told that there is no such group; who had rights in it has
-/// none in another group of this name, which may be created at once, or a little later after one that had thousands of members. Done again it
-/// changes nothing.
+/// Permanently deletes the group with its channels and members. Connected clients are notified that the group
+/// no longer exists. The name can be reused at once, or shortly afterwards if the group had thousands of
+/// members; no rights carry over to the new group. Idempotent.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}",
     tag = "groups",
     params(("group" = String, Path, description = "The group")),
     responses(
-        (status = OK, description = "It is done, or not yet in all channels", body = Fenced),
-        (status = NOT_FOUND, description = "There never was such a group", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "The group never existed", body = ErrorBody),
     ),
 )]
 pub async fn delete_group(
@@ -244,7 +244,8 @@ pub async fn delete_group(
 }
 
 impl Groups {
-    /// The first of what shards have named, each as many as fit: none that comes before the last of the page is missing.
+    /// Merges the shards' pages into one. Each shard returned up to a full page, so no name before the last
+    /// one is missing.
     pub fn first(mut groups: Vec<GroupId>, limit: u32) -> Self {
         groups.sort_unstable();
         groups.truncate(limit as usize);
@@ -258,13 +259,13 @@ impl Groups {
 
 /// List the groups of the app
 ///
-/// By the bytes of their names.
+/// Sorted bytewise by name.
 #[utoipa::path(
     get,
     path = "/v1/groups",
     tag = "groups",
     params(Paging),
-    responses((status = OK, description = "A page of them", body = Groups)),
+    responses((status = OK, description = "A page of groups", body = Groups)),
 )]
 pub async fn list_groups(
     State(api): State<Api>,
@@ -299,8 +300,9 @@ pub async fn list_groups(
 
 /// Set the limits of a group
 ///
-/// All of them: what is not given is as the cluster is configured. None can be above what the protocol allows. Members who are
-/// over one are refused with `group_limit`; what was written before stays. The app's own messages are not judged by them, the channels it makes are.
+/// Replaces all limits: an omitted one takes the cluster's configured default. None may exceed the protocol's
+/// limit. A member's request that exceeds a limit fails with `group_limit`; existing data is unaffected. The
+/// app's messages are exempt, but its channels count.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/limits",
@@ -308,8 +310,8 @@ pub async fn list_groups(
     params(("group" = String, Path, description = "The group")),
     request_body = Limits,
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn set_limits(
@@ -325,9 +327,10 @@ pub async fn set_limits(
     Ok(Json(fenced(&api, request).await?))
 }
 
-/// Set who becomes a member of a group
+/// Set the join policy of a group
 ///
-/// At first a group is `open`. In one that is `closed` a client that asks to join is refused with `forbidden`, and who is a member stays one.
+/// A new group is `open`. In a `closed` group, a client's join request fails with `forbidden`; existing
+/// members stay.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/policy",
@@ -335,8 +338,8 @@ pub async fn set_limits(
     params(("group" = String, Path, description = "The group")),
     request_body = Policy,
     responses(
-        (status = OK, description = "It is done", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "Committed", body = Fenced),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn set_policy(

@@ -1,4 +1,4 @@
-//! What is taken from a request, with our errors in place of axum's.
+//! Request extractors that return this API's errors instead of axum's.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::body::Text;
 use crate::error::ApiError;
 use crate::objects::Strict;
 
-/// Names in the path.
+/// Path parameters.
 #[derive(Debug)]
 pub struct Names<T>(pub T);
 
@@ -32,7 +32,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Names<T> {
     }
 }
 
-/// Parameters after the path.
+/// Query parameters.
 #[derive(Debug)]
 pub struct Parameters<T>(pub T);
 
@@ -56,7 +56,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Parameters<T> {
     }
 }
 
-/// A body of JSON, whatever its content type is said to be: curl says another one by itself.
+/// A JSON body. The content type is ignored, because curl sends a different one by default.
 #[derive(Debug)]
 pub struct Input<T>(pub T);
 
@@ -71,8 +71,8 @@ impl<T: DeserializeOwned + Send> FromRequest<Api> for Input<T> {
 fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
     if !text.starts_with('{') {
         return Err(ApiError::invalid(match text {
-            "" => "this request reads a body, an object of JSON, and has none",
-            _ => "the body is not an object of JSON, which begins with `{`",
+            "" => "the body is missing; expected a JSON object",
+            _ => "the body is not a JSON object, which begins with `{`",
         }));
     }
     let invalid = |why: &dyn fmt::Display| ApiError::invalid(format!("the body: {why}"));
@@ -88,7 +88,7 @@ fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
     Ok(object)
 }
 
-/// The same of a request in which nothing need be said: no body, or `null`, is an empty one.
+/// An optional JSON body: a missing body or `null` counts as an empty object.
 #[derive(Debug)]
 pub struct Spoken<T>(pub T);
 
@@ -103,20 +103,20 @@ impl<T: DeserializeOwned + Default + Send> FromRequest<Api> for Spoken<T> {
     }
 }
 
-/// The value of a header that has one. What two between us and the back end said alike is said once; of two values nobody says
-/// which one counts.
+/// The value of a single-valued header. Identical duplicate headers count as one; conflicting ones are an
+/// error.
 pub fn header(headers: &HeaderMap, name: HeaderName) -> Result<Option<&HeaderValue>, ApiError> {
     let mut values = headers.get_all(&name).iter();
     let first = values.next();
     match values.all(|value| Some(value) == first) {
         true => Ok(first),
         false => Err(ApiError::invalid(format!(
-            "the header `{name}` is there more than once, with different values; send one"
+            "the header `{name}` appears more than once, with different values; send one"
         ))),
     }
 }
 
-/// How many are wanted of at most so many.
+/// Validates a page size against its maximum, or returns the default.
 pub fn limit(given: Option<u32>, default: u32, max: u32) -> Result<u32, ApiError> {
     let limit = given.unwrap_or(default);
     if (1..=max).contains(&limit) {
@@ -125,12 +125,12 @@ pub fn limit(given: Option<u32>, default: u32, max: u32) -> Result<u32, ApiError
     Err(ApiError::invalid(format!("`limit` is 1 to {max}, not {limit}")))
 }
 
-/// A user who is named, or not at all: `null` is neither, for by leaving a name out the app itself is meant.
+/// Deserializes an optional user. `null` is rejected, because omitting the field means acting as the app.
 pub fn named<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<UserId>, D::Error> {
     UserId::deserialize(deserializer).map(Some)
 }
 
-/// Keys and their values, each key once: of two that are the same JSON does not say which one counts.
+/// Deserializes a string map and rejects duplicate keys, for which JSON defines no precedence.
 pub fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
     struct Pairs;
 
@@ -145,7 +145,7 @@ pub fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<Stri
             let mut pairs = BTreeMap::new();
             while let Some((key, value)) = given.next_entry::<String, String>()? {
                 if pairs.contains_key(&key) {
-                    return Err(A::Error::custom(format!("the key `{key}` is there twice")));
+                    return Err(A::Error::custom(format!("the key `{key}` appears twice")));
                 }
                 pairs.insert(key, value);
             }

@@ -1,4 +1,4 @@
-//! Keys of the Server API: what a back end shows, and what the cluster keeps of it.
+//! API keys: the bearer secret that a back end presents, and the digest that the cluster stores.
 
 use std::fmt;
 
@@ -9,10 +9,10 @@ use ring::digest;
 use throng_protocol::cluster::ApiKey;
 use throng_protocol::ids::AppId;
 
-/// Bytes of a secret: as many as its digest has.
+/// Length of a secret, equal to that of its digest.
 const SECRET_BYTES: usize = 32;
 
-/// A key as a back end has it: `app.kid.secret`, the first and the last in base64 for URLs.
+/// An API key with its secret: `app.kid.secret`, with `app` and `secret` in base64url.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Key {
     app: AppId,
@@ -31,7 +31,7 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    /// A new key of an app. `kid` has letters, digits, `-` and `_` only.
+    /// Generates a key for an app. `kid` must consist of letters, digits, `-` and `_`.
     pub fn random(app: AppId, kid: &str) -> Self {
         let mut secret = [0; SECRET_BYTES];
         rand::rng().fill_bytes(&mut secret);
@@ -42,7 +42,7 @@ impl Key {
         }
     }
 
-    /// Reads a key as a back end has it.
+    /// Parses the textual form of a key.
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, '.');
         let app = URL_SAFE_NO_PAD.decode(parts.next()?).ok()?;
@@ -54,7 +54,7 @@ impl Key {
         })
     }
 
-    /// The key as a back end has it. Whoever has it may do everything in the app.
+    /// The textual form, including the secret. It grants full access to the app.
     pub fn reveal(&self) -> String {
         let Self { app, kid, secret } = self;
         let (app, secret) = (
@@ -64,12 +64,12 @@ impl Key {
         format!("{app}.{kid}.{secret}")
     }
 
-    /// The app.
+    /// The app that the key belongs to.
     pub fn app(&self) -> &AppId {
         &self.app
     }
 
-    /// What the cluster keeps of it.
+    /// The record that the cluster stores: the key id and the digest of the secret.
     pub fn kept(&self) -> ApiKey {
         let digest = digest::digest(&digest::SHA256, &self.secret);
         let mut kept = ApiKey {
@@ -81,8 +81,8 @@ impl Key {
         kept
     }
 
-    /// Whether it is one of these. Digests of random secrets are compared: how long that takes says nothing
-    /// of a secret.
+    /// Whether this key is one of `keys`. Only digests of random secrets are compared, so timing leaks
+    /// nothing about a secret.
     pub fn is_among(&self, keys: &[ApiKey]) -> bool {
         keys.contains(&self.kept())
     }

@@ -1,6 +1,7 @@
-//! The keys of apps as they were confirmed a moment ago: a back end's requests are not each a question to the
-//! leader of the meta shard, and a removed key is refused within that moment, also by a node that is cut
-//! off, which can confirm nothing.
+//! A short-lived cache of API keys, which avoids a query to the meta shard's leader per request.
+//!
+//! A revoked key is rejected within the cache's TTL, even on a partitioned node, which cannot refresh the
+//! cache.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,13 +10,13 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::ApiKey;
 use throng_protocol::ids::AppId;
 
-/// For how long an answer of the cluster stands.
+/// The TTL of a cache entry.
 pub const FRESH: Duration = Duration::from_secs(1);
 
-/// Apps that are remembered at once: when there are more, all are asked for anew.
+/// Maximum number of cached apps; the cache is cleared when it overflows.
 const APPS_MAX: usize = 1_024;
 
-/// What was confirmed when.
+/// Cached keys per app, with the time of their query.
 #[derive(Debug, Default)]
 pub struct KnownKeys {
     apps: Mutex<HashMap<AppId, (Instant, Vec<ApiKey>)>>,
@@ -30,19 +31,19 @@ impl KnownKeys {
         (now.saturating_duration_since(*at) < FRESH).then(|| keys.clone())
     }
 
-    /// An app's keys, if they were asked for at a moment or later.
+    /// An app's keys, if their query started at or after `moment`.
     pub fn since(&self, app: &AppId, moment: Instant) -> Option<Vec<ApiKey>> {
         let known = self.apps.lock();
         let (at, keys) = known.get(app)?;
         (*at >= moment).then(|| keys.clone())
     }
 
-    /// Waits until nobody else asks the cluster.
+    /// Waits until no other refresh is in flight.
     pub async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.asking.lock().await
     }
 
-    /// Remembers what was answered to a question that was asked at `asked`.
+    /// Caches the result of a query that started at `asked`.
     pub fn put(&self, app: AppId, asked: Instant, keys: Vec<ApiKey>) {
         let mut known = self.apps.lock();
         if known.len() >= APPS_MAX && !known.contains_key(&app) {

@@ -1,13 +1,15 @@
-//! The Server API: HTTP and JSON for the back ends of apps, which own groups, channels and memberships.
+//! The Server API: HTTP and JSON for app back ends, which own groups, channels and memberships.
 //!
 //! ```text
-//!  back end ──TLS──► serve ──► router ──► caller (whose key?) ──► handlers ──► Cluster::ask
+//!  back end ──TLS──► serve ──► router ──► caller (API key) ──► handlers ──► Cluster::ask
 //! ```
 //!
-//! Every handler turns what was asked into requests of the cluster wire and the answers into JSON; what
-//! they come to is decided where the edges' requests are. A back end speaks for the app of its key and
-//! for no other. The OpenAPI document is made from the handlers and served at `/openapi.json`. It
-//! refuses to hold any state but the keys of the last second, and to know shards and leaders.
+//! Each handler translates an HTTP request into cluster requests and their replies into JSON. The same
+//! dispatch code executes them as for edges. An API key is scoped to one app. The OpenAPI document is
+//! generated from the handlers and served at `/openapi.json`.
+//!
+//! This crate is stateless except for a one-second cache of API keys, and does not route to shards or
+//! leaders.
 
 #![expect(unused_qualifications, reason = "utoipa's macro writes them")]
 
@@ -70,19 +72,19 @@ use crate::error::ApiError;
 use crate::known_keys::KnownKeys;
 use crate::parameters::KnownParameters;
 
-/// Who carries requests out: a core node, wherever the leader of the shard is.
+/// Executes cluster requests. A core node implements it by forwarding to the shard's leader.
 pub trait Cluster: fmt::Debug + Send + Sync + 'static {
-    /// Carries a request out.
+    /// Executes a request.
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer>;
 }
 
-/// What every handler has.
+/// State shared by all handlers.
 #[derive(Debug, Clone)]
 struct Api {
     cluster: Arc<dyn Cluster>,
     keys: Arc<KnownKeys>,
     parameters: Arc<KnownParameters>,
-    /// The OpenAPI document, as it is served.
+    /// The serialized OpenAPI document.
     document: Bytes,
 }
 
@@ -92,16 +94,16 @@ impl Api {
     }
 }
 
-/// For a reply that cannot be the answer to what was asked.
+/// The error for a reply whose type does not match the request.
 fn unexpected(reply: &Reply) -> ApiError {
-    tracing::error!(?reply, "a request was answered with the reply to another");
+    tracing::error!(?reply, "the reply type does not match the request");
     ApiError::from(Refusal::Code {
         code: Code::Internal,
-        text: "the cluster gave another kind of reply".to_owned(),
+        text: "unexpected reply type from the cluster".to_owned(),
     })
 }
 
-/// All paths, and the document that says what they are.
+/// Builds the router with all endpoints and the OpenAPI document.
 pub fn router(cluster: Arc<dyn Cluster>) -> Router {
     let (router, document) = OpenApiRouter::with_openapi(openapi::base())
         .routes(routes!(groups::list_groups))

@@ -1,4 +1,4 @@
-//! Members of a group: who they are, who is let in, removed, muted.
+//! Endpoints to add, list, remove (kick) and mute the members of a group.
 
 use axum::Json;
 use axum::extract::State;
@@ -17,19 +17,19 @@ use crate::limits::{LOOKUPS_AT_ONCE, MUTE_SECONDS_MAX};
 use crate::people::{known_number, number};
 use crate::{Api, now_ms, unexpected};
 
-/// Users to be let in.
+/// Users to add.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewMembers {
-    /// Their names, at most 500.
+    /// User names, at most 500.
     #[schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"]))]
     pub users: Vec<UserId>,
 }
 
-/// What letting users in came to.
+/// The result of adding members.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Joined {
-    /// How many of them were no members before.
+    /// The number of users who were not members before.
     joined: u32,
 }
 
@@ -40,9 +40,9 @@ pub struct Member {
     user: String,
     /// The version of the group at which the membership began.
     since: u64,
-    /// Until when the user may not send, Unix milliseconds; none for one who is not muted.
+    /// The end of the mute in Unix milliseconds; null if the member is not muted.
     muted_until_ms: Option<u64>,
-    /// The member's roles, in the order of their names.
+    /// The member's roles, sorted by name.
     roles: Vec<String>,
 }
 
@@ -60,35 +60,35 @@ impl Member {
 /// A page of members.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Members {
-    /// Members in the order in which their users became known.
+    /// Members, in the order in which their users were first seen.
     pub members: Vec<Member>,
-    /// `after` of the next page, which may be empty; none when this one is the last.
+    /// The `after` of the next page, which may be empty; null on the last page.
     pub next: Option<String>,
 }
 
-/// Where a page of members begins.
+/// Pagination of members.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct MembersAfter {
-    /// The `next` of the page before.
+    /// The `next` of the previous page.
     #[param(value_type = Option<String>)]
     pub after: Option<u64>,
-    /// Most members; 500 if not given.
+    /// Page size; default 500.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<u32>,
 }
 
-/// Which membership of a user is meant.
+/// Selects one membership of a user.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Meant {
-    /// Its `since` in the list of members. A user who has come back in another one stays.
+    /// The membership's `since` from the member list. A later membership of the same user is not removed.
     since: Option<u64>,
 }
 
-/// For how long somebody is muted.
+/// The duration of a mute.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Mute {
@@ -97,10 +97,9 @@ pub struct Mute {
     seconds: u64,
 }
 
-/// Let users into a group
+/// Add members to a group
 ///
-/// All in one step: all of them are members, or, when this is refused, none of them has become one. Members
-/// stay as they are.
+/// Atomic: either all users are added or none. Existing members are unchanged.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/members",
@@ -108,8 +107,8 @@ pub struct Mute {
     params(("group" = String, Path, description = "The group")),
     request_body = NewMembers,
     responses(
-        (status = OK, description = "They are members", body = Joined),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "All users are members", body = Joined),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn add_members(
@@ -120,7 +119,7 @@ pub async fn add_members(
 ) -> Result<Json<Joined>, ApiError> {
     if new.users.len() > MEMBERS_PAGE_MAX as usize {
         let text = format!(
-            "{} users, {MEMBERS_PAGE_MAX} are allowed at once",
+            "{} users, at most {MEMBERS_PAGE_MAX} are allowed per request",
             new.users.len()
         );
         return Err(ApiError::invalid(text).in_fields(&["users"]));
@@ -155,7 +154,7 @@ pub async fn add_members(
     params(("group" = String, Path, description = "The group"), MembersAfter),
     responses(
         (status = OK, description = "A page of members", body = Members),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn list_members(
@@ -182,7 +181,7 @@ pub async fn list_members(
     Ok(Json(Members { members, next }))
 }
 
-/// Look at a member of a group
+/// Get a member of a group
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}",
@@ -193,7 +192,7 @@ pub async fn list_members(
     ),
     responses(
         (status = OK, description = "The member", body = Member),
-        (status = NOT_FOUND, description = "There is no such group or member", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
 )]
 pub async fn get_member(
@@ -219,10 +218,10 @@ pub async fn get_member(
     Ok(Json(Member::at(now_ms(), member)))
 }
 
-/// Remove a member from a group
+/// Remove (kick) a member from a group
 ///
-/// From `done` on no message of theirs is taken and nothing reaches them any more. Asked again for a user who
-/// was removed and has not come back, it answers for that removal; with `since` also for one who has.
+/// After `done`, the user can neither send nor receive in the group. A retry returns the result of the
+/// original removal if the user has not rejoined; with `since`, it does so even if the user has.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/members/{user}",
@@ -233,8 +232,8 @@ pub async fn get_member(
         Meant,
     ),
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or member", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
 )]
 pub async fn remove_member(
@@ -254,7 +253,7 @@ pub async fn remove_member(
     Ok(Json(fenced(&api, request).await?))
 }
 
-/// Let a member send nothing for a while
+/// Mute a member
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/members/{user}/mute",
@@ -265,8 +264,8 @@ pub async fn remove_member(
     ),
     request_body = Mute,
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or member", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
 )]
 pub async fn mute_member(
@@ -276,14 +275,14 @@ pub async fn mute_member(
     Input(mute): Input<Mute>,
 ) -> Result<Json<Fenced>, ApiError> {
     if !(1..=MUTE_SECONDS_MAX).contains(&mute.seconds) {
-        let text = format!("a mute is for 1 to {MUTE_SECONDS_MAX} seconds; DELETE ends it");
+        let text = format!("a mute must last 1 to {MUTE_SECONDS_MAX} seconds; use DELETE to unmute");
         return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let until_ms = now_ms() + mute.seconds * 1_000;
     muted(&api, caller, group, user, until_ms).await
 }
 
-/// Let a member send again
+/// Unmute a member
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/members/{user}/mute",
@@ -293,8 +292,8 @@ pub async fn mute_member(
         ("user" = String, Path, description = "The member"),
     ),
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or member", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
 )]
 pub async fn unmute_member(

@@ -1,4 +1,4 @@
-//! The groups of a user.
+//! The endpoint that lists a user's groups.
 
 use axum::Json;
 use axum::extract::State;
@@ -14,17 +14,17 @@ use crate::input::{Names, Parameters, limit};
 use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
 
-/// List the groups that a user is in
+/// List the groups of a user
 ///
-/// By the bytes of their names. A user whom nobody has named yet is in none.
+/// Sorted bytewise by name. An unknown user has no groups.
 #[utoipa::path(
     get,
     path = "/v1/users/{user}/groups",
     tag = "users",
     params(("user" = String, Path, description = "The user"), Paging),
     responses(
-        (status = OK, description = "A page of them", body = Groups),
-        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded: ask again", body = ErrorBody),
+        (status = OK, description = "A page of groups", body = Groups),
+        (status = SERVICE_UNAVAILABLE, description = "The cluster is being upgraded; retry", body = ErrorBody),
     ),
 )]
 pub async fn list_memberships(
@@ -43,7 +43,7 @@ pub async fn list_memberships(
     }))
 }
 
-/// The first groups of a user with names after one, and what the user may read there if they are to be `open`.
+/// A page of a user's groups after a given name; with `open`, also the user's read access in each.
 pub async fn memberships(
     api: &Api,
     app: &AppId,

@@ -1,4 +1,4 @@
-//! Where a member was mentioned.
+//! The endpoint that lists the mentions of a member.
 
 use std::collections::BTreeSet;
 
@@ -26,16 +26,16 @@ use crate::{Api, changes, unexpected};
 pub struct Mention {
     /// The channel.
     channel: String,
-    /// What names the message there: its epoch and its seq.
+    /// The message id within the channel: its epoch and seq.
     #[schema(example = "1-42")]
     place: String,
-    /// When it mentioned: its time stamp, or that of the modification by which it mentions the member.
+    /// The timestamp of the message, or of the edit that added the mention.
     ts: String,
-    /// The milliseconds of its time stamp, Unix.
+    /// The timestamp in Unix milliseconds.
     at_ms: u64,
-    /// Who sent it; none for the app itself.
+    /// The sender; null for a system message.
     sender: Option<String>,
-    /// By what it mentions the member: `all`, `role`, `user_group`, `user`.
+    /// How the member is mentioned: `all`, `role`, `user_group`, `user`.
     by: Vec<&'static str>,
 }
 
@@ -71,31 +71,32 @@ impl From<cluster::Mention> for Mention {
 /// A page of mentions.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Mentions {
-    /// The mentions, the newest first.
+    /// The mentions, newest first.
     mentions: Vec<Mention>,
     /// The `since` of the next request.
     next: String,
-    /// Whether there may be more now.
+    /// Whether more mentions may be available now.
     more: bool,
-    /// Shards that did not answer: what they know comes with `next`.
+    /// The number of shards that did not respond; a request with `next` returns their mentions.
     missing: u32,
 }
 
-/// Which mentions are wanted.
+/// Query parameters for listing mentions.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Wanted {
-    /// The `next` of an answer before: older ones while there were `more`, and new ones then. Without it, the newest.
+    /// The `next` of an earlier response. Returns older mentions while `more` is true, then new ones. If
+    /// omitted, returns the newest.
     since: Option<String>,
-    /// Only what came after the first answer that `since` goes back to.
+    /// Return only mentions newer than the first response that `since` derives from.
     newer: Option<bool>,
-    /// Most mentions; 50 if not given.
+    /// Page size; default 50.
     #[param(minimum = 1, maximum = 50)]
     limit: Option<u32>,
 }
 
-/// Read where a member was mentioned in a group
+/// List the mentions of a member in a group
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/members/{user}/mentions",
@@ -107,7 +108,7 @@ pub struct Wanted {
     ),
     responses(
         (status = OK, description = "A page of mentions", body = Mentions),
-        (status = NOT_FOUND, description = "There is no such group or member", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or member", body = ErrorBody),
     ),
 )]
 pub async fn list_mentions(
@@ -138,7 +139,7 @@ pub async fn list_mentions(
     }))
 }
 
-/// Those in channels that are there and let the member in: inboxes know neither.
+/// Keeps the mentions in channels that exist and that the member can access; inboxes know neither.
 async fn open_ones(
     api: &Api,
     app: &AppId,
@@ -165,7 +166,7 @@ async fn open_ones(
     }
 }
 
-/// What one shard knows; `None` if it cannot say now.
+/// The mentions on one shard; `None` if it is unavailable.
 async fn known(
     api: &Api,
     ask: Ask,

@@ -1,4 +1,4 @@
-//! Messages of a channel: sent for a member, and read page by page.
+//! Endpoints to send messages and to read a channel's history.
 
 use std::collections::BTreeMap;
 
@@ -32,78 +32,80 @@ use crate::{Api, now_ms, unexpected};
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewMessage {
-    /// The member it is from; without it, the app itself: a system message.
+    /// The sending member. If omitted, the app sends a system message.
     #[schema(value_type = String, required = false, example = "ann")]
     #[serde(default, deserialize_with = "named")]
     sender: Option<UserId>,
-    /// Its body as text.
+    /// The body as text.
     #[schema(example = "hello")]
     text: Option<String>,
-    /// Its body in base64, in place of `text`; at most 128 KiB.
+    /// The body in base64, instead of `text`; at most 128 KiB.
     body: Option<String>,
-    /// What it is beside its body.
+    /// Message options: quote, mentions, targets and flags.
     #[serde(default)]
     qualities: MessageQualities,
-    /// The expansion it begins with: at most 20 keys and their values.
+    /// Initial key-value extensions; at most 20 keys.
     #[serde(default, deserialize_with = "pairs")]
     expansion: BTreeMap<String, String>,
 }
 
-/// What became of a message.
+/// The ack of a message.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Sent {
-    /// What names it: its epoch and its seq.
+    /// The message id: its epoch and seq.
     #[schema(example = "1-42")]
     place: String,
     /// The epoch of the channel's log.
     epoch: u32,
-    /// Its place in the log.
+    /// The sequence number in the channel's log.
     seq: u64,
-    /// Its time stamp.
+    /// The timestamp.
     ts: String,
-    /// Whether an earlier request with the same idempotency key sent it.
+    /// Whether this is a duplicate of an earlier request with the same idempotency key.
     repeat: bool,
 }
 
 /// An entry of a channel's log: a message, or a change to one.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Message {
-    /// What names it: its epoch and its seq.
+    /// The entry id: its epoch and seq.
     #[schema(example = "1-42")]
     place: String,
-    /// Its place in the channel's log: 1, 2, 3, …
+    /// The sequence number in the channel's log: 1, 2, 3, …
     seq: u64,
-    /// What it is: `message`, `modify`, `recall`, `delete`, `expand` or `quoted`.
+    /// The entry type: `message`, `modify`, `recall`, `delete`, `expand` or `quoted`.
     kind: &'static str,
-    /// Of a change: the place of the message it changes.
+    /// For a change, the seq of the changed message.
     target: Option<u64>,
-    /// Of a message its last change, of a change the one before it; 0 for none.
+    /// For a message, the seq of its last change; for a change, that of the previous change. 0 if none.
     version: u64,
-    /// `recalled` or `deleted` if nothing of the message is left. Of a change: what has become of the message, also
-    /// `retention` if it is kept no longer.
+    /// `recalled` or `deleted` if the content is gone. For a change, the state of its message, which can also
+    /// be `retention`.
     hole: Option<&'static str>,
-    /// Of a message its expansion; of a change to one, what it set, as it is now.
+    /// For a message, its key-value extensions; for an `expand` entry, the current values of the keys that it
+    /// set.
     expansion: BTreeMap<String, String>,
-    /// Of a change to an expansion: the keys it touched that are not there any more.
+    /// For an `expand` entry, the keys that it touched and that no longer exist.
     removed: Vec<String>,
-    /// The expansion is large, and read by itself.
+    /// Whether the extensions are too large to include and must be fetched separately.
     expansion_elsewhere: bool,
-    /// What it is beside its body; none for an ordinary message. Of an entry of the kind `quoted`: its quote is the
-    /// message of another channel that has changed.
+    /// Message options; null for a plain message. For a `quoted` entry, `quote` is the changed message in
+    /// another channel.
     qualities: Option<MessageQualities>,
-    /// How many entries of the log up to this one count as unread.
+    /// The running total of entries up to this one that count as unread.
     counted: u64,
-    /// Its time stamp, which grows strictly along the log: milliseconds above 16 bits of a counter.
+    /// The timestamp, strictly increasing along the log: milliseconds in the upper 48 bits, a counter in the
+    /// lower 16.
     ts: String,
-    /// The milliseconds of its time stamp, Unix.
+    /// The timestamp in Unix milliseconds.
     at_ms: u64,
-    /// Who sent it; none for the app itself.
+    /// The sender; null for the app.
     sender: Option<String>,
-    /// The sender's key.
+    /// The id by which the sender's retries are deduplicated.
     client_message_id: String,
-    /// Its body, if that is text. Of a change: the message's, as it is now.
+    /// The body, if it is text. For a change, the current body of its message.
     text: Option<String>,
-    /// Its body in base64.
+    /// The body in base64.
     body: String,
 }
 
@@ -136,20 +138,21 @@ impl Message {
 /// A page of messages.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Messages {
-    /// The epoch of the channel's log. In another one, places and pages kept of this one are void.
+    /// The epoch of the channel's log. A new epoch invalidates saved positions and cached pages.
     epoch: u32,
-    /// The place of the last message of the channel.
+    /// The seq of the channel's last entry.
     head: u64,
-    /// The oldest place that is kept: what was before it is gone by retention, for good.
+    /// The oldest retained seq; retention has permanently removed earlier entries.
     oldest: u64,
-    /// Messages and changes to messages, by ascending place.
+    /// Messages and changes, in ascending seq order.
     messages: Vec<Message>,
-    /// Where the next page begins: its `after`, or its `before` if this one was asked for without `after`. None when this one
-    /// is the last.
+    /// The cursor of the next page: its `after`, or its `before` if this request had no `after`. Null on the
+    /// last page.
     next: Option<String>,
 }
 
-/// Where the page after one in its direction begins. Pages may be short: only the ends of the log say that there is none.
+/// The cursor of the next page in `direction`. Pages may be short, so only the ends of the log mark the last
+/// one.
 fn next(page: &Page, direction: Direction) -> Option<String> {
     let seq = match direction {
         Direction::After => page.entries.last()?.seq,
@@ -162,25 +165,26 @@ fn next(page: &Page, direction: Direction) -> Option<String> {
     more.then(|| seq.to_string())
 }
 
-/// Which messages are wanted.
+/// Query parameters for reading history.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Wanted {
-    /// Those after this place, from 0 on; the `next` of a page that was asked for so.
+    /// Return entries after this seq: 0 for the oldest, or the `next` of a page requested with `after`.
     after: Option<u64>,
-    /// Those before this place; the `next` of a page that was asked for so, or with neither, which has the newest.
+    /// Return entries before this seq: the `next` of a page requested without `after`. With neither
+    /// parameter, the newest entries are returned.
     before: Option<u64>,
-    /// Most messages; 100 if not given. A page of large messages is shorter.
+    /// Page size; default 100. A page of large messages is shorter.
     #[param(minimum = 1, maximum = 300)]
     limit: Option<u32>,
 }
 
-/// Send a message for a member, or as the app itself
+/// Send a message as a member or as the app
 ///
-/// The app's own messages come under its name, and from no member: it needs to be none, and is never muted.
-/// With an idempotency key the same request may be asked again for 48 hours: the message is sent once, and each
-/// answer is the first one's, as long as the sender is a member.
+/// System messages carry the app's name. The app needs no membership and is never muted. With an idempotency
+/// key, a request can be retried for 48 hours: the message is stored once, and every retry returns the
+/// original ack as long as the sender is a member.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/channels/{channel}/messages",
@@ -192,11 +196,11 @@ pub struct Wanted {
     ),
     request_body = NewMessage,
     responses(
-        (status = OK, description = "It is stored", body = Sent),
-        (status = NOT_FOUND, description = "There is no such group, channel or member", body = ErrorBody),
+        (status = OK, description = "The message is committed", body = Sent),
+        (status = NOT_FOUND, description = "No such group, channel or member", body = ErrorBody),
         (status = FORBIDDEN, description = "The sender is muted, or has no permission to send", body = ErrorBody),
-        (status = CONFLICT, description = "Another message had the same idempotency key, or the channel is archived", body = ErrorBody),
-        (status = PAYLOAD_TOO_LARGE, description = "The body is over 128 KiB", body = ErrorBody),
+        (status = CONFLICT, description = "The idempotency key was used for a different message, or the channel is archived", body = ErrorBody),
+        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 128 KiB", body = ErrorBody),
     ),
 )]
 pub async fn send_message(
@@ -238,9 +242,10 @@ pub async fn send_message(
     let stored = found::ask(&api, &info, request)
         .await
         .map_err(|error| match error.code() {
-            Code::TargetUnknown if unquotable => {
-                ApiError::new(Code::ChannelUnknown, "there is no channel of the quoted message")
-            }
+            Code::TargetUnknown if unquotable => ApiError::new(
+                Code::ChannelUnknown,
+                "the channel of the quoted message does not exist",
+            ),
             _ => error.in_fields(invalid),
         });
     match stored? {
@@ -260,7 +265,7 @@ pub async fn send_message(
     }
 }
 
-/// Read the messages of a channel
+/// List the message history of a channel
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages",
@@ -272,7 +277,7 @@ pub async fn send_message(
     ),
     responses(
         (status = OK, description = "A page of messages", body = Messages),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn list_messages(
@@ -282,7 +287,7 @@ pub async fn list_messages(
     Parameters(wanted): Parameters<Wanted>,
 ) -> Result<Json<Messages>, ApiError> {
     let (anchor, direction) = match (wanted.after, wanted.before) {
-        (Some(_), Some(_)) => return Err(ApiError::invalid("give `after` or `before`, not both")),
+        (Some(_), Some(_)) => return Err(ApiError::invalid("provide `after` or `before`, not both")),
         (Some(after), None) => (after, Direction::After),
         (None, before) => (before.unwrap_or(u64::MAX), Direction::Before),
     };
@@ -310,9 +315,9 @@ pub async fn list_messages(
     }))
 }
 
-/// Read one message
+/// Get a message
 ///
-/// As it is now, whoever it is for.
+/// Returns its current state, regardless of its `targets`.
 #[utoipa::path(
     get,
     path = "/v1/groups/{group}/channels/{channel}/messages/{message}",
@@ -320,11 +325,11 @@ pub async fn list_messages(
     params(
         ("group" = String, Path, description = "The group"),
         ("channel" = String, Path, description = "The channel"),
-        ("message" = String, Path, description = "The message's `place`"),
+        ("message" = String, Path, description = "The message id (`place`)"),
     ),
     responses(
         (status = OK, description = "The message", body = Message),
-        (status = NOT_FOUND, description = "There is no such message, group or channel", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such message, group or channel", body = ErrorBody),
     ),
 )]
 pub async fn get_message(

@@ -1,8 +1,9 @@
-//! A JSON deserializer that takes objects only from objects, at every depth.
+//! A JSON deserializer that accepts only objects for structs and maps, at every depth.
 //!
-//! serde also fills a struct from an array, by position, so that `"mentions": [true]` would mention everybody. The empty array
-//! still counts as an empty object, because PHP's `json_encode` writes one that way. The contents of enum variants and of
-//! `flatten` or `untagged` types are not covered; no request body has any.
+//! serde also fills a struct from an array, by position, so that `"mentions": [true]` would mention
+//! everybody. The empty array still counts as an empty object, because PHP's `json_encode` writes one that
+//! way. The contents of enum variants and of `flatten` or `untagged` types are not covered; no request body
+//! has any.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The OpenAPI document, apart from what the handlers say of themselves.
+//! The shared parts of the OpenAPI document: metadata, the security scheme and common error responses.
 
 use axum::extract::State;
 use axum::http::header;
@@ -16,7 +16,7 @@ use crate::{Api, parameters};
 #[openapi(
     info(
         title = "throng Server API",
-        description = "For back ends of apps. Every request has `Authorization: Bearer KEY`; `throng ctl api-key` makes keys. Errors carry the numbered codes of the protocol's specification. Names of users, groups and channels have 1 to 64 bytes and no control characters.",
+        description = "The HTTP API for app back ends. Authenticate with `Authorization: Bearer KEY`; create keys with `throng ctl api-key`. Errors carry the codes of the protocol specification. Names of users, groups and channels have 1 to 64 bytes and no control characters.",
     ),
     security(("key" = [])),
     modifiers(&WithKey),
@@ -24,8 +24,8 @@ use crate::{Api, parameters};
         (name = "users", description = "Users and their tokens"),
         (name = "groups", description = "Groups"),
         (name = "channels", description = "Channels of groups"),
-        (name = "members", description = "Members of groups: let in, removed, muted"),
-        (name = "roles", description = "Roles of a group: what members may do"),
+        (name = "members", description = "Membership: add, kick, mute"),
+        (name = "roles", description = "Roles and permissions"),
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
         (name = "api", description = "This document"),
@@ -45,29 +45,26 @@ impl Modify for WithKey {
     }
 }
 
-/// What any request may be answered with.
+/// Error responses common to all operations.
 const ANY: [(&str, &str); 4] = [
-    (
-        "400",
-        "Something given is not what is asked for; the text says what",
-    ),
-    ("401", "No key, or none of its app"),
-    ("500", "Something of ours failed; ask again"),
+    ("400", "Invalid request; `text` names the problem"),
+    ("401", "Missing or invalid API key"),
+    ("500", "Internal error; retry"),
     (
         "503",
-        "No leader could be reached in time, or the node drains; ask again",
+        "No leader could be reached in time, or the node is draining; retry",
     ),
 ];
 
-/// What a request may be answered with that a member can ask for.
-const BY_MEMBER: (&str, &str) = ("403", "The member who asks by `by` may not do this");
+/// The error response of operations that take `by`.
+const BY_MEMBER: (&str, &str) = ("403", "The member named in `by` lacks permission");
 
 /// The document without paths.
 pub fn base() -> Document {
     Base::openapi()
 }
 
-/// The document as it is served.
+/// Adds the common error responses and serializes the document.
 pub fn rendered(mut document: Document) -> Bytes {
     document
         .paths
@@ -80,9 +77,9 @@ pub fn rendered(mut document: Document) -> Bytes {
     serde_json::to_vec_pretty(&document).unwrap_or_default().into()
 }
 
-/// Read what can be asked, as an OpenAPI document
+/// Get the OpenAPI document
 ///
-/// Without a key.
+/// Requires no API key.
 #[utoipa::path(
     get,
     path = "/openapi.json",

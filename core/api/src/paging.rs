@@ -1,5 +1,4 @@
-//! Pages of lists that are so short that they are read whole, by the names in them. They are paged as all others are, so that a
-//! back end needs one way to read any list.
+//! Pagination by name for lists short enough to be read whole, so that all lists of the API paginate alike.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -7,23 +6,23 @@ use utoipa::IntoParams;
 use crate::error::ApiError;
 use crate::input::limit;
 
-/// Names in one page, as of members and channels.
+/// Maximum page size, the same as for members and channels.
 const NAMES_PAGE_MAX: u32 = 500;
 
-/// Where a page of names begins.
+/// Pagination by name.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct NamesAfter {
-    /// The `next` of the page before.
+    /// The `next` of the previous page.
     after: Option<String>,
-    /// Most of them; 500 if not given.
+    /// Page size; default 500.
     #[param(minimum = 1, maximum = 500)]
     limit: Option<u32>,
 }
 
 impl NamesAfter {
-    /// The page of a list in the order of its names, and where the next one begins, if there is one.
+    /// Returns one page of a list sorted by name, and the cursor of the next page, if any.
     pub fn page<T>(
         self,
         mut list: Vec<T>,

@@ -1,7 +1,7 @@
-//! Which parameters after the path each request knows, and whether it has a body, as the OpenAPI document says.
+//! Validates query parameters and the presence of a body against the OpenAPI document.
 //!
-//! An unknown one, and a body where there is to be none, is refused and not ignored: who writes `by` where it does not
-//! belong must not be taken for the app.
+//! Unknown parameters and unexpected bodies are rejected, not ignored: a misplaced `by` must not make a
+//! request run with the app's rights.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use utoipa::openapi::{OpenApi as Document, PathItem, RefOr};
 
 use crate::error::ApiError;
 
-/// Bytes of the shortest object of JSON with a field in it: `{"":0}`.
+/// Length of the shortest JSON object with a field: `{"":0}`.
 const OBJECT_BYTES_MIN: usize = 6;
 
-/// What every request takes, by its method and the pattern of its path.
+/// The accepted inputs of each operation, by method and path pattern.
 #[derive(Debug, Default)]
 pub struct KnownParameters(HashMap<(Method, String), Takes>);
 
@@ -32,7 +32,7 @@ struct Takes {
 }
 
 impl KnownParameters {
-    /// Those of a document.
+    /// Collects them from an OpenAPI document.
     pub fn of(document: &Document) -> Self {
         let operations = |(path, item): (&String, &PathItem)| {
             let of = |(method, operation): (Method, &Option<Operation>)| {
@@ -56,7 +56,7 @@ impl KnownParameters {
         Self(document.paths.paths.iter().flat_map(operations).collect())
     }
 
-    /// What a request takes; `None` for one that there is not.
+    /// The accepted inputs of an operation; `None` if it does not exist.
     fn takes(&self, path: Option<&MatchedPath>, method: &Method) -> Option<&Takes> {
         let method = match method {
             &Method::HEAD => Method::GET,
@@ -65,11 +65,11 @@ impl KnownParameters {
         self.0.get(&(method, path?.as_str().to_owned()))
     }
 
-    /// Refuses a request with a parameter that it does not know, or with a body that it does not read.
+    /// Rejects a request with an unknown parameter or an unexpected body.
     pub fn check(&self, parts: &Parts) -> Result<(), ApiError> {
         let known = self.takes(parts.extensions.get(), &parts.method);
         if has_body(&parts.headers) && known.is_some_and(|known| !known.body) {
-            let text = "this request reads no body; what it takes is said behind its path";
+            let text = "this request takes no body; pass its arguments as query parameters";
             return Err(ApiError::invalid(text));
         }
         let known = known.map_or(&[][..], |known| &known.parameters);
@@ -80,7 +80,7 @@ impl KnownParameters {
                 return Err(ApiError::invalid(text));
             }
             if given[..place].contains(name) {
-                let text = format!("the parameter `{name}` is there twice; give it once");
+                let text = format!("the parameter `{name}` appears twice; pass it once");
                 return Err(ApiError::invalid(text));
             }
         }
@@ -88,15 +88,15 @@ impl KnownParameters {
     }
 }
 
-/// The names of the parameters that are given after the path, without their percent-encoding.
+/// The percent-decoded names of a request's query parameters.
 fn given(uri: &Uri) -> Result<Vec<String>, ApiError> {
     let given: Result<Query<Vec<(String, String)>>, _> = Query::try_from_uri(uri);
     let Query(pairs) = given.map_err(|error| ApiError::invalid(error.body_text()))?;
     Ok(pairs.into_iter().map(|(name, _)| name).collect())
 }
 
-/// Looks for the end of a body whose length the head of its request does not say, where none is read: nothing in chunks, as
-/// some proxies send it, is nothing. What has no end so soon is left to be refused.
+/// Measures a body of unknown length on an operation that takes none, so that the empty chunked body of some
+/// proxies is accepted. A longer body is left to be rejected.
 pub async fn measured(
     State(known): State<Arc<KnownParameters>>,
     mut request: Request,
@@ -122,8 +122,7 @@ pub async fn measured(
     next.run(request).await
 }
 
-/// Whether a body follows the head of a request that says something, or may, as its length is not known. Many clients send
-/// `{}` where there is nothing to say.
+/// Whether the request has a body that is, or may be, more than the `{}` that many clients send by default.
 fn has_body(headers: &HeaderMap) -> bool {
     let length = headers.get(header::CONTENT_LENGTH).map(|length| length.to_str());
     let says_nothing = |length: &str| length.parse().is_ok_and(|bytes: usize| bytes < OBJECT_BYTES_MIN);
@@ -131,7 +130,7 @@ fn has_body(headers: &HeaderMap) -> bool {
         || length.is_some_and(|length| !length.is_ok_and(says_nothing))
 }
 
-/// The names of the parameters after the path of a request.
+/// The names of an operation's query parameters.
 pub fn names(operation: &Operation) -> impl Iterator<Item = &str> {
     let parameters = operation.parameters.iter().flatten();
     parameters.filter_map(|parameter| match parameter {

@@ -1,5 +1,8 @@
-//! A stream whose other end must read: one that does not holds its place for a while only. And one that may still be writing when
-//! all is said is heard for a moment: closed over what nobody has read a connection is torn down, with the answer that is on its way.
+//! A stream with a write timeout and a lingering close.
+//!
+//! The timeout bounds how long a client that does not read holds its connection slot. The lingering close
+//! drains input after the last response: closing with unread data would reset the connection and lose that
+//! response.
 
 use std::io;
 use std::pin::Pin;
@@ -12,19 +15,19 @@ use tokio::time::{Instant, Sleep, sleep};
 use crate::limits::{LINGER, LINGER_BYTES_MAX};
 use crate::unread::Unread;
 
-/// Bytes that are read at once to be forgotten.
+/// Size of the buffer for discarded input.
 const FORGOTTEN: usize = 4 * 1024;
 
-/// A stream that fails when something written waits for too long.
+/// A stream that fails when a write is blocked for too long.
 #[derive(Debug)]
 pub struct Patient<S> {
     stream: S,
     patience: Duration,
-    /// When it gives up; counts while `waits`.
+    /// The deadline; armed while `waits` is set.
     until: Pin<Box<Sleep>>,
     waits: bool,
     unread: Unread,
-    /// Bytes that are still heard once this side has ended; `None` before that.
+    /// Remaining bytes to drain after shutdown; `None` before shutdown.
     hears: Option<usize>,
 }
 
@@ -40,7 +43,7 @@ impl<S> Patient<S> {
         }
     }
 
-    /// Ends the waiting, or goes on with it.
+    /// Clears the timeout on progress, or polls it while blocked.
     fn judge<T>(&mut self, context: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.waits = false;
@@ -58,7 +61,7 @@ impl<S> Patient<S> {
 }
 
 impl<S: AsyncRead + Unpin> Patient<S> {
-    /// Hears the other end out, for so many bytes and [`LINGER`] at most.
+    /// Drains input, up to the byte budget and for at most [`LINGER`].
     fn hear_out(&mut self, context: &mut Context<'_>, mut left: usize) -> Poll<()> {
         while left > 0 {
             let mut buffer = [0; FORGOTTEN];

@@ -1,4 +1,4 @@
-//! Users as the cluster knows them: their numbers, and by which right something is done for them.
+//! Resolves user names to user numbers and to the grants under which requests run.
 
 use throng_protocol::cluster::{By, Grant, GroupRequest, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
@@ -7,7 +7,7 @@ use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
 use crate::error::ApiError;
 use crate::{Api, unexpected};
 
-/// A user's number, issued if the user is new.
+/// A user's number, allocated if the user is new.
 pub async fn number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
     let request = Request::User(UserRequest::Number {
         app: app.clone(),
@@ -19,7 +19,7 @@ pub async fn number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber,
     }
 }
 
-/// A user's number; that of nobody for a name that nobody has.
+/// A user's number, or the reserved number of no user if the name is unknown.
 pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
     let request = Request::User(UserRequest::KnownNumber {
         app: app.clone(),
@@ -31,7 +31,7 @@ pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<U
     }
 }
 
-/// The number of a user who must be a member: a mistyped name does not make a user.
+/// The number of a user who must be a member; a mistyped name does not create a user.
 pub async fn known_number(
     api: &Api,
     app: &AppId,
@@ -52,7 +52,7 @@ pub async fn known_number(
     }
 }
 
-/// By which right something is written: a member's, or that of the app itself.
+/// The authority of a write: a member's grant, or the app.
 pub async fn by(api: &Api, app: &AppId, group: &GroupId, member: Option<&UserId>) -> Result<By, ApiError> {
     Ok(match member {
         Some(user) => By::Member(grant(api, app, group, user).await?),

@@ -1,4 +1,5 @@
-//! Clients that speak HTTP where HTTPS is spoken. They are told so in what they speak, as a handshake that fails tells them nothing.
+//! Answers plain HTTP on the HTTPS port with an HTTP error, which is more helpful than a failed TLS
+//! handshake.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,12 +15,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::error::ApiError;
 use crate::limits::{BODY_BYTES_MAX, BUFFER_BYTES};
 
-/// Whether a client that begins so begins a request: by its method. A handshake of TLS begins with a control character.
+/// Whether the first byte starts an HTTP method. A TLS handshake starts with a control character.
 pub fn is_http(first: u8) -> bool {
     first.is_ascii_alphabetic()
 }
 
-/// Refuses the one request of a client without TLS, whatever it is. The head of it may take so long to come.
+/// Rejects the first request of a client without TLS, waiting a bounded time for the request head.
 pub async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     head_timeout: Duration,
@@ -38,7 +39,6 @@ async fn refused(request: hyper::Request<hyper::body::Incoming>) -> Result<Respo
     if !request.headers().contains_key(header::EXPECT) {
         let _ = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
     }
-    let text =
-        "this port speaks HTTPS, and was asked in plain HTTP; ask again with https:// before its address";
+    let text = "plain HTTP request to an HTTPS port; use https:// in the URL";
     Ok(ApiError::invalid(text).into_response())
 }

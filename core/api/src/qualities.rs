@@ -1,4 +1,4 @@
-//! What a message is beside its body, as JSON: what back ends say of one, and what they read of it.
+//! The JSON form of message options (`qualities`), in requests and responses.
 
 use std::collections::BTreeMap;
 
@@ -17,61 +17,62 @@ use crate::found::found;
 use crate::people::number_or_nobody;
 use crate::{Api, unexpected};
 
-/// A message that another one refers to.
+/// A reference to a quoted message.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quoted {
-    /// The channel that holds it; that of the message itself if not given.
+    /// The channel of the quoted message; defaults to the channel of the quoting one.
     #[schema(value_type = Option<String>, example = "announcements")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     channel: Option<ChannelId>,
-    /// What names it there: its epoch and its seq.
+    /// The message id within that channel: its epoch and seq.
     #[schema(example = "1-42")]
     place: String,
 }
 
-/// Whom a message mentions, at most 100 names together.
+/// The mentions of a message; at most 100 names in total.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Mentioned {
-    /// Every member.
+    /// Whether all members are mentioned.
     all: bool,
-    /// Whoever has one of these roles.
+    /// Mentioned roles.
     #[schema(value_type = Vec<String>)]
     roles: Vec<RoleId>,
-    /// Whoever is in one of these user groups.
+    /// Mentioned user groups.
     #[schema(value_type = Vec<String>)]
     user_groups: Vec<UserGroupId>,
-    /// These users.
+    /// Mentioned users.
     #[schema(value_type = Vec<String>)]
     users: Vec<UserId>,
 }
 
-/// What a message is beside its body.
+/// Message options: quote, mentions, targets and flags.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 // The name that generated clients know.
 #[schema(as = Said)]
 pub struct MessageQualities {
-    /// What the body is, for applications; at most 64 bytes.
+    /// An application-defined type of the body; at most 64 bytes.
     #[schema(example = "text/markdown")]
     content_type: String,
-    /// The message it refers to.
+    /// The quoted message.
     #[serde(skip_serializing_if = "Option::is_none")]
     quote: Option<Quoted>,
-    /// Whom it mentions.
+    /// The mentions.
     mentions: Mentioned,
-    /// It does not count as unread.
+    /// Whether the message is excluded from unread counts.
     uncounted: bool,
-    /// Who alone may read it, beside its sender, at most 300 members. An empty list, like none, means everybody who may read the channel.
+    /// The only members who may read the message besides its sender; at most 300. An empty or omitted list
+    /// means everyone who may read the channel.
     #[schema(value_type = Vec<String>)]
     targets: Vec<UserId>,
-    /// Whether it is refused before others when its channel has too much to do.
+    /// Whether the message is shed first when its channel is overloaded.
     low_priority: bool,
 }
 
 impl Mentioned {
-    /// As the cluster takes them, with the version of the group that they are of.
+    /// Converts to the cluster's form, with the group version that the mentions refer to.
     pub(crate) async fn resolved(
         self,
         api: &Api,
@@ -105,7 +106,7 @@ impl From<Mentioned> for Mentions {
 }
 
 impl MessageQualities {
-    /// As the cluster takes them from a member, or from the app itself, with the numbers of what they name.
+    /// Converts the options of a member or the app to the cluster's form, resolving names to numbers.
     pub async fn resolved(
         self,
         api: &Api,
@@ -160,7 +161,7 @@ impl MessageQualities {
     }
 }
 
-/// A channel whose messages may be quoted: there must be one, and whoever quotes must get into it.
+/// Resolves the channel of a quote, which must exist and be accessible to the sender.
 async fn quotable(
     api: &Api,
     app: &AppId,
@@ -213,7 +214,7 @@ impl From<Qualities> for MessageQualities {
     }
 }
 
-/// The expansion that a message begins with, as the cluster takes it.
+/// Converts a message's initial extensions to the cluster's form.
 pub fn expansion(pairs: BTreeMap<String, String>) -> Vec<(String, String)> {
     pairs.into_iter().collect()
 }

@@ -1,4 +1,4 @@
-//! How long channels keep what was written to them.
+//! The endpoint that sets a channel's retention policy.
 
 use axum::Json;
 use axum::extract::State;
@@ -15,18 +15,19 @@ use crate::error::{ApiError, ErrorBody};
 use crate::fields;
 use crate::input::{Input, Names, Parameters};
 
-/// How long a channel keeps its entries, which are its messages and the changes to them. All bounds hold at once.
+/// A channel's retention policy for entries (messages and changes). All bounds apply together.
 #[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Kept {
-    /// Entries of a higher age are removed, in milliseconds; without it none is for its age.
+    /// Maximum age of an entry, in milliseconds; unlimited if omitted.
     #[schema(minimum = 60_000, example = 2_592_000_000_u64)]
     max_age_ms: Option<u64>,
-    /// The oldest entries are removed while there are more; without it there may be any number. News of messages in other
-    /// channels, which this one quotes, do not count.
+    /// Maximum number of entries; unlimited if omitted. The oldest are removed first. `quoted` entries, which
+    /// report changes to quoted messages in other channels, do not count.
     #[schema(minimum = 1_000)]
     max_entries: Option<u64>,
-    /// The oldest entries are removed while the bodies of all messages together have more bytes; without it they may have any number.
+    /// Maximum total size of message bodies, in bytes; unlimited if omitted. The oldest entries are removed
+    /// first.
     #[schema(minimum = 1_048_576)]
     max_bytes: Option<u64>,
 }
@@ -51,10 +52,10 @@ impl From<Kept> for Retention {
     }
 }
 
-/// Say how long a channel keeps its messages
+/// Set the retention policy of a channel
 ///
-/// What is kept no longer is removed for good within half a minute or so, and is not there for anybody. An empty object
-/// keeps everything for ever, from then on. Done again it changes nothing.
+/// Expired entries are removed permanently and for everyone within about 30 seconds. An empty object disables
+/// retention from then on. Idempotent.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/channels/{channel}/retention",
@@ -66,8 +67,8 @@ impl From<Kept> for Retention {
     ),
     request_body = Kept,
     responses(
-        (status = OK, description = "It is done, or not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group or channel", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
     ),
 )]
 pub async fn set_retention(

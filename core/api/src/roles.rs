@@ -1,4 +1,4 @@
-//! Roles of a group: what members may do, as data.
+//! Role-based permissions: endpoints to define roles and assign them to members.
 
 use axum::Json;
 use axum::extract::State;
@@ -18,7 +18,7 @@ use crate::paging::NamesAfter;
 use crate::people::known_number;
 use crate::{Api, unexpected};
 
-/// What a role lets do.
+/// The permissions of a role.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewRole {
@@ -30,18 +30,18 @@ pub struct NewRole {
 /// A role.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Role {
-    /// Its name.
+    /// The role name.
     role: String,
-    /// What it lets do.
+    /// The permissions that the role grants.
     permissions: Vec<&'static str>,
 }
 
 /// The roles of a group.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Roles {
-    /// In the order of their names; `everyone` is always among them.
+    /// Roles, sorted by name; the list always includes `everyone`.
     roles: Vec<Role>,
-    /// `after` of the next page; none when this one is the last.
+    /// The `after` of the next page; null on the last page.
     next: Option<String>,
 }
 
@@ -49,7 +49,7 @@ pub struct Roles {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberRoles {
-    /// All of them, at most 32; the member has no others any more.
+    /// The complete set of roles, at most 32. Replaces the member's current roles.
     #[schema(value_type = Vec<String>, max_items = 32, example = json!(["moderator"]))]
     roles: Vec<RoleId>,
 }
@@ -74,7 +74,7 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
         let known = Permissions::NAMES.iter().find(|(known, _)| known == name);
         let Some((_, one)) = known else {
             let all: Vec<&str> = Permissions::NAMES.iter().map(|(name, _)| *name).collect();
-            let text = format!("{name:?} is no permission; there are {}", all.join(", "));
+            let text = format!("{name:?} is not a permission; expected one of {}", all.join(", "));
             return Err(ApiError::invalid(text).in_fields(&["permissions"]));
         };
         permissions = permissions.with(*one);
@@ -82,10 +82,10 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
     Ok(permissions)
 }
 
-/// Make a role, or give it other permissions
+/// Create or update a role
 ///
-/// `everyone` is what all members may do; until it is changed, that is `send`, `expand` and `create_channels`. What
-/// a role gains holds at once; what it loses, from `done` on.
+/// The role `everyone` applies to all members and defaults to `send`, `expand` and `create_channels`. Added
+/// permissions take effect at once, removed ones after `done`.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/roles/{role}",
@@ -96,9 +96,9 @@ fn permissions(names: &[String]) -> Result<Permissions, ApiError> {
     ),
     request_body = NewRole,
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = FORBIDDEN, description = "The group has 250 roles", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = FORBIDDEN, description = "The group has reached the limit of 250 roles", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn put_role(
@@ -112,10 +112,10 @@ pub async fn put_role(
     Ok(Json(fenced(&api, request).await?))
 }
 
-/// Remove a role, from every member as well
+/// Delete a role
 ///
-/// `everyone` goes back to what it is until it is changed. A role that is made anew under the same name is another
-/// one, which nobody has.
+/// Also removes the role from all members. Deleting `everyone` restores its defaults. A new role with the
+/// same name starts without members.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/roles/{role}",
@@ -125,8 +125,8 @@ pub async fn put_role(
         ("role" = String, Path, description = "The role"),
     ),
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn remove_role(
@@ -146,7 +146,7 @@ pub async fn remove_role(
     params(("group" = String, Path, description = "The group"), NamesAfter),
     responses(
         (status = OK, description = "A page of roles", body = Roles),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn list_roles(
@@ -172,7 +172,7 @@ pub async fn list_roles(
     Ok(Json(Roles { roles, next }))
 }
 
-/// Give a member roles, and take others away
+/// Set the roles of a member
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/members/{user}/roles",
@@ -183,8 +183,8 @@ pub async fn list_roles(
     ),
     request_body = MemberRoles,
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group, member or role", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group, member or role", body = ErrorBody),
     ),
 )]
 pub async fn assign_roles(

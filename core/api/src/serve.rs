@@ -1,4 +1,4 @@
-//! Connections of back ends: bounded in number and in time.
+//! The HTTPS listener, with a connection limit and timeouts.
 
 use std::io;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::patient::Patient;
 use crate::unread::Unread;
 use crate::{Cluster, plain, router};
 
-/// Serves a port until `stop`, and then what is under way for a moment.
+/// Serves a port until `stop`, then gives in-flight requests a short grace period.
 pub async fn serve(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationToken) {
     let router = router(cluster).layer(middleware::from_fn(in_time));
     let (room, connections) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), TaskTracker::new());
@@ -45,7 +45,7 @@ pub async fn serve(port: TcpPort, cluster: Arc<dyn Cluster>, stop: CancellationT
     let _ = timeout(GOODBYE, connections.wait()).await;
 }
 
-/// The next connection and its place among those there may be; `None` when the node stops.
+/// The next connection and its slot; `None` when the node stops.
 async fn next(
     port: &TcpPort,
     room: &Arc<Semaphore>,
@@ -67,7 +67,7 @@ async fn next(
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
                 // No file descriptor left, say: in a moment there may be one.
-                tracing::warn!(%error, "a connection to the Server API was not accepted");
+                tracing::warn!(%error, "cannot accept a Server API connection");
                 tokio::select! {
                     () = sleep(Duration::from_secs(RETRY_AFTER_S)) => {}
                     () = stop.cancelled() => return None,
@@ -86,9 +86,9 @@ async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationT
     let unread = Unread::default();
     let link = match finished {
         Ok(Ok(Some(link))) => Patient::new(link, WRITE_TIMEOUT, unread.clone()),
-        Ok(Ok(None)) => return tracing::debug!(%from, "the Server API was asked without TLS"),
-        Ok(Err(error)) => return tracing::debug!(%from, %error, "a handshake of the Server API failed"),
-        Err(_) => return tracing::debug!(%from, "a handshake of the Server API took too long"),
+        Ok(Ok(None)) => return tracing::debug!(%from, "Server API request without TLS"),
+        Ok(Err(error)) => return tracing::debug!(%from, %error, "Server API handshake failed"),
+        Err(_) => return tracing::debug!(%from, "Server API handshake timed out"),
     };
     let router = TowerToHyperService::new(router);
     let follow = service_fn(move |request: hyper::Request<Incoming>| {
@@ -108,11 +108,11 @@ async fn connection(handshake: TcpHandshake, router: Router, stop: CancellationT
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%from, %error, "a connection to the Server API ended");
+        tracing::debug!(%from, %error, "Server API connection closed");
     }
 }
 
-/// The link of a client once its handshake is over; `None` for one that speaks HTTP without TLS, and has been told.
+/// Completes the TLS handshake; `None` for a plain HTTP client, which has been sent an error.
 async fn finished(handshake: TcpHandshake) -> io::Result<Option<TcpLink>> {
     if handshake.first_byte().await?.is_some_and(plain::is_http) {
         let refused = plain::refuse(handshake.without_tls(), HANDSHAKE_TIMEOUT).await;
@@ -121,7 +121,7 @@ async fn finished(handshake: TcpHandshake) -> io::Result<Option<TcpLink>> {
     handshake.finish().await.map(Some)
 }
 
-/// Answers in time, whatever a handler waits for: the cluster, or a body that trickles.
+/// Applies the request timeout, which covers both the cluster and a slow body.
 async fn in_time(request: Request, next: Next) -> Response {
     match timeout(REQUEST_TIMEOUT, next.run(request)).await {
         Ok(response) => response,

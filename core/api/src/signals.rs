@@ -1,4 +1,4 @@
-//! Signals to whoever is online: of a member, or of the app itself.
+//! The endpoint that sends signals: ephemeral events for online users, from a member or the app.
 
 use axum::Json;
 use axum::extract::State;
@@ -24,41 +24,42 @@ use crate::{Api, unexpected};
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewSignal {
-    /// The member it is from; without it, the app itself.
+    /// The sending member; defaults to the app.
     #[schema(value_type = String, required = false, example = "ann")]
     #[serde(default, deserialize_with = "named")]
     sender: Option<UserId>,
-    /// The channel whose subscribers hear it; without it and `users`, those of all channels of the group.
+    /// The channel whose subscribers receive the signal. Without `channel` and `users`, the subscribers of
+    /// all channels of the group receive it.
     #[schema(value_type = Option<String>, example = "hall")]
     channel: Option<ChannelId>,
-    /// Whom it is for, at most 300 members: with `channel`, those of its subscribers; without it, wherever they are
-    /// online. `null`, like no `users`, means everybody; an empty list is refused.
+    /// The recipients, at most 300 members: with `channel`, those subscribed to it; without, wherever they
+    /// are online. Null or omitted means everyone; an empty list is rejected.
     #[schema(value_type = Option<Vec<String>>)]
     users: Option<Vec<UserId>>,
-    /// What it is, for applications; at most 64 bytes.
+    /// An application-defined type; at most 64 bytes.
     #[schema(example = "call")]
     #[serde(default)]
     content_type: String,
-    /// Its body as text.
+    /// The body as text.
     text: Option<String>,
-    /// Its body in base64, in place of `text`; at most 1,024 bytes. With neither it has none.
+    /// The body in base64, instead of `text`; at most 1,024 bytes. Without either, the body is empty.
     body: Option<String>,
-    /// Whether it is dropped before others.
+    /// Whether the signal is dropped first under load.
     #[serde(default)]
     low_priority: bool,
 }
 
-/// A signal was passed on.
+/// Confirms that a signal was forwarded.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Passed {
-    /// Always true. Nobody may have heard it.
+    /// Always true. Does not imply that any client received the signal.
     passed: bool,
 }
 
-/// Signal something to whoever is online
+/// Send a signal to online users
 ///
-/// It is never stored: whoever is not connected never hears of it, and who is connected may miss it. A request that is
-/// asked again is another signal.
+/// Signals are best effort and never stored: offline users do not receive them, and online users may miss
+/// them. Not idempotent: a retry sends another signal.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/signals",
@@ -66,11 +67,11 @@ pub struct Passed {
     params(("group" = String, Path, description = "The group")),
     request_body = NewSignal,
     responses(
-        (status = OK, description = "It was passed on", body = Passed),
-        (status = NOT_FOUND, description = "There is no such group, channel or member", body = ErrorBody),
+        (status = OK, description = "The signal was forwarded", body = Passed),
+        (status = NOT_FOUND, description = "No such group, channel or member", body = ErrorBody),
         (status = FORBIDDEN, description = "The sender is muted, or has no permission to send", body = ErrorBody),
         (status = CONFLICT, description = "The channel is archived", body = ErrorBody),
-        (status = PAYLOAD_TOO_LARGE, description = "The body is over 1,024 bytes", body = ErrorBody),
+        (status = PAYLOAD_TOO_LARGE, description = "The body exceeds 1,024 bytes", body = ErrorBody),
     ),
 )]
 pub async fn send_signal(
@@ -93,9 +94,7 @@ pub async fn send_signal(
     let users = match new.users {
         // Nobody named is not everybody.
         Some(users) if users.is_empty() => {
-            return Err(ApiError::invalid(
-                "`users` names nobody; leave it out to signal everybody",
-            ));
+            return Err(ApiError::invalid("`users` is empty; omit it to signal everybody"));
         }
         users => users.unwrap_or_default(),
     };
@@ -132,7 +131,7 @@ pub async fn send_signal(
     Ok(Json(Passed { passed: true }))
 }
 
-/// Has one shard pass a signal on.
+/// Forwards a signal through one shard.
 async fn pass(
     api: &Api,
     shard: ShardId,
@@ -158,12 +157,12 @@ async fn pass(
     }
 }
 
-/// A shard that passes a signal on.
+/// A shard that forwards a signal.
 struct SignalTarget {
     shard: ShardId,
-    /// The channel whose subscribers hear it.
+    /// The channel whose subscribers receive the signal.
     channel: Option<ChannelInfo>,
-    /// Whom it names there.
+    /// The recipients on this shard.
     users: Vec<UserNumber>,
 }
 
@@ -182,7 +181,7 @@ impl SignalTarget {
     }
 }
 
-/// The numbers of users; that of nobody for a name that nobody has.
+/// Resolves user names to numbers; an unknown name maps to the reserved number of no user.
 async fn numbers(api: &Api, app: &AppId, named: &[UserId]) -> Result<Vec<UserNumber>, ApiError> {
     let mut numbers = Vec::with_capacity(named.len());
     for user in named {
@@ -191,7 +190,8 @@ async fn numbers(api: &Api, app: &AppId, named: &[UserId]) -> Result<Vec<UserNum
     Ok(numbers)
 }
 
-/// The shards to ask without a channel: those that know where the users are online, or all that may hold channels of the group.
+/// The shards for a signal without a channel: the recipients' session shards, or all shards that may hold
+/// channels of the group.
 async fn places(
     api: &Api,
     app: &AppId,

@@ -1,4 +1,4 @@
-//! Signing the tokens that clients authenticate with (SPEC.md, 3).
+//! Signs the JWTs that clients authenticate with (SPEC.md, 3).
 
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde::Serialize;
@@ -15,7 +15,7 @@ struct Claims<'a> {
     exp: u64,
 }
 
-/// A token of a user, signed with an HS256 key of the app, for a time in Unix seconds.
+/// Signs a user's token with an HS256 key of the app. Times are Unix seconds.
 pub fn sign(key: &AppKey, app: &AppId, user: &UserId, iat: u64, exp: u64) -> Result<String, String> {
     let claims = Claims {
         app: app.as_str(),

@@ -1,5 +1,5 @@
-//! Whether the body of a connection's last request was read to its end: only who may still be sending is heard out when the
-//! connection ends.
+//! Tracks whether a connection's last request body was fully read. Only a client that may still be sending
+//! needs a lingering close.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-/// Shared by a connection and the bodies that come over it.
+/// A flag shared by a connection and its request bodies.
 #[derive(Debug, Clone, Default)]
 pub struct Unread(Arc<AtomicBool>);
 
 impl Unread {
-    /// Whether something may be left.
+    /// Whether unread input may remain.
     pub fn is_left(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Follows a body while it is read.
+    /// Wraps a body to track whether it is read to the end.
     pub fn follow(&self, body: Incoming) -> Followed {
         self.0.store(!body.is_end_stream(), Ordering::Relaxed);
         Followed {
@@ -29,7 +29,7 @@ impl Unread {
     }
 }
 
-/// A body that takes note when it has been read.
+/// A body that clears the flag once it is fully read.
 #[derive(Debug)]
 pub struct Followed {
     body: Incoming,

@@ -1,4 +1,4 @@
-//! User groups: named sets of members, which get into private channels together.
+//! User groups: named sets of members, used on the access lists of private channels.
 
 use axum::Json;
 use axum::extract::State;
@@ -20,18 +20,18 @@ use crate::people::known_number;
 /// A user group.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UserGroup {
-    /// Its name.
+    /// The name of the user group.
     user_group: String,
-    /// How many members it has.
+    /// The number of members.
     members: u64,
 }
 
 /// The user groups of a group.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UserGroups {
-    /// In the order of their names.
+    /// User groups, sorted by name.
     user_groups: Vec<UserGroup>,
-    /// `after` of the next page; none when this one is the last.
+    /// The `after` of the next page; null on the last page.
     next: Option<String>,
 }
 
@@ -52,7 +52,7 @@ impl From<UserGroupInfo> for UserGroup {
     params(("group" = String, Path, description = "The group"), NamesAfter),
     responses(
         (status = OK, description = "A page of user groups", body = UserGroups),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn list_user_groups(
@@ -71,21 +71,21 @@ pub async fn list_user_groups(
     }
 }
 
-/// Make a user group
+/// Create a user group
 ///
-/// Without members. Done again it changes nothing.
+/// The user group starts empty. Idempotent.
 #[utoipa::path(
     put,
     path = "/v1/groups/{group}/user-groups/{user_group}",
     tag = "access",
     params(
         ("group" = String, Path, description = "The group"),
-        ("user_group" = String, Path, description = "Its name, 1 to 64 bytes"),
+        ("user_group" = String, Path, description = "The name, 1 to 64 bytes"),
     ),
     responses(
-        (status = OK, description = "It is there", body = Fenced),
-        (status = FORBIDDEN, description = "The group has 500 user groups", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "The user group exists", body = Fenced),
+        (status = FORBIDDEN, description = "The group has reached the limit of 500 user groups", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn put_user_group(
@@ -96,9 +96,9 @@ pub async fn put_user_group(
     change(&api, caller, group, AccessChange::PutUserGroup { user_group }).await
 }
 
-/// Remove a user group, whoever is in it
+/// Delete a user group
 ///
-/// Nobody gets into a channel by it from `done` on. One that is made anew under the same name is another one, and on no
+/// It need not be empty. After `done`, it grants no access. A new user group with the same name is on no
 /// access list.
 #[utoipa::path(
     delete,
@@ -109,8 +109,8 @@ pub async fn put_user_group(
         ("user_group" = String, Path, description = "The user group"),
     ),
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
     ),
 )]
 pub async fn remove_user_group(
@@ -132,8 +132,8 @@ pub async fn remove_user_group(
         MembersAfter,
     ),
     responses(
-        (status = OK, description = "A page of members, maybe not full", body = Members),
-        (status = NOT_FOUND, description = "There is no such group or user group", body = ErrorBody),
+        (status = OK, description = "A page of members, possibly short", body = Members),
+        (status = NOT_FOUND, description = "No such group or user group", body = ErrorBody),
     ),
 )]
 pub async fn list_user_group_members(
@@ -150,10 +150,10 @@ pub async fn list_user_group_members(
     page(ask(&api, caller, group, question).await?)
 }
 
-/// Put members into a user group
+/// Add members to a user group
 ///
-/// At most 500 at once, all in one step; those who are in it stay. A place in it ends with the membership of the group.
-/// It may have as many members as the group itself.
+/// Atomic, for at most 500 users; existing members are kept. A member who leaves the group also leaves its
+/// user groups. A user group may be as large as the group.
 #[utoipa::path(
     post,
     path = "/v1/groups/{group}/user-groups/{user_group}/members",
@@ -164,9 +164,9 @@ pub async fn list_user_group_members(
     ),
     request_body = NewMembers,
     responses(
-        (status = OK, description = "They are in it", body = Fenced),
-        (status = FORBIDDEN, description = "One of them is in 50 user groups", body = ErrorBody),
-        (status = NOT_FOUND, description = "There is no such group or user group, or a user is no member", body = ErrorBody),
+        (status = OK, description = "All users are in the user group", body = Fenced),
+        (status = FORBIDDEN, description = "A user has reached the limit of 50 user groups", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or user group, or a user is not a member", body = ErrorBody),
     ),
 )]
 pub async fn fill(
@@ -180,7 +180,7 @@ pub async fn fill(
     change(&api, caller, group, wanted).await
 }
 
-/// Take a member out of a user group
+/// Remove a member from a user group
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}/user-groups/{user_group}/members/{user}",
@@ -191,8 +191,8 @@ pub async fn fill(
         ("user" = String, Path, description = "The member"),
     ),
     responses(
-        (status = OK, description = "It is done, or in which channels not yet", body = Fenced),
-        (status = NOT_FOUND, description = "There is no such group, user group or user", body = ErrorBody),
+        (status = OK, description = "Committed; see `done` and `pending`", body = Fenced),
+        (status = NOT_FOUND, description = "No such group, user group or user", body = ErrorBody),
     ),
 )]
 pub async fn take_out(

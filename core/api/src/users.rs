@@ -1,4 +1,4 @@
-//! Users: tokens their clients authenticate with.
+//! The endpoint that issues client tokens for users.
 
 use axum::Json;
 use axum::extract::State;
@@ -14,32 +14,33 @@ use crate::input::{Names, Spoken};
 use crate::limits::{TOKEN_SECONDS, TOKEN_SECONDS_MAX};
 use crate::{Api, now_ms, token, unexpected};
 
-/// A token to be made.
+/// A token request.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
-    /// How long it is good, 1 to 86,400 seconds (a day); an hour if not given.
+    /// The lifetime, 1 to 86,400 seconds (a day); default one hour.
     #[schema(minimum = 1, maximum = 86_400, example = 3600)]
     seconds: Option<u64>,
 }
 
-/// A token.
+/// An issued token.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Token {
-    /// What the user's client authenticates with.
+    /// The JWT that the user's client authenticates with.
     token: String,
-    /// When it ends, Unix seconds.
+    /// The expiry time in Unix seconds.
     expires_s: u64,
 }
 
-/// Make a token for a user
+/// Issue a token for a user
 ///
-/// Signed with the last of the app's token keys. A back end that has such a key can sign tokens itself.
+/// Signed with the last of the app's token keys. A back end that holds such a key can also sign tokens
+/// itself.
 #[utoipa::path(
     post,
     path = "/v1/users/{user}/token",
     tag = "users",
-    params(("user" = String, Path, description = "The user, known before or not")),
+    params(("user" = String, Path, description = "The user, who need not exist yet")),
     request_body = Option<NewToken>,
     responses(
         (status = OK, description = "The token", body = Token),
@@ -54,7 +55,7 @@ pub async fn make_token(
 ) -> Result<Json<Token>, ApiError> {
     let seconds = new.seconds.unwrap_or(TOKEN_SECONDS);
     if !(1..=TOKEN_SECONDS_MAX).contains(&seconds) {
-        let text = format!("a token is good for 1 to {TOKEN_SECONDS_MAX} seconds, not for {seconds}");
+        let text = format!("a token's lifetime must be 1 to {TOKEN_SECONDS_MAX} seconds, not {seconds}");
         return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let app = caller.app;
@@ -69,7 +70,7 @@ pub async fn make_token(
     let key = keys
         .iter()
         .rfind(signs)
-        .ok_or_else(|| ApiError::new(Code::Forbidden, format!("app {app} has no key that signs tokens")))?;
+        .ok_or_else(|| ApiError::new(Code::Forbidden, format!("app {app} has no token signing key")))?;
     let iat = now_ms() / 1_000;
     let expires_s = iat + seconds;
     let token = token::sign(key, &app, &user, iat, expires_s);

@@ -189,7 +189,7 @@ async fn a_body_without_a_byte_in_it_is_none() {
     let line = "PUT /v1/groups/town/channels/hall/archive";
     let refused = served.say(&format!("{line} {chunked}"), bobs).await;
     assert_eq!(refused.status, 400);
-    assert!(refused.text().contains("reads no body"), "{refused:?}");
+    assert!(refused.text().contains("takes no body"), "{refused:?}");
     served.end().await;
 }
 
@@ -230,10 +230,10 @@ async fn a_body_is_taken_as_text_in_utf_8_and_told_what_else_it_is() {
             "",
             b"{\"text\": \"gr\xFC\xDFe\"}",
             400,
-            "not in UTF-8 from byte 12 on",
+            "not valid UTF-8 at byte 12;",
         ),
-        ("", b"text=hello", 400, "object of JSON"),
-        ("", b"", 400, "has none"),
+        ("", b"text=hello", 400, "not a JSON object"),
+        ("", b"", 400, "the body is missing"),
     ] {
         let refused = served.post(headers, body).await;
         assert_eq!(refused.status, status, "{headers}: {refused:?}");
@@ -289,7 +289,7 @@ async fn targets_are_read_as_they_may_be_written() {
         ("https://throng.example:7401/v1/groups/town", 200, ""),
         ("/v1/groups?%6Cimit=1", 200, ""),
         ("/v1/groups?", 200, ""),
-        ("/v1/groups?limit=1&limit=2", 400, "`limit` is there twice"),
+        ("/v1/groups?limit=1&limit=2", 400, "`limit` appears twice"),
         ("/v1/groups?colour=red", 400, "no parameter `colour`"),
         ("/v1/groups/town%ff", 400, "the path"),
         ("/v1/groups/", 404, "slash"),
