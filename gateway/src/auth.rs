@@ -1,6 +1,7 @@
-//! Tokens: short-lived JWTs that an app's back end signs, verified once per connection.
+//! Client authentication with short-lived JWTs, signed by the app's back end and verified once per
+//! connection.
 //!
-//! What a token is and when it is good is in [`crate::token`]; here is where the keys come from.
+//! This module fetches and caches the signing keys; [`crate::token`] validates tokens.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -89,7 +90,7 @@ impl Auth {
             let due: Vec<AppId> = apps.into_iter().filter(grows_old).collect();
             let read = |app: AppId| async move {
                 if let Err(error) = self.read(&app).await {
-                    tracing::debug!(%app, %error, "the app's keys cannot be read again yet");
+                    tracing::debug!(%app, %error, "cannot refresh the app's keys yet");
                 }
             };
             stream::iter(due)
@@ -189,7 +190,7 @@ fn late() -> Refused {
 
 fn unknown(app: &AppId) -> Refused {
     let text = format!(
-        "this cluster has no app {app}: the token's app is the id that the app's secret was registered for"
+        "this cluster has no app {app}: the token's app claim must be the id under which the app's secret was registered"
     );
     Refused::new(Code::AppUnknown, text)
 }

@@ -1,4 +1,4 @@
-//! Bounded memory of what the core said, and one question for all who ask the same at once.
+//! A bounded cache of replies from the core, with request coalescing (single flight) for concurrent misses.
 
 use std::collections::HashMap;
 use std::hash::Hash;

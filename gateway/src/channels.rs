@@ -1,4 +1,4 @@
-//! The channels this edge follows, each once, and the sessions that get their deliveries.
+//! The registry of followed channels: one feed per channel, shared by all subscribed sessions of this edge.
 
 mod channel;
 mod feed;

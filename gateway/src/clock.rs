@@ -1,4 +1,4 @@
-//! Unix milliseconds that never go back, and when they come.
+//! A monotonic clock in Unix milliseconds, convertible to timer deadlines.
 
 use throng_protocol::steady::FOLLOWED_MS;
 use tokio::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! What the edge knows of users, members and channels: asked once, held for a while.
+//! The edge's cache of user numbers, grants and channel metadata.
 
 mod arrival;
 
@@ -429,7 +429,7 @@ impl Directory {
         match self.channel(app, group, channel, by).await?.number == *number {
             true => Ok(()),
             false => Err(Refused::unavailable(
-                "another channel has this name since; ask again",
+                "the name now belongs to another channel; retry",
             )),
         }
     }
@@ -484,8 +484,8 @@ async fn extent(
 fn rights(grant: &Grant) -> Result<Rights, Refused> {
     let claims = grant.read();
     claims.map(|claims| Rights::from(&claims)).map_err(|error| {
-        tracing::error!(%error, "a grant cannot be read");
-        Refused::new(Code::Internal, "the core gave a grant that cannot be read")
+        tracing::error!(%error, "cannot decode a grant");
+        Refused::new(Code::Internal, "the core returned a malformed grant")
     })
 }
 

@@ -1,4 +1,4 @@
-//! Why an edge does not start. Each says what happened, where, and what to do next.
+//! Startup errors of an edge. Each states the cause, the location and the remedy.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use throng_transport::{BindError, TlsError};
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     /// The settings contradict each other.
-    #[error("the configuration cannot work: {0}")]
+    #[error("invalid configuration: {0}")]
     Config(String),
     /// Another process listens there.
     #[error("{address} is in use: another process listens there; stop it or choose another address")]
@@ -26,14 +26,14 @@ pub enum GatewayError {
         reason: String,
     },
     /// A thread that serves clients does not start.
-    #[error("a worker does not start: {0}; fewer `workers` may do")]
+    #[error("cannot start a worker: {0}; try fewer `workers`")]
     Worker(String),
     /// A certificate or key cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// The certificate on the cluster wire is another node's.
     #[error(
-        "the certificate is that of {found}, but this is edge {expected}; give each edge its own certificate"
+        "the certificate belongs to {found}, but this is edge {expected}; give each edge its own certificate"
     )]
     OtherIdentity {
         /// The id of the configuration.

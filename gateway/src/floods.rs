@@ -1,9 +1,9 @@
-//! Watches what clients send below the frames of the protocol: QUIC's own signals.
+//! Flood detection for QUIC control frames.
 //!
-//! A client can keep an edge busy without one frame: pings, streams reset and stopped, moves to other
-//! addresses. quinn answers each, and the task of the session sees none of it. One task looks at the
-//! counters of all connections every few seconds, which costs less than a timer each, and tells the
-//! session of one that is far above what any client needs.
+//! A client can load an edge without sending a protocol frame, using pings, stream resets and stops, or
+//! connection migrations. quinn handles these invisibly to the session. One task samples the counters of all
+//! connections every few seconds, which is cheaper than a timer per connection, and notifies sessions that
+//! are far above any legitimate rate.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

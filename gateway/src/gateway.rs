@@ -1,4 +1,4 @@
-//! A running edge: started from its settings, drained, stopped.
+//! The lifecycle of an edge: start, drain and stop.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -319,7 +319,7 @@ impl Gateway {
         let draining = self.shared.drain.borrow().is_some();
         self.missing().map(|_| match draining {
             true => "the edge is draining",
-            false => "the edge does not reach the leaders that it needs",
+            false => "the edge cannot reach the shard leaders that it needs",
         })
     }
 
@@ -337,7 +337,7 @@ impl Gateway {
     /// time is over; then closes what is left and stops. Returns how many clients had to be closed.
     pub async fn drain(self, within: Duration) -> usize {
         let until = Instant::now() + within;
-        tracing::info!("stopping: {} clients go to other edges first", self.clients.len());
+        tracing::info!("stopping: draining {} clients to other edges", self.clients.len());
         self.workers.refuse_new();
         let edges = Arc::clone(&self.edges.borrow());
         let notice = DrainNotice::new(self.clients.len(), within, edges);

@@ -1,7 +1,7 @@
-//! Which questions under way were asked before what they ask about changed.
+//! Generation counters that detect in-flight lookups which started before an invalidation.
 //!
-//! Kept for what is asked right now and for nothing else, so that a change of one user's rights leaves
-//! the questions about all others as they are.
+//! Counters exist per key and only while a lookup is in flight, so a change to one user's rights does not
+//! invalidate the lookups of other users.
 
 use std::collections::HashMap;
 use std::hash::Hash;

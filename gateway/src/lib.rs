@@ -1,7 +1,7 @@
-//! An edge of throng: what clients connect to.
+//! The edge (gateway): the process that terminates client connections.
 //!
 //! ```text
-//!             ┌ worker, one per processor ─────────────────────────────┐
+//!             ┌ worker, one per CPU core ──────────────────────────────┐
 //!  clients ═══╪► listener ─► session: control stream, requests ────────┼─► upstream ══► core nodes
 //!  throng/1   │                 ▲ lanes, bulk stream                   │       ▲
 //!             └─────────────────┼──────────────────────────────────────┘       │
@@ -9,11 +9,10 @@
 //!                               └──── presence: who is online ◄───── lanes ────┘
 //! ```
 //!
-//! An edge verifies tokens, keeps sessions, follows each channel that somebody here is subscribed to
-//! once, and hands requests to the leaders of their shards. It keeps nothing that a restart may
-//! lose: positions are the clients', logs and members the core's. It refuses to know how the core
-//! stores or replicates anything, and retries nothing beyond the moment an election takes: the
-//! client library is the one owner of retries.
+//! An edge verifies tokens, holds sessions, follows each channel with local subscribers once, and forwards
+//! requests to shard leaders. It has only soft state: clients own their positions, and the core owns logs and
+//! memberships. It is independent of the core's storage and replication. It retries a request only for about
+//! the duration of an election; further retries belong to the SDK.
 
 mod auth;
 mod cache;

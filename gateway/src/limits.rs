@@ -1,4 +1,4 @@
-//! Every bound and time of an edge, with its reason.
+//! Limits and timeouts of an edge, with their reasons.
 
 use std::time::Duration;
 

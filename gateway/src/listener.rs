@@ -1,4 +1,4 @@
-//! Takes clients in for a worker. Accepting waits for nobody: each handshake and each client has a task.
+//! A worker's accept loop. It never waits for a client: each handshake and each connection has its own task.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -61,14 +61,14 @@ async fn begin(
 
 fn count_failure(shared: &Shared, from: SocketAddr, error: &HandshakeError) {
     shared.metrics.handshakes_failed.inc();
-    tracing::debug!(%from, %error, "a handshake has failed");
+    tracing::debug!(%from, %error, "handshake failed");
 }
 
 /// Takes clients in that come by WebSocket, for ever.
 pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
     let listener = match port.listen() {
         Ok(listener) => listener,
-        Err(error) => return tracing::error!(%error, "this worker takes no WebSocket connections"),
+        Err(error) => return tracing::error!(%error, "this worker cannot accept WebSocket connections"),
     };
     loop {
         match listener.accept().await {
@@ -78,7 +78,7 @@ pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
             }
             Err(error) => {
                 // As when the process has too many files open: others close theirs.
-                tracing::warn!(%error, "a WebSocket connection was not taken");
+                tracing::warn!(%error, "cannot accept a WebSocket connection");
                 sleep(ACCEPT_PAUSE).await;
             }
         }

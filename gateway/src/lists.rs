@@ -1,6 +1,9 @@
-//! Lists of channels that stay current: which sessions want to hear what changes in which groups. For all of them together each message
-//! shard is asked once a second which groups have changed, and what has come to these. What is the same for all members of a group is made
-//! into one frame for them; of anything else the user's client is told to ask.
+//! Live updates of channel lists (conversation lists).
+//!
+//! The edge tracks which sessions watch which groups and polls each message shard once a second, for all
+//! sessions together, for changed groups and their new entries. An update that is identical for all members
+//! of a group is encoded into one shared frame. For any other change, the client is notified to fetch its
+//! list.
 
 mod watch;
 
@@ -181,7 +184,7 @@ impl Lists {
             .call_shard(shard, &request.to(shard), Deadline::start())
             .await;
         answer
-            .inspect_err(|refused| tracing::debug!(%shard, %refused, "a shard tells no news"))
+            .inspect_err(|refused| tracing::debug!(%shard, %refused, "cannot poll a shard for list updates"))
             .ok()
     }
 
@@ -295,7 +298,7 @@ fn follower<'a>(
 }
 
 fn unexpected<T>(shard: ShardId, reply: &Reply) -> Option<T> {
-    tracing::warn!(%shard, ?reply, "an answer of another kind to a question for news");
+    tracing::warn!(%shard, ?reply, "unexpected reply type to a poll for list updates");
     None
 }
 

@@ -1,4 +1,4 @@
-//! What an edge counts, for Prometheus. Names start with `throng_gateway_`, but for what all processes have.
+//! Prometheus metrics of an edge. Names start with `throng_gateway_`, except those common to all processes.
 
 mod certificates;
 mod core_nodes;
@@ -196,7 +196,7 @@ impl Metrics {
         );
         r.register(
             "handed_datagrams",
-            "Datagrams of clients that moved, which came to another worker's socket, by what became of them",
+            "Datagrams of migrated clients that arrived at another worker's socket, by outcome",
             self.handed_datagrams.clone(),
         );
     }
@@ -205,7 +205,7 @@ impl Metrics {
         r.register("connections", "Open client connections", self.connections.clone());
         r.register(
             "connections_max",
-            "Most client connections that the edge takes",
+            "Maximum number of client connections",
             self.connections_max.clone(),
         );
     }
@@ -214,37 +214,41 @@ impl Metrics {
         let m = self;
         r.register(
             "handshakes_failed",
-            "Handshakes that failed",
+            "Failed handshakes",
             m.handshakes_failed.clone(),
         );
         r.register(
             "handshakes_open",
-            "Handshakes open now",
+            "Handshakes in progress",
             m.handshakes_open.clone(),
         );
         r.register(
             "handshake_networks",
-            "Networks whose handshakes are counted now",
+            "Source networks currently tracked by the handshake rate limit",
             m.handshake_networks.clone(),
         );
         r.register(
             "first_packets",
-            "First packets of connections, by what was done about them",
+            "Initial packets of connections, by admission decision",
             m.first_packets.clone(),
         );
     }
 
     fn register_signals(&self, r: &mut Registry) {
         let m = self;
-        r.register("signals_told", "Signals told to clients", m.signals_told.clone());
+        r.register(
+            "signals_told",
+            "Signals delivered to clients",
+            m.signals_told.clone(),
+        );
         r.register(
             "signals_dropped",
-            "Signals a client was not told: over its budget, or not taken by it",
+            "Signals dropped because a client was over its budget or did not read them",
             m.signals_dropped.clone(),
         );
         r.register(
             "signals_late",
-            "Signals a client was not told because they had waited too long",
+            "Signals dropped because they were queued for too long",
             m.signals_late.clone(),
         );
     }
@@ -252,12 +256,12 @@ impl Metrics {
     fn register_times(&self, r: &mut Registry) {
         r.register(
             "ack_seconds",
-            "From when this edge takes up a client's message to its ack",
+            "Ack latency: from when this edge starts processing a message to its ack",
             self.ack.histogram(),
         );
         r.register(
             "delivery_seconds",
-            "From a message's time stamp, set by the core, to when this edge writes it to the first clients",
+            "Delivery latency: from a message's timestamp, set by the core, to this edge's first write to clients",
             self.delivery.histogram(),
         );
     }
@@ -265,20 +269,16 @@ impl Metrics {
     fn register_upstream(&self, r: &mut Registry) {
         let m = self;
         m.core_nodes.register(r);
-        r.register("refollows", "Feeds opened again", m.refollows.clone());
-        r.register(
-            "refetches",
-            "Gaps of feeds read from the log",
-            m.refetches.clone(),
-        );
+        r.register("refollows", "Feeds reopened", m.refollows.clone());
+        r.register("refetches", "Feed gaps filled from the log", m.refetches.clone());
         r.register(
             "upstream_redirects",
-            "Requests sent to another core node",
+            "Requests redirected to another core node",
             m.redirects.clone(),
         );
         r.register(
             "upstream_failures",
-            "Attempts at core nodes without an answer",
+            "Request attempts that a core node did not answer",
             m.upstream_failures.clone(),
         );
         r.register(
@@ -292,17 +292,17 @@ impl Metrics {
         let m = self;
         r.register(
             "info",
-            "Which edge this is, where it stands and what it runs; always 1",
+            "Identity, region and version of this edge; always 1",
             m.info.clone(),
         );
         r.register(
             "ready",
-            "Whether the edge can serve clients, as /readyz says: 1 or 0",
+            "Whether the edge can serve clients, as reported by /readyz: 1 or 0",
             m.ready.clone(),
         );
         r.register(
             "unreached_shards",
-            "Shards without a leader that this edge reaches",
+            "Shards without a leader reachable from this edge",
             m.unreached_shards.clone(),
         );
     }
@@ -313,12 +313,12 @@ impl Metrics {
         let m = self;
         registry.register(
             "throng_build_info",
-            "What this process runs, and which wire it speaks with other nodes; always 1",
+            "Build and cluster wire version of this process; always 1",
             m.build.clone(),
         );
         registry.register(
             "throng_level",
-            "What all nodes of the cluster can do; 0 until a core node has told it",
+            "Cluster version (level); 0 until a core node has reported it",
             m.level.clone(),
         );
         let r = registry.sub_registry_with_prefix("throng_gateway");
@@ -335,7 +335,7 @@ impl Metrics {
             "Subscriptions of all sessions",
             m.subscriptions.clone(),
         );
-        r.register("requests", "Requests of clients, by kind", m.requests.clone());
+        r.register("requests", "Client requests, by kind", m.requests.clone());
         r.register(
             "refusals",
             "Requests and connections refused, by code",
@@ -344,7 +344,7 @@ impl Metrics {
         r.register("deliveries", "Frames written to live lanes", m.deliveries.clone());
         r.register(
             "subscriptions_ended",
-            "Subscriptions ended because a right has ended",
+            "Subscriptions ended by a revocation",
             m.ended.clone(),
         );
         r.register(
@@ -367,7 +367,7 @@ impl Metrics {
         r.register("channels", "Channels followed", m.channels.clone());
         r.register(
             "sessions_held_back",
-            "Times a session was read no further for a while",
+            "Times a session was throttled by backpressure",
             m.held_back.clone(),
         );
         r.register("ring_bytes", "Bytes held by all rings", m.ring_bytes.clone());

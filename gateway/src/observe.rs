@@ -1,4 +1,4 @@
-//! What operators see of an edge over HTTP: `/healthz`, `/readyz`, `/metrics`.
+//! The HTTP monitoring endpoints of an edge: `/healthz`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
 

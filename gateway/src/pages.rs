@@ -1,11 +1,12 @@
-//! Pages of logs, for sessions that read history or catch up.
+//! The history cache: a read-through cache for sessions that read history or catch up.
 //!
-//! What many people read is kept here: entries, as the core has them, in the pieces that [`Unit`] names. Before any of it is shown, the shard of the
-//! channel says where the page lies now, whether its reader may have it, and when its blocks changed last. So what is kept is never trusted, an answer
-//! is as current as one that a core node reads itself, and the entries cross the link once. What is for others is withheld where a page becomes
-//! a frame.
+//! Frequently read entries are cached in the core's form, in the ranges that [`Unit`] defines. A cached page
+//! is served only after revalidation: the channel's shard reports the page's current range, the reader's
+//! access and the versions of its blocks. A response is therefore as fresh as a read on a core node, while
+//! the entries cross the link only once. Messages targeted at other users are withheld when the page is
+//! encoded into a frame.
 //!
-//! The first who asks for a block is served by the core alone: most pages are read once.
+//! The first read of a block bypasses the cache, because most pages are read only once.
 
 mod disk;
 mod questions;
@@ -306,7 +307,7 @@ impl Pages {
     ) -> Result<Arc<Kept>, Refused> {
         // Who waits for long is better served by a core node.
         let turn = timeout(PAGE_TURN, self.reads.acquire()).await;
-        let _turn = turn.map_err(|_| Refused::unavailable("too much is being read to be kept"))?;
+        let _turn = turn.map_err(|_| Refused::unavailable("too many concurrent history cache fills"))?;
         if let Some(shorter) = shorter {
             let rest = self.stretch(info, unit.epoch, shorter.rest(unit)).await?;
             if let Some(longer) = shorter.with(rest, unit) {

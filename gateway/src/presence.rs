@@ -1,6 +1,7 @@
-//! Who is online at this edge, said to the session shards of these users, and what those have for them alone.
+//! Presence: reports this edge's online users to their session shards, and receives the events addressed to
+//! those users.
 //!
-//! What sessions are subscribed to is not looked at here: that is what [`crate::channels`] is for.
+//! Presence is independent of subscriptions, which [`crate::channels`] handles.
 
 mod lane;
 mod online;

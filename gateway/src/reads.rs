@@ -1,6 +1,8 @@
-//! Up to where users of this edge have read, on its way to their session shards. What is for one shard goes there in one command, once a
-//! second while one is enough: readers report more often than anybody writes. After a pause the first report goes at once. Reports of one
-//! user and channel that wait together are one.
+//! Batches read positions for their session shards.
+//!
+//! Read reports are more frequent than writes, so each shard gets one command per second, unless the reports
+//! do not fit into one. After an idle period the first report is sent at once. Pending reports for the same
+//! user and channel are coalesced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -100,7 +102,7 @@ impl Reads {
             let queue = shards.entry(shard).or_default();
             if !queue.push(read, answer) {
                 return Err(Refused::unavailable(
-                    "too many reports of what was read wait for a shard",
+                    "too many read positions are queued for a shard",
                 ));
             }
             !std::mem::replace(&mut queue.is_sent, true)
@@ -112,9 +114,7 @@ impl Reads {
             Ok(Ok(holds)) => holds,
             Ok(Err(_)) => Err(Refused::unavailable("the edge is stopping")),
             // It may be taken note of all the same; to report it again does no harm.
-            Err(_) => Err(Refused::unavailable(
-                "the shard that keeps what was read does not answer",
-            )),
+            Err(_) => Err(Refused::unavailable("the session shard does not answer")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! A refusal on its way to a client.
+//! The error that a client receives for a rejected request.
 
 use throng_protocol::cluster::Reply;
 use throng_protocol::code::Code;
@@ -32,7 +32,7 @@ impl Refused {
     pub fn stale() -> Self {
         Self {
             stale: true,
-            ..Self::new(Code::NotMember, "the right to do this has ended")
+            ..Self::new(Code::NotMember, "the right to do this was revoked")
         }
     }
 
@@ -67,13 +67,15 @@ impl Refused {
     pub fn older() -> Self {
         Self {
             older: true,
-            ..Self::unavailable("the cluster is being upgraded, and its core nodes do not know this yet")
+            ..Self::unavailable(
+                "the cluster is being upgraded, and its core nodes do not support this request yet",
+            )
         }
     }
 
     /// A core node gave a reply to another request.
     pub fn unexpected(reply: &Reply) -> Self {
-        tracing::error!(?reply, "a core node answered with the reply to another request");
-        Self::new(Code::Internal, "the core gave another kind of reply")
+        tracing::error!(?reply, "a core node's reply type does not match the request");
+        Self::new(Code::Internal, "unexpected reply type from the core")
     }
 }

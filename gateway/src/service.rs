@@ -1,8 +1,9 @@
-//! Whether this edge can serve anybody, as clients learn it: those it has are told, and those who come are sent elsewhere.
+//! Announces the edge's availability to clients: connected clients are notified, and new ones are turned
+//! away.
 //!
-//! An edge without the core keeps its clients, since requests may be answered again at any moment, and tells them which other
-//! edges there are. Whoever is not connected yet is refused in the handshake, as long as there is another edge to try: a client
-//! that tries several at once then comes to one that serves.
+//! An edge that has lost the core keeps its clients, since it may recover at any moment, and sends them the
+//! list of other edges. It refuses new handshakes as long as another edge exists, so that a client racing
+//! several edges connects to a healthy one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,10 +48,10 @@ pub(crate) async fn keep(
         let edges = Arc::clone(&others.borrow_and_update());
         // Before anybody is told: those who go elsewhere may try this edge as well.
         workers.pause_new(!serves && !edges.is_empty());
-        tracing::debug!(serves, "clients are told whether this edge serves");
+        tracing::debug!(serves, "notifying clients of this edge's availability");
         let reason = match serves {
             true => "",
-            false => "the edge does not reach the core",
+            false => "the edge cannot reach the core",
         };
         shared.service.send_replace(Service {
             serves,

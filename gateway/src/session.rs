@@ -1,8 +1,8 @@
-//! One client: its connection, its requests, and what is written to it.
+//! A client session: its connection, requests and deliveries.
 //!
-//! The control stream has one task, which owns the session machine and carries out requests without
-//! ever waiting for one. Deliveries are handed to all sessions in rounds; a client that reads slowly
-//! gets a task that waits for it, and holds up nothing but itself.
+//! One task per control stream owns the session state machine and executes requests without blocking on any
+//! of them. Deliveries to all sessions are written in rounds. A slow reader gets a dedicated task, so it
+//! delays only itself.
 
 mod arriving;
 mod budget;

@@ -1,4 +1,4 @@
-//! What all parts of a running edge share.
+//! State shared by all components of a running edge.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

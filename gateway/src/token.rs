@@ -1,10 +1,10 @@
-//! What a token is, and when it is good.
+//! JWT validation.
 //!
-//! Header: `alg` and `kid`. Claims: `app` (the app's id), `sub` (the user), `iat`, `exp` and maybe `nbf` in seconds, which
-//! may have a fraction. The key decides the algorithm, not the token. No claim is believed before the signature is
-//! verified; `app` and `kid` only choose which key that is done with, and `sub` whom an edge looks up while it waits for the
-//! key. Whoever is refused is told what is wrong and what to do: it is read by people who write a back end. Pure: the time and
-//! the keys come in.
+//! The header has `alg` and `kid`. The claims are `app` (the app id), `sub` (the user), `iat`, `exp` and
+//! optionally `nbf`; times are seconds and may be fractional. The key determines the algorithm, not the
+//! token. No claim is trusted before the signature is verified: `app` and `kid` only select the key, and
+//! `sub` only starts a user lookup while the key is fetched. Errors address back-end developers and state the
+//! fix. The module is pure: the time and the keys are arguments.
 
 mod read;
 
@@ -56,7 +56,7 @@ pub(crate) fn key_of<'a>(keys: &'a [AppKey], token: &Token<'_>) -> Result<&'a Ap
     key.ok_or_else(|| {
         let (app, kid) = (&token.app, brief(&token.kid));
         invalid(format!(
-            "app {app} has no key {kid}: the token's kid is the id that the app's secret was registered under"
+            "app {app} has no key {kid}: the token's kid must be the id under which the app's secret was registered"
         ))
     })
 }
@@ -83,21 +83,21 @@ impl Token<'_> {
             TokenAlgorithm::Hs256 => ("HS256", Algorithm::HS256),
             other => {
                 return Err(invalid(format!(
-                    "{of} is for {other:?}, which this edge does not know"
+                    "{of} is for {other:?}, which this edge does not support"
                 )));
             }
         };
         if self.alg != name {
             let alg = brief(&self.alg);
             return Err(invalid(format!(
-                "the token's alg is {alg}, and {of} is for {name}: sign with that"
+                "the token's alg is {alg}, but {of} requires {name}: sign with that algorithm"
             )));
         }
         let secret = DecodingKey::from_secret(&key.material);
         match crypto::verify(self.signature, self.signed.as_bytes(), &secret, algorithm) {
             Ok(true) => Ok(()),
             _ => Err(invalid(format!(
-                "the signature is not one by {of}: the token was signed with another secret, or changed afterwards"
+                "the signature does not match {of}: the token was signed with another secret or modified"
             ))),
         }
     }
@@ -119,18 +119,18 @@ impl Token<'_> {
         let clocks = "compare the clock of the back end with the edge's";
         if iat > latest {
             return Err(invalid(format!(
-                "the token is of the future: its iat is {iat}, and the edge's clock says {now}; {clocks}"
+                "the token was issued in the future: its iat is {iat}, and the edge's clock says {now}; {clocks}"
             )));
         }
         if let Some(nbf) = self.nbf.filter(|nbf| *nbf > latest) {
             return Err(invalid(format!(
-                "the token is not good yet: its nbf is {nbf}, and the edge's clock says {now}; leave nbf out, or {clocks}"
+                "the token is not valid yet: its nbf is {nbf}, and the edge's clock says {now}; omit nbf, or {clocks}"
             )));
         }
         if exp.is_beyond(iat, TOKEN_LIFETIME_MAX_S) {
             return Err(invalid(format!(
-                "the token lives too long: from its iat {iat} to its exp {exp} it is more than the {TOKEN_LIFETIME_MAX_S} s \
-                 allowed; sign one for less, and a fresh one for each connection"
+                "the token's lifetime is too long: iat {iat} to exp {exp} exceeds the {TOKEN_LIFETIME_MAX_S} s \
+                 allowed; sign a short-lived token for each connection"
             )));
         }
         Ok(())

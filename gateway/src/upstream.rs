@@ -1,8 +1,8 @@
-//! The way to the core nodes: the cluster's map, who leads which shard, and calls that follow
-//! leaders for a bounded time.
+//! The client of the core nodes: the cluster map, the leader of each shard, and calls that follow leader
+//! redirects for a bounded time.
 //!
-//! Every request of an edge is idempotent (appends by their key), so a call without an answer may be
-//! repeated at another node. Beyond [`REQUEST_BUDGET`] nothing is retried here.
+//! Every request of an edge is idempotent (appends by their idempotency key), so an unanswered call may be
+//! retried on another node. Retries stop after [`REQUEST_BUDGET`].
 
 mod distance;
 mod leaders;
@@ -205,7 +205,7 @@ impl Upstream {
     ) -> Result<Reply, Refused> {
         let map = self.map_by(by).await?;
         let Some(shard) = map.shard_of(key) else {
-            return Err(Refused::unavailable("the cluster has no shard for it"));
+            return Err(Refused::unavailable("the cluster has no shard for this request"));
         };
         self.call(Some(shard.id), &shard.voters, request, by).await
     }
@@ -269,7 +269,9 @@ impl Upstream {
         by: Deadline,
     ) -> Result<Reply, Refused> {
         if nodes.is_empty() {
-            return Err(Refused::unavailable("the cluster's map names no nodes for it"));
+            return Err(Refused::unavailable(
+                "the cluster map lists no nodes for the shard",
+            ));
         }
         let nodes = self.in_order(nodes);
         let mut named = shard.and_then(|shard| self.leader(shard));
@@ -473,7 +475,7 @@ pub(crate) fn final_refusal(refusal: Refusal, maybe_done: bool) -> Refused {
     match refusal {
         Refusal::Code { text, .. } if maybe_done => Refused::unavailable(text),
         Refusal::Code { code, text } => Refused::new(code, text),
-        _ if maybe_done => Refused::unavailable("an earlier attempt may have been carried out"),
+        _ if maybe_done => Refused::unavailable("an earlier attempt may have been executed"),
         Refusal::NoAccess => Refused::no_access(),
         _ => Refused::stale(),
     }

@@ -1,4 +1,4 @@
-//! Who serves clients: one worker here, or several, each on a thread of its own.
+//! Thread-per-core workers: one worker on the current runtime, or several on dedicated threads.
 //!
 //! ```text
 //!  port ─┬─ thread 0: socket ── its connections ── their sessions ── their rounds
@@ -6,10 +6,10 @@
 //!        └─ …                             feeds, requests to the core: the edge's own runtime
 //! ```
 //!
-//! A client's datagrams, its session and what is written to it belong to one worker for as long as it is
-//! connected, wherever it moves. What a message needs once, whoever gets it, is the edge's: whoever reads its
-//! feed tells each worker once that there is something to take, and the worker goes through its own sessions,
-//! whose places no other worker writes to, and hands them its own copies of the frames. Knows threads, and refuses to know messages.
+//! A client's datagrams, session and deliveries stay on one worker for the life of the connection, even
+//! across migrations. Per-message work is done once per edge: the feed reader notifies each worker once, and
+//! the worker serves its own sessions, with cursors that no other worker writes and with its own copies of
+//! the frames. This module manages threads and knows nothing of messages.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -133,7 +133,7 @@ impl Workers {
             match start(number, part, worker, serving.clone()) {
                 Ok(endpoint) => workers.endpoints.push(endpoint),
                 Err(error) => {
-                    workers.close(0, "the edge does not start");
+                    workers.close(0, "the edge failed to start");
                     return Err(error);
                 }
             }
@@ -227,7 +227,7 @@ fn start(
         .name(name)
         .spawn(move || run(part, worker, serving, &tell))
         .map_err(|error| GatewayError::Worker(error.to_string()))?;
-    let ended = |_| GatewayError::Worker("it ended at its start".to_owned());
+    let ended = |_| GatewayError::Worker("it exited during startup".to_owned());
     told.recv().map_err(ended)?
 }
 

@@ -1,4 +1,4 @@
-//! The fan-out of one followed channel.
+//! The fan-out state machine of one followed channel.
 //!
 //! ```text
 //!  feed ── on_opened, on_batch, on_fence, on_reset ──►┌ ChannelFanout  ┐◄── subscribe, take, advance ── sessions
@@ -7,9 +7,9 @@
 //!                                                     └────────────────┘
 //! ```
 //!
-//! Two rules keep a fence exact. An entry enters the ring only when every fence before it is known:
-//! feeds keep that order, and a page whose shard knew more fences than were told here waits. And a
-//! fence caps the older subscriptions of its user at its place before anything after it is taken.
+//! Two rules make fences exact. First, an entry enters the ring only when every fence before it is known:
+//! feeds preserve that order, and a page from a shard that knew more fences than this edge must wait. Second,
+//! a fence caps its user's older subscriptions at its position before any later entry is delivered.
 
 mod retention;
 mod signals;

@@ -1,8 +1,7 @@
-//! The frames a worker hands to its sessions in a round.
+//! Per-worker copies of delivery frames, which avoid cache-line contention.
 //!
-//! A frame is encoded once for the whole edge. Where several workers hand it out, each takes a copy of
-//! its own first: a frame is counted by whoever holds it, and a count that every delivery of every
-//! worker changes would travel between their processors with each of them.
+//! A frame is encoded once per edge and is reference-counted. If several workers shared it, every delivery
+//! would move the count's cache line between cores, so each worker copies the frame before its round.
 
 use std::collections::VecDeque;
 

@@ -1,8 +1,7 @@
-//! The subscribers of a channel, by the worker that serves them, and each worker's round.
+//! A channel's subscribers, partitioned by worker, and each worker's delivery round.
 //!
-//! What a worker's sessions hold is written by that worker alone, and lies apart from what others
-//! write: a message tells every worker once, however many sessions it serves, and the worker goes
-//! through its own sessions from there.
+//! Each partition has a single writer and is stored apart from the others. A message notifies each worker
+//! once, regardless of its number of sessions; the worker then iterates over its own subscribers.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! What the shell has to do for a channel.
+//! Effects that the IO layer executes for a channel.
 
 use throng_protocol::ids::{Position, Seq};
 

@@ -1,8 +1,8 @@
-//! The fences of a channel's group as its feed has told them, and what they say of a grant.
+//! The fences (revocations) received on a channel's feed, and the validation of grants against them.
 //!
-//! A fence has a place in the channel: after one entry and before the next. Feeds tell a fence
-//! before any entry after its place, so for every entry that came by a feed, each fence before it
-//! is known here. What comes by pages is only used when the page's own count of fences is.
+//! A fence has a position between two entries. A feed sends it before any later entry, so all fences before
+//! an entry from the feed are known. A page read from the log is used only once all fences that it counts
+//! have arrived.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What sessions are sent of an entry, made once for all of them, and entries as clients see them.
+//! Converts entries to their client form and encodes each delivery frame once for all sessions.
 
 use bytes::{Bytes, BytesMut};
 use throng_planted::planted;

@@ -1,14 +1,14 @@
-//! Who gets what, in which order, and what is dropped: the pure fan-out of an edge.
+//! Message fan-out at an edge, as a pure (sans-IO) state machine.
 //!
-//! A [`ChannelFanout`] takes the batches of one followed channel, encodes each entry once into a
-//! shared frame, and holds the last frames in a [`Ring`] bounded in bytes and number. A subscription
-//! is a cursor into the ring: no message is ever queued per session. Whoever falls behind the ring
-//! is told so and is served from pages of the log instead. Subscriptions belong to workers: a message
-//! is told to each worker once, which then goes through its own sessions in a round. A fence ends the subscriptions whose grant
-//! is older at its place: they still get what lies before it, then their end, and nothing after it.
+//! A [`ChannelFanout`] receives the batches of one followed channel, encodes each entry once into a shared
+//! frame, and keeps the latest frames in a [`Ring`] bounded in bytes and entries. A subscription is a cursor
+//! into the ring, so there are no per-session message queues. A subscriber that falls behind the ring catches
+//! up from pages of the log. Subscriptions are partitioned by worker: a message notifies each worker once,
+//! and the worker serves its sessions in a round. A fence ends subscriptions with older grants at its
+//! position: they receive the entries before it, then their end frame, and nothing more.
 //!
-//! It refuses to know connections, streams, tasks and clocks: the time comes in, and what has to be
-//! done goes out as [`Effect`]s.
+//! The crate has no connections, streams, tasks or clocks. Time is an argument, and actions are returned as
+//! [`Effect`]s.
 
 mod channel;
 mod copies;

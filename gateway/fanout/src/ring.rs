@@ -1,4 +1,4 @@
-//! The hot ring: the last frames of one channel, contiguous, bounded.
+//! The hot ring: a bounded ring buffer of one channel's latest, contiguous delivery frames.
 
 use std::collections::VecDeque;
 

@@ -1,8 +1,8 @@
-//! Signals: who hears one, and what one session hears of them.
+//! Signals (ephemeral events): recipient selection, deduplication and per-session rate limits.
 //!
-//! A signal is encoded once and kept in no ring. It is told to whoever is subscribed when it comes, in steps of a
-//! worker as entries are, and each session then judges it by what it has heard lately: none twice, none late, and no
-//! more than its budget, of which those of low priority may take half.
+//! A signal is encoded once and never enters a ring. Workers deliver it in steps, like entries, to the
+//! current subscribers. Each session drops duplicates, late signals and signals over its budget, of which
+//! low-priority signals may use half.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! What a channel keeps per subscription: a cursor, an ack and two flags.
+//! Per-subscription state of a channel: a cursor, an ack and two flags.
 
 use throng_protocol::ids::{Seq, UserNumber};
 use throng_protocol::message::RequestId;

@@ -1,4 +1,4 @@
-//! What sessions ask of a channel, and what they are handed.
+//! Request and result types of the interface between sessions and a channel.
 
 use bytes::Bytes;
 use smallvec::SmallVec;

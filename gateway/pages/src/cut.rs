@@ -1,4 +1,5 @@
-//! Cuts pages out of pieces of a log, as the core cuts them: from the anchor on, up to so many entries and bytes.
+//! Assembles a page from cache entries as the core would: from the anchor, up to a limit in entries and
+//! bytes.
 
 use throng_protocol::cluster::{Direction, Entry, Page, PagePlace};
 use throng_protocol::ids::{Seq, UserNumber};

@@ -1,4 +1,4 @@
-//! A piece of a log as it was at one moment, and what it is worth later.
+//! A history cache entry: a snapshot of a log range, and the rules for revalidating it.
 
 use std::collections::BTreeSet;
 

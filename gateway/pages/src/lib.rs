@@ -1,10 +1,11 @@
-//! What an edge keeps of channels' logs, and what it is worth later.
+//! The pure logic of an edge's history cache: cache entries and their revalidation.
 //!
-//! A [`Kept`] piece has the entries of a [`Unit`] as they were at one moment. When somebody wants a page, the shard of the channel says where it
-//! lies now and when its blocks changed last; by that a piece holds, is too short, has changed, or cannot be judged yet. A [`Cut`] takes the page out
-//! of pieces that hold, as the shard itself would read it.
+//! A [`Kept`] entry is a snapshot of the log range that a [`Unit`] identifies. For each page request, the
+//! channel's shard reports the page's current range and the versions of its blocks. These classify a cache
+//! entry as valid, too short, stale or not yet decidable. A [`Cut`] assembles the page from valid entries,
+//! exactly as the shard would read it.
 //!
-//! It refuses to know where pieces are stored and who is asked for what is missing.
+//! Storing cache entries and fetching missing ones is left to the caller.
 
 mod cut;
 mod kept;

@@ -1,4 +1,4 @@
-//! What is kept together.
+//! The unit of caching: the log range that one cache entry covers.
 
 use throng_protocol::block::Block;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq};

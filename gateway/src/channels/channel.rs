@@ -1,4 +1,4 @@
-//! One followed channel: its fan-out, who is woken, and what its feed task has to do.
+//! One followed channel: its fan-out state, the wake-up of workers, and pending work for its feed task.
 
 mod signals;
 mod unwritten;

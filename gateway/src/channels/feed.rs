@@ -1,9 +1,9 @@
-//! The task that keeps one channel fed: from the leader of its shard if that is known, from any
-//! replica otherwise, and from the next one when a feed is lost, refused or silent.
+//! The task that maintains a channel's feed. It prefers the shard's leader, falls back to any replica, and
+//! fails over when a feed is lost, refused or silent.
 //!
-//! A replica that lags may keep its lane alive and say nothing, so the task also asks the leader for
-//! the channel's head: often while the feed comes from elsewhere, rarely otherwise. That tells who
-//! leads, and what the feed has not brought.
+//! A lagging replica may keep its lane alive without sending entries, so the task also polls the leader for
+//! the channel's head: often while the feed comes from a follower, rarely otherwise. The poll reveals the
+//! current leader and any missing entries.
 
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ pub(super) async fn run(channels: Arc<Channels>, channel: Arc<Channel>) {
             // Fails only when the upstream is gone, and with it this task.
             Ok(()) = feed.leaders.changed() => feed.move_to_leader().await,
             () = at(feed.answer_by) => {
-                tracing::debug!(channel = %feed.channel.info().number, "a node opens no feed");
+                tracing::debug!(channel = %feed.channel.info().number, "the node did not open the feed");
                 feed.follow(None).await;
             }
             () = sleep_until(feed.head_at), if asked.is_none() => asked = Some(feed.ask_head()),
@@ -98,7 +98,7 @@ impl Feed {
             self.head_at = Instant::now();
         }
         if jobs.opened {
-            tracing::debug!(channel = %self.channel.info().number, node = ?self.node, "a channel is followed");
+            tracing::debug!(channel = %self.channel.info().number, node = ?self.node, "feed opened");
             (self.answer_by, self.attempts) = (None, 0);
         }
         if jobs.follow.is_some() {
@@ -142,7 +142,7 @@ impl Feed {
         let round_trip = self.channels.upstream.round_trip(node);
         self.answer_by = Some(Instant::now() + FOLLOW_TIMEOUT.of(round_trip));
         if let Err(error) = self.channels.lanes.follow(node, &self.channel, position).await {
-            tracing::debug!(%number, %node, error, "a channel cannot be followed there");
+            tracing::debug!(%number, %node, error, "cannot open the feed on this node");
             self.answer_by = Some(Instant::now());
         }
     }
@@ -184,7 +184,7 @@ impl Feed {
             match newest.await {
                 Ok(page) => Some(page),
                 Err(error) => {
-                    tracing::debug!(channel = %info.number, %error, "a channel's head cannot be read");
+                    tracing::debug!(channel = %info.number, %error, "cannot read the channel's head");
                     None
                 }
             }
@@ -216,7 +216,7 @@ impl Feed {
                 self.channel.on_page(Some(&page));
             }
             Err(error) => {
-                tracing::warn!(channel = %self.channel.info().number, %error, "a gap cannot be read yet");
+                tracing::warn!(channel = %self.channel.info().number, %error, "cannot fill a feed gap yet");
                 sleep(jittered(PAGE_RETRY)).await;
                 self.channel.on_page(None);
             }

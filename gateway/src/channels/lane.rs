@@ -1,7 +1,7 @@
-//! Feed lanes: one to each core node that feeds channels to this edge.
+//! Feed lanes: one stream per core node, multiplexing the feeds of its channels.
 //!
-//! A lane that ends tells all its channels; their feed tasks go elsewhere. It is opened again by
-//! whoever needs that node next.
+//! When a lane closes, its channels are notified and their feed tasks fail over. The lane is reopened on
+//! demand.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -54,14 +54,14 @@ impl Lanes {
         let number = channel.info().number;
         match lane.channels.lock().as_mut() {
             Some(channels) => channels.insert(number, Arc::clone(channel)),
-            None => return Err(format!("the lane to core node {node} has just ended")),
+            None => return Err(format!("the lane to core node {node} has just closed")),
         };
         let request = FeedRequest::Follow {
             channel: channel.info().clone(),
             position,
         };
         let sent = lane.requests.send(request).await;
-        sent.map_err(|_| format!("the lane to core node {node} has just ended"))
+        sent.map_err(|_| format!("the lane to core node {node} has just closed"))
     }
 
     /// Tells a node to stop feeding a channel. Does not wait: a node that goes on is not listened to,
@@ -120,7 +120,7 @@ impl Lane {
         };
         let channels = self.channels.lock().take().unwrap_or_default();
         let (node, count) = (self.node, channels.len());
-        tracing::info!(%node, channels = count, reason, "a feed lane has ended");
+        tracing::info!(%node, channels = count, reason, "feed lane closed");
         for channel in channels.values() {
             channel.on_lost(node);
         }
@@ -130,7 +130,7 @@ impl Lane {
         loop {
             let event = match reader.next().await {
                 Ok(Some(frame)) => FeedEvent::decode(&frame, version),
-                Ok(None) => return "the node has finished it".to_owned(),
+                Ok(None) => return "closed by the node".to_owned(),
                 Err(error) => return error.to_string(),
             };
             match event {
@@ -194,7 +194,7 @@ async fn write(mut writer: LaneWriter, mut queued: mpsc::Receiver<FeedRequest>) 
             return error.to_string();
         }
     }
-    "nobody uses it any more".to_owned()
+    "no longer in use".to_owned()
 }
 
 #[cfg(test)]

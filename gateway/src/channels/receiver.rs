@@ -1,4 +1,4 @@
-//! Who takes what a channel has.
+//! The interface through which a channel notifies sessions and passes them deliveries and signals.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What a client is about to ask for, looked up while its session opens, so that its first requests find the rights and the
-//! channels here. It lets nobody in: what is found is what any request would have found, and is judged like it.
+//! Prefetches grants and channels while a session opens, so that its first requests hit the cache.
+//! Prefetching authorizes nothing: the results are checked like those of any other lookup.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What one session is to hear of the list of its user's channels, and when.
+//! Per-session state of list updates: the pending updates and when to send them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The way from an edge to each core node.
+//! Metrics of the link to each core node: reachability, round-trip time and traffic.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -50,12 +50,12 @@ impl CoreNodes {
     pub fn register(&self, r: &mut Registry) {
         r.register(
             "core_reached",
-            "Whether a core node answers this edge: 1 or 0",
+            "Whether a core node is reachable from this edge: 1 or 0",
             self.reached.clone(),
         );
         r.register(
             "core_round_trip_seconds",
-            "Round trip between this edge and a core node that answers it",
+            "Round-trip time to a reachable core node",
             self.round_trip.clone(),
         );
         r.register(

@@ -1,4 +1,4 @@
-//! What an edge counts of pages of logs.
+//! Metrics of history reads and the history cache.
 
 use std::sync::atomic::Ordering;
 
@@ -53,12 +53,16 @@ impl PageCounts {
 
     pub fn register(&self, r: &mut Registry) {
         let m = self;
-        r.register("pages", "Pages of logs handed to readers", m.served.clone());
-        r.register("page_bytes", "Bytes of their entries", m.served_bytes.clone());
+        r.register("pages", "History pages served", m.served.clone());
+        r.register(
+            "page_bytes",
+            "Bytes of entries in served pages",
+            m.served_bytes.clone(),
+        );
         for (name, help, counter) in [
             (
                 "page_core_reads",
-                "Pages and pieces of logs read from core nodes",
+                "Pages and cache entries fetched from core nodes",
                 &m.core_reads,
             ),
             (
@@ -68,7 +72,7 @@ impl PageCounts {
             ),
             (
                 "page_disk_reads",
-                "Pieces of logs read from this edge's disk",
+                "Cache entries read from this edge's disk",
                 &m.disk_reads,
             ),
             (
@@ -78,12 +82,12 @@ impl PageCounts {
             ),
             (
                 "page_questions",
-                "Questions to shards about pages that are kept",
+                "Revalidation requests to shards for cached pages",
                 &m.questions,
             ),
             (
                 "page_evictions",
-                "Pieces of logs that had to leave the memory",
+                "Cache entries evicted from memory",
                 &m.evictions,
             ),
         ] {
@@ -91,7 +95,7 @@ impl PageCounts {
         }
         r.register(
             "page_memory_bytes",
-            "Bytes of logs kept in memory",
+            "Bytes of history cached in memory",
             m.memory_bytes.clone(),
         );
     }

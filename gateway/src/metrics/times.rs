@@ -1,4 +1,4 @@
-//! How long things take, as histograms.
+//! Latency histograms.
 
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Duration;

@@ -1,5 +1,5 @@
-//! The folder that pieces of logs are kept in. It is a convenience: one of another cluster, another format or another size is made anew, and one
-//! that holds anything else is left alone.
+//! The directory of the on-disk history cache. Its contents are disposable: a cache of another cluster,
+//! format or size is recreated. A directory with foreign files is left untouched.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -118,7 +118,7 @@ impl Folder {
 
     fn lock(&self) -> Result<File, String> {
         let made = make_private(&self.path);
-        made.map_err(|error| format!("it cannot be made: {error}"))?;
+        made.map_err(|error| format!("cannot create it: {error}"))?;
         self.hold_nothing_else()?;
         let path = self.path.join(LOCK);
         let lock = OpenOptions::new()
@@ -126,7 +126,7 @@ impl Folder {
             .truncate(false)
             .write(true)
             .open(path);
-        let lock = lock.map_err(|error| format!("nothing can be written there: {error}"))?;
+        let lock = lock.map_err(|error| format!("it is not writable: {error}"))?;
         match lock.try_lock() {
             Ok(()) => Ok(lock),
             Err(TryLockError::WouldBlock) => Err("another process uses it".to_owned()),
@@ -143,7 +143,7 @@ impl Folder {
             // A disk of its own has this one.
             if !is_own && name != "lost+found" {
                 return Err(format!(
-                    "it holds {name:?}, which is not of history: name an empty folder"
+                    "it holds {name:?}, which is not part of a history cache: use an empty directory"
                 ));
             }
         }
@@ -175,7 +175,7 @@ impl Folder {
         let found = fs::read(&path).unwrap_or_default();
         if found == mark {
             if let Some(damaged) = self.damaged()? {
-                tracing::warn!("what was kept of history in {self} is damaged ({damaged}), and is made anew");
+                tracing::warn!("the history cache in {self} is damaged ({damaged}); recreating it");
                 self.remove_files()?;
             }
             return Ok(());
@@ -183,12 +183,12 @@ impl Folder {
         if !found.is_empty() || !self.files()?.is_empty() {
             tracing::warn!(
                 folder = %self,
-                "what was kept of history is of another cluster, CA, format or size, and is made anew"
+                "the history cache is of another cluster, CA, format or size; recreating it"
             );
         }
         self.remove_files()?;
         let written = fs::write(self.path.join(IGNORE), "*\n").and_then(|()| fs::write(&path, mark));
-        written.map_err(|error| format!("nothing can be written there: {error}"))
+        written.map_err(|error| format!("it is not writable: {error}"))
     }
 
     /// The first part that foyer has not begun so: it would take the part for an empty one, and say nothing. Damage further on is found by the

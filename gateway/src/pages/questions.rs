@@ -1,5 +1,5 @@
-//! Questions about pages, on their way to the shards of their channels. Those that come within a moment go together: one request for all who wait, which
-//! begins after each of them has asked.
+//! Batches cache revalidation requests per shard. Requests that arrive close together share one call, which
+//! starts after all of them have arrived.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -160,7 +160,7 @@ impl Questions {
             let mut shards = self.shards.lock();
             let queue = shards.entry(shard).or_default();
             if queue.readers >= PAGE_READERS_WAITING_MAX {
-                return Err(Refused::unavailable("too many readers wait for a shard"));
+                return Err(Refused::unavailable("too many reads are queued for a shard"));
             }
             queue.add(asked, Reader { grant, answer });
             if !std::mem::replace(&mut queue.is_gathering, true) {
@@ -256,7 +256,7 @@ fn tell(readers: Vec<Reader>, page: PageAnswer) {
         reader.tell(match refusals.next() {
             Some(refusal) => Ok((Arc::clone(&place), refusal)),
             // Its right is not known.
-            None => Err(Refused::new(Code::Internal, "the core left out a reader")),
+            None => Err(Refused::new(Code::Internal, "the core's reply omits a reader")),
         });
     }
 }

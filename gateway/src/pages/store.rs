@@ -1,4 +1,5 @@
-//! Where pieces of logs are kept: in memory, and on a disk beside it if the edge has a folder for that. The home of foyer.
+//! Storage of the history cache: memory, plus a disk tier if a directory is configured. The only user of
+//! foyer.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -114,11 +115,11 @@ impl PageStore {
         let opened = timeout(PAGE_DISK_OPENING, Self::on_disk(folder, settings.memory_bytes)).await;
         match opened.unwrap_or_else(|_| Err(format!("it did not answer within {PAGE_DISK_OPENING:?}"))) {
             Ok(store) => {
-                tracing::info!(folder = place, "history is kept in memory and on disk");
+                tracing::info!(folder = place, "history is cached in memory and on disk");
                 Some(store)
             }
             Err(why) => {
-                tracing::warn!("history is kept in memory alone, as {place} cannot be used: {why}");
+                tracing::warn!("history is cached in memory only, as {place} cannot be used: {why}");
                 Some(in_memory)
             }
         }
@@ -131,7 +132,7 @@ impl PageStore {
         let cache = match opened {
             Ok(cache) => cache,
             Err(why) => {
-                tracing::warn!("what was kept of history in {folder} cannot be read and is made anew: {why}");
+                tracing::warn!("cannot read the history cache in {folder}; recreating it: {why}");
                 folder.clear().await?;
                 Self::build(&folder, memory_bytes, &counts).await?
             }
@@ -220,7 +221,7 @@ impl PageStore {
                 Some(kept)
             }
             Ok(Err(error)) => {
-                tracing::warn!(%error, "a piece of history cannot be read from disk, and is read from the core");
+                tracing::warn!(%error, "cannot read a history cache entry from disk; fetching it from the core");
                 self.remove(&key.0);
                 None
             }
@@ -291,7 +292,7 @@ impl PageStore {
         if let Where::Disk(disk) = &self.cache
             && let Ok(Err(error)) = timeout(PAGE_DISK_ANSWER, disk.cache.close()).await
         {
-            tracing::warn!(%error, "some of the history that was kept is not on disk");
+            tracing::warn!(%error, "part of the history cache was not written to disk");
         }
     }
 }
@@ -307,7 +308,7 @@ impl Disk {
     fn leave_alone(&self) {
         let mut silent = self.silent.lock();
         if silent.is_none_or(|at| at.elapsed() >= PAGE_DISK_PAUSE) {
-            tracing::warn!("the disk with history does not answer; it is left alone for {PAGE_DISK_PAUSE:?}");
+            tracing::warn!("the history cache disk is unresponsive; bypassing it for {PAGE_DISK_PAUSE:?}");
             *silent = Some(Instant::now());
         }
     }
@@ -342,7 +343,7 @@ impl Code for Value {
         let mut bytes = Vec::new();
         reader.read_to_end(&mut bytes).map_err(Error::io_error)?;
         let kept = Kept::from_bytes(&bytes);
-        let kept = kept.ok_or_else(|| Error::new(ErrorKind::Parse, "it is no piece of a log"))?;
+        let kept = kept.ok_or_else(|| Error::new(ErrorKind::Parse, "not a history cache entry"))?;
         Ok(Self(Arc::new(kept)))
     }
 

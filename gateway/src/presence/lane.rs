@@ -1,7 +1,8 @@
-//! The lane to the leader of one session shard: who is online here goes one way, what is for them comes the other.
+//! The presence lane to one session shard's leader: online users go upstream, per-user events come
+//! downstream.
 //!
-//! The node ends it when it leads the shard no more, and one that has died is noticed by its silence. The next one is asked
-//! then, and whoever leads is told everything anew.
+//! A node closes the lane when it loses leadership, and a dead node is detected by timeout. The edge then
+//! tries the next node and resends its full state to the new leader.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ impl Lane {
             let began = Instant::now();
             let over = self.serve(node, patience, silence).await;
             self.online.end();
-            tracing::debug!(%node, shard = %self.shard, %over, "a presence lane has ended");
+            tracing::debug!(%node, shard = %self.shard, %over, "presence lane closed");
             // A little longer after each node that did not listen.
             let doubled = FOLLOW_BACKOFF_MIN * 2u32.pow(self.attempts.min(8));
             let wait = jittered(doubled.min(FOLLOW_BACKOFF_MAX));

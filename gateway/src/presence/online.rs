@@ -1,4 +1,4 @@
-//! The users of one session shard who are online at this edge, and what their shard has not been told of them.
+//! This edge's online users on one session shard, and the changes not yet reported to that shard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

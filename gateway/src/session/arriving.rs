@@ -1,5 +1,5 @@
-//! From a token to a user whom the edge knows. Whatever does not depend on an answer is asked for beside it: the core may be far
-//! away, and the client waits.
+//! Session setup, from a token to a resolved user. Independent lookups run concurrently to save round trips
+//! to the core.
 
 use crate::directory::{Identity, Opens};
 use crate::refused::Refused;

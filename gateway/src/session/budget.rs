@@ -1,8 +1,8 @@
-//! What one session may ask of its edge before it is read more slowly.
+//! Per-session rate limits, enforced by backpressure.
 //!
-//! A session above a rate is not refused and not closed: its control stream is read no further until
-//! it is within the rate again, and QUIC's flow control holds its client back. Honest clients never
-//! come near; a hostile one gets a bounded share of the edge.
+//! A session over a limit is neither refused nor closed. The edge stops reading its control stream until it
+//! is within the limit again, and QUIC flow control blocks the client. Normal clients stay far below the
+//! limits; a hostile one gets a bounded share of the edge.
 
 use throng_protocol::message::Signal;
 use throng_protocol::rate::Bucket;

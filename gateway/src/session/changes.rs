@@ -1,4 +1,4 @@
-//! Carrying out what a session asks about changes to messages.
+//! Handlers for changes to messages: edits, recalls, deletions and key-value extensions.
 
 use throng_fanout::empty;
 use throng_protocol::cluster::{

@@ -1,7 +1,7 @@
-//! Telling a session's user which channels of a group there are for them. Management alone knows, and is asked each time: a
-//! channel may open to a user, or close, at any moment.
+//! Lists the channels of a group that a user can access. Every request goes to the management shard, because
+//! access may change at any time.
 //!
-//! Whoever asks for them opens one next: the right to that is asked for beside, and the channels are known then.
+//! A client usually opens a channel next, so the grant is fetched concurrently and the channels are cached.
 
 use throng_protocol::cluster::{GroupRequest, ListedChannel as Known, Reply};
 use throng_protocol::message::{Channels, ListedChannel, Message, ReadChannels};

@@ -1,8 +1,8 @@
 //! The task of one client's control stream.
 //!
-//! It owns the session machine: feeds it frames, outcomes and the time, and does what it says. While
-//! it waits to write, it reads nothing, so a client that does not read its answers is not read from
-//! either. A drain and the end of the link are noticed all the same.
+//! It drives the session state machine with frames, request outcomes and the time, and executes its effects.
+//! It does not read while a write is blocked, which applies backpressure to a client that does not read its
+//! responses. It still detects a drain and a closed link.
 
 use std::sync::Arc;
 
@@ -250,7 +250,7 @@ impl Connection {
     }
 
     fn flooded(&mut self) {
-        let text = "too many pings, resets or moves below the frames of the protocol";
+        let text = "too many QUIC pings, stream resets or migrations";
         self.session.close(Code::Flooding, text);
     }
 
@@ -387,7 +387,7 @@ impl Connection {
         let Err(wait_ms) = self.budget.signal(self.clock.now_ms(), signal) else {
             return false;
         };
-        let text = "the session signals too often";
+        let text = "the session exceeded its signal rate limit";
         self.shared.metrics.refused(Code::Overloaded);
         self.session
             .error(signal.request, Code::Overloaded, text, wait_ms);
@@ -417,7 +417,7 @@ impl Connection {
             requests_in_flight_max: number(REQUESTS_IN_FLIGHT_MAX),
             subscriptions_max: number(SUBSCRIPTIONS_MAX),
         };
-        tracing::debug!(%session, app = %who.app, number = %who.number, "a session opens");
+        tracing::debug!(%session, app = %who.app, number = %who.number, "session opened");
         self.shared.metrics.sessions.inc();
         self.requests = Some(Requests {
             shared: Arc::clone(&self.shared),

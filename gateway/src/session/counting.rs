@@ -1,5 +1,5 @@
-//! What a user has not read of channels: the user's session shard knows up to where, and the shards of the channels count what comes after
-//! that. Each is asked once, however many channels there are.
+//! Computes unread counts: the user's session shard holds the read positions, and the channels' shards count
+//! the entries after them. Each shard is queried once, regardless of the number of channels.
 
 use std::collections::BTreeMap;
 
@@ -93,7 +93,7 @@ impl Requests {
             return Err(refused);
         }
         if by.passed() {
-            return Err(Refused::unavailable("the rights of the user are changing"));
+            return Err(Refused::unavailable("the user's rights are changing"));
         }
         by.wait(ELECTION_WAIT).await;
         Ok(())

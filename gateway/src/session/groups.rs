@@ -1,4 +1,5 @@
-//! Making groups and channels, being a member, and taking rights away: management carries these out.
+//! Handlers for creating groups and channels, joining, leaving, kicking and muting. The management shard
+//! executes them.
 
 use throng_protocol::cluster::{FenceRequest, GroupRequest, Permissions, Reply, Request};
 use throng_protocol::code::Code;

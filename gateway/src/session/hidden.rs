@@ -1,5 +1,5 @@
-//! What a session's user hides for themselves. The channel's shard says whether the user gets in and what the log has; the
-//! user's session shard, which knows neither, keeps what is hidden.
+//! Handlers for hidden messages (delete for me). The channel's shard checks access and the range of the log;
+//! the user's session shard stores the hidden set.
 
 use throng_protocol::cluster::{ChannelInfo, Grant, Page, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
@@ -100,7 +100,7 @@ impl Requests {
         let placed = PlacementKey::Session(&who.app, &who.user);
         if !self.shared.upstream.places(placed, by).await? {
             // Not for the moment: a cluster keeps the shards it began with.
-            let text = "the cluster has no session shards, which keep what users hide";
+            let text = "the cluster has no session shards, which store hidden messages";
             return Err(Refused::new(Code::Forbidden, text));
         }
         loop {

@@ -1,5 +1,5 @@
-//! The list of all channels of a session's user, or what has changed of it since a version that the client holds. The answer costs the same
-//! requests, whatever was missed.
+//! A user's channel list (conversation list), in full or as an incremental sync from the client's version.
+//! The number of upstream requests does not depend on how much was missed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -192,7 +192,7 @@ impl Requests {
     pub(super) async fn mark_all_read(&self, mark: MarkAllRead) -> Result<Answer, Refused> {
         let by = Deadline::start();
         let Some(version) = ListVersion::decode(&mark.version) else {
-            let text = "this is no version of a list: `List` gives one";
+            let text = "invalid list version: use one returned by `List`";
             return Err(Refused::new(Code::InvalidField, text));
         };
         // A version from elsewhere may name places that are yet to come: what comes there is unread.
@@ -227,7 +227,7 @@ impl Requests {
         let who = &self.member.who;
         let placed = PlacementKey::Session(&who.app, &who.user);
         if !self.shared.upstream.places(placed, by).await? {
-            let text = "the cluster has no session shards, which keep this";
+            let text = "the cluster has no session shards, which store list settings";
             return Err(Refused::new(Code::Forbidden, text));
         }
         let request = Request::User(request);

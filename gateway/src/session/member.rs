@@ -1,4 +1,4 @@
-//! A user at an open session, and what the session is subscribed to.
+//! The authenticated user of a session, and the session's subscriptions.
 
 use std::collections::HashMap;
 use std::sync::Arc;

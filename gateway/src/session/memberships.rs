@@ -1,4 +1,4 @@
-//! Telling a session's user which groups the user is in: each management shard knows its own, and is asked once.
+//! Lists a user's groups by scatter-gather: one query per management shard.
 
 use futures_util::future::try_join_all;
 use throng_protocol::cluster::{Memberships, Reply, ShardRequest};

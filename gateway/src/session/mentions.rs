@@ -1,5 +1,5 @@
-//! Telling a session's user where they were mentioned: every shard that may know is asked once, and their answers are one
-//! list. A shard that does not answer is said to be missing, and is asked again with the next page.
+//! Lists a user's mentions by scatter-gather: one query per relevant shard, merged into one list. A shard
+//! that does not respond is reported as missing and is queried again for the next page.
 
 use std::collections::BTreeSet;
 
@@ -105,7 +105,7 @@ impl Requests {
             if refused.code.class() != Class::Retryable {
                 return Err(refused);
             }
-            tracing::debug!(%shard, %refused, "a shard does not say whom it knows to be mentioned");
+            tracing::debug!(%shard, %refused, "cannot read mentions from a shard");
             return Ok((shard, None));
         }
     }

@@ -1,9 +1,9 @@
-//! A session's deliveries: rings onto live lanes, pages onto the bulk stream.
+//! A session's delivery path: ring frames go to live lanes, catch-up pages to the bulk stream.
 //!
-//! Nothing is queued here but channels. What a client takes at once is written in a round; when it has
-//! to be waited for, a task of its own waits, and messages gather in the channels' rings meanwhile: its
-//! next turn takes all of them at once, or finds that the ring has gone on and reads pages instead. A
-//! lane whose client does not read it holds up no other.
+//! Only channels are queued, never messages. Writes that do not block happen in the worker's round. If a
+//! write would block, a dedicated task waits for the client while messages accumulate in the rings. Its next
+//! turn sends them as one batch, or reads pages if the ring has moved on. A stalled lane does not block other
+//! lanes.
 
 mod signals;
 
@@ -268,7 +268,7 @@ impl Outbox {
                 }
                 Err(error) => {
                     let channel_number = channel.info().number;
-                    tracing::debug!(channel = %channel_number, %error, "a page of catch-up cannot be read yet");
+                    tracing::debug!(channel = %channel_number, %error, "cannot read a catch-up page yet");
                     self.bulk.lock().queue.push(&channel);
                     sleep(jittered(PAGE_RETRY)).await;
                 }
@@ -296,16 +296,14 @@ impl Outbox {
         self.shared.metrics.catch_up_pages.inc();
         if page.epoch != epoch || (page.entries.is_empty() && page.prev <= from) {
             // The feed is about to say that the log was rebuilt.
-            return Err(Refused::unavailable(
-                "the page does not go on where the ring began",
-            ));
+            return Err(Refused::unavailable("the page is not contiguous with the ring"));
         }
         match channel.advance(self.seat, from, &page) {
             Advance::Gone => Ok(None),
             Advance::NotTold => {
                 channel.look();
                 Err(Refused::unavailable(
-                    "the feed has not told all fences of the page",
+                    "the feed has not delivered all fences of the page",
                 ))
             }
             Advance::To(last) => {

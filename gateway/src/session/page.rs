@@ -1,4 +1,4 @@
-//! Pages of the core as clients get them: within a frame, or cut into deliveries.
+//! Converts pages from the core to their client form: one frame, or a series of deliveries.
 
 use bytes::Bytes;
 use throng_fanout::client_entry;

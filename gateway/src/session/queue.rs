@@ -1,7 +1,7 @@
-//! Channels that wait for a turn, in the order they came, each once.
+//! A deduplicating FIFO queue of channels with pending deliveries.
 //!
-//! Most of the time it is one channel, and very many sessions have one at the same moment: the first
-//! is held in place, and only with a second is there a list. Bounded by the session's subscriptions.
+//! It usually holds one channel, in very many sessions at once, so the first element is stored inline and
+//! only a second one allocates. Bounded by the session's subscriptions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

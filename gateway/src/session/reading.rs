@@ -1,4 +1,4 @@
-//! Pages of a channel's log.
+//! Handlers that read pages of a channel's log.
 
 use throng_protocol::cluster::{Anchor, Direction, Page};
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Seq, Ts};

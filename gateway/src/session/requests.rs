@@ -1,6 +1,6 @@
-//! Carrying out the requests of a session, each by the right of its user.
+//! Dispatches a session's requests under its user's grant.
 //!
-//! Membership comes first, then the channel: whoever may not know that a channel exists is not told.
+//! Membership is checked before the channel, so that errors do not reveal whether a channel exists.
 
 use std::sync::Arc;
 
@@ -190,7 +190,7 @@ impl Requests {
             Err(refused) if refused.code == Code::ChannelUnknown && !refused.no_access => refused,
             confirmed => return confirmed,
         };
-        tracing::debug!(channel = %info.number, %refused, "is the channel on its way to its shard?");
+        tracing::debug!(channel = %info.number, %refused, "the channel may not have reached its shard yet");
         self.shared.directory.confirm_channel(info, by).await?;
         by.wait(ELECTION_WAIT).await;
         if by.passed() {
@@ -233,7 +233,7 @@ impl Requests {
             by.wait(ELECTION_WAIT).await;
         }
         if by.passed() {
-            return Err(Refused::unavailable("the right to do this is being renewed"));
+            return Err(Refused::unavailable("the user's grant is being renewed"));
         }
         let directory = &self.shared.directory;
         *granted = directory.fresh_grant(&self.member.who, group, by).await?;

@@ -1,10 +1,9 @@
-//! Delivers to all sessions of a worker from one task, on the worker's thread.
+//! The delivery loop of a worker: one task on the worker's thread writes to all its sessions.
 //!
 //! A message to a thousand sessions is a thousand small writes, each cheaper than waking a task. A channel
-//! with news gets a round: the sessions that have something to take are handed what they can take at once,
-//! some at a time, and what would wait is left to a task of that session's own. Rounds of several channels
-//! take turns, and sessions that have something for themselves are served between: nobody waits for the
-//! whole of a large channel.
+//! with new entries gets a round, which writes to its subscribers in steps and leaves any blocking write to a
+//! per-session task. Rounds of different channels are scheduled round-robin and interleaved with per-session
+//! work, so a large channel causes no head-of-line blocking.
 
 mod signals;
 

@@ -1,4 +1,4 @@
-//! Sending a message: what it names is looked up, and its channel's shard stores it.
+//! The send handler: resolves the names in a message and forwards it to the channel's shard.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Carrying out a signal of a session: by the shard of its channel, by all that may hold channels of its group, or by those
-//! that know where the users it names are online.
+//! Routes a client's signal to the channel's shard, to all shards that may hold channels of the group, or to
+//! the recipients' session shards.
 
 use futures_util::future::join_all;
 use throng_protocol::cluster::{By, ChannelInfo, Reply, ShardRequest, Signal, SignalContent};

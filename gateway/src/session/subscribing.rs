@@ -1,8 +1,8 @@
-//! Beginning subscriptions: the right, the channel's feed, the place, then the answer.
+//! The subscribe handler: obtains the grant, the channel's feed and the start position, then responds.
 //!
-//! A right is judged by the fences the feed has told. One that is older than a fence is asked for
-//! anew; one that knows of a fence the feed has not told waits for the feed, so that whoever was
-//! readmitted begins after the fence.
+//! The grant is validated against the fences received on the feed. A grant older than a fence is refetched. A
+//! grant that names a fence not yet received waits for the feed, so that a readmitted user starts after that
+//! fence.
 
 use std::sync::Arc;
 
@@ -106,7 +106,7 @@ impl Requests {
             }
             match self.member.reserve(&channel) {
                 Reserved::Full => {
-                    let text = "the session is subscribed to as many channels as allowed";
+                    let text = "the session has reached its subscription limit";
                     return Err(Refused::new(Code::TooManySubscriptions, text));
                 }
                 Reserved::New => *reserved = Some(Arc::clone(&channel)),
@@ -146,7 +146,7 @@ impl Requests {
                 }
                 Err(SubscribeFailure::Gone) => {
                     if by.passed() {
-                        return Err(Refused::unavailable("the channel was being given up"));
+                        return Err(Refused::unavailable("the channel's feed was closing"));
                     }
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
@@ -166,7 +166,7 @@ impl Requests {
             Some(Opening::Waits) | None => {}
         }
         match by.passed() {
-            true => Err(Refused::unavailable("the channel could not be followed in time")),
+            true => Err(Refused::unavailable("timed out opening the channel's feed")),
             false => Ok(false),
         }
     }
@@ -180,7 +180,7 @@ impl Requests {
         by: Deadline,
     ) -> Result<(), Refused> {
         if by.passed() {
-            return Err(Refused::unavailable("the channel could not be followed in time"));
+            return Err(Refused::unavailable("timed out opening the channel's feed"));
         }
         match error {
             SubscribeError::Stale => self.renew(granted, &channel.info().group, by).await,
@@ -189,7 +189,7 @@ impl Requests {
                 match channel.told(granted.rights.fenced, by.at()).await {
                     true => Ok(()),
                     false => Err(Refused::unavailable(
-                        "the channel's feed is behind a change of rights",
+                        "the channel's feed lags behind a change of rights",
                     )),
                 }
             }

@@ -1,4 +1,4 @@
-//! What a session's user has read, and what is unread.
+//! Handlers for read positions and unread counts.
 
 use throng_protocol::cluster::{
     ChannelInfo, ChannelPlace, ChannelUnread, Counted, DeviceRead, GroupRequest, Membership,
@@ -33,7 +33,7 @@ impl Requests {
         let who = &self.member.who;
         let map = self.shared.upstream.map_by(by).await?;
         let Some(shard) = map.shard_of(PlacementKey::Session(&who.app, &who.user)) else {
-            let text = "the cluster has no session shards, which keep what users have read";
+            let text = "the cluster has no session shards, which store read positions";
             return Err(Refused::new(Code::Forbidden, text));
         };
         let read = UserRead {
@@ -72,7 +72,7 @@ impl Requests {
             return Ok(());
         }
         let text = format!(
-            "the log ends at {} of epoch {}: nobody has read further",
+            "the log ends at {} of epoch {}: the read position is beyond it",
             end.head, end.epoch
         );
         Err(Refused::new(Code::TargetUnknown, text))
@@ -134,7 +134,7 @@ impl Requests {
         match self.shared.upstream.call_key(placed, &request, by).await? {
             Reply::Memberships(mut found) => match found.groups.pop() {
                 Some(membership) => Ok((membership, found.more)),
-                None => Err(Refused::unavailable("management names no group")),
+                None => Err(Refused::unavailable("the management shard returned no group")),
             },
             other => Err(Refused::unexpected(&other)),
         }

@@ -1,4 +1,4 @@
-//! Telling a session which blocks of a log have changed.
+//! Returns the block versions of a log, from which a client detects changed messages.
 
 use throng_protocol::cluster::{ChannelRequest, Reply};
 use throng_protocol::message::{Message, ReadVersions, Versions};

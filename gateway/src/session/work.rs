@@ -1,7 +1,7 @@
-//! The requests a session has in flight.
+//! A session's in-flight requests.
 //!
-//! They run side by side, but for two rules: sends and changes in one channel go one after the other, in the
-//! order they came, and a resume's places are worked on some at a time.
+//! Requests run concurrently, with two exceptions: sends and changes to one channel run in arrival order, and
+//! the positions of a resume are processed with bounded concurrency.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -201,7 +201,7 @@ fn writes(request: &ServerRequest) -> Option<(SendKey, usize)> {
 }
 
 fn overloaded(request: &ServerRequest) -> Outcome {
-    let text = format!("more than {SENDS_WAITING_BYTES_MAX} bytes of sends would wait for those before them");
+    let text = format!("more than {SENDS_WAITING_BYTES_MAX} bytes of sends would be queued");
     Outcome::Answered {
         request: request.request(),
         part: Part::Whole,

@@ -1,7 +1,7 @@
-//! Reading a token: three parts between dots, of which the first two are JSON objects.
+//! JWT parsing: three dot-separated parts, of which the first two are JSON objects.
 //!
-//! Names are looked at only where they say something to an edge; any other member may hold what it likes. A text that is
-//! almost a token is told what is the matter with it.
+//! Only the members that an edge uses are validated; all others are ignored. Common formatting mistakes get
+//! specific error messages.
 
 use std::fmt;
 
@@ -79,11 +79,13 @@ impl<'a> Token<'a> {
         decoded("signature", signature)?;
         if let Some(crit) = &header.crit {
             return Err(invalid(format!(
-                "the token's header has crit {}, and an edge knows nothing that it could demand: sign without crit",
+                "the token's header has crit {}, but edges support no extensions: sign without crit",
                 brief(&crit.to_string())
             )));
         }
-        let named = |name: &str, error: NameError| invalid(format!("the token's {name} is no name: {error}"));
+        let named = |name: &str, error: NameError| {
+            invalid(format!("the token's {name} is not a valid name: {error}"))
+        };
         let (alg, kid) = (text("alg", header.alg)?, text("kid", header.kid)?);
         let (app, sub) = (text("app", claims.app)?, text("sub", claims.sub)?);
         Ok(Self {
@@ -103,15 +105,14 @@ impl<'a> Token<'a> {
 /// Header and claims as they are signed, and the signature.
 fn signed_part(token: &str) -> Result<(&str, &str), Refused> {
     if token.trim() != token {
-        let text = "there is white space or a line end before or after the token: take it away";
+        let text = "there is white space or a line end before or after the token: remove it";
         return Err(invalid(text));
     }
     if token
         .get(..7)
         .is_some_and(|start| start.eq_ignore_ascii_case("bearer "))
     {
-        let text =
-            "the token begins with `Bearer `, which belongs into a header of HTTP: give what follows it";
+        let text = "the token begins with `Bearer `, which belongs in an HTTP header: remove the prefix";
         return Err(invalid(text));
     }
     match (token.matches('.').count(), token.rsplit_once('.')) {
@@ -119,7 +120,7 @@ fn signed_part(token: &str) -> Result<(&str, &str), Refused> {
         (dots, _) => {
             let parts = if token.is_empty() { 0 } else { dots + 1 };
             Err(invalid(format!(
-                "what was given is no JWT: that has three parts with dots between them (header, claims, signature), this \
+                "the token is not a JWT: a JWT has three dot-separated parts (header, claims, signature), this \
                  has {parts}"
             )))
         }
@@ -131,9 +132,9 @@ fn decoded(part: &str, text: &str) -> Result<Vec<u8>, Refused> {
     URL_SAFE_NO_PAD.decode(text).map_err(|_| {
         let foreign = |letter: &char| !letter.is_ascii_alphanumeric() && !['-', '_'].contains(letter);
         let why = match text.chars().find(foreign) {
-            Some('=') => "is padded with `=`: a JWT is written without".to_owned(),
-            Some('+' | '/') => "has a `+` or `/`: base64url writes `-` and `_` for them".to_owned(),
-            Some(letter) => format!("has a {letter:?}, which base64url does not have"),
+            Some('=') => "is padded with `=`: a JWT has no padding".to_owned(),
+            Some('+' | '/') => "has a `+` or `/`: base64url uses `-` and `_` instead".to_owned(),
+            Some(letter) => format!("has a {letter:?}, which is not valid in base64url"),
             None => "was cut off, or changed after it was signed".to_owned(),
         };
         invalid(format!("the token's {part} {why}"))
@@ -145,7 +146,7 @@ fn object<T: DeserializeOwned>(part: &str, text: &str) -> Result<T, Refused> {
     let json = decoded(part, text)?;
     // A list would be read as the members in their order.
     if json.trim_ascii_start().first() != Some(&b'{') {
-        return Err(invalid(format!("the token's {part} is no JSON object")));
+        return Err(invalid(format!("the token's {part} is not a JSON object")));
     }
     serde_json::from_slice(&json).map_err(|error| {
         let error = error.to_string();
@@ -160,10 +161,10 @@ fn text(name: &str, value: Option<Value>) -> Result<String, Refused> {
     match value {
         Some(Value::String(text)) => Ok(text),
         Some(Value::Number(number)) => Err(invalid(format!(
-            "the token's {name} is a number and has to be a text: write \"{number}\" in quotes"
+            "the token's {name} is a number but must be a string: write \"{number}\" in quotes"
         ))),
         Some(other) => Err(invalid(format!(
-            "the token's {name} is {} and has to be a text",
+            "the token's {name} is {} but must be a string",
             kind(&other)
         ))),
         None => Err(absent(name)),
@@ -179,12 +180,12 @@ fn seconds(name: &str, value: Option<Value>) -> Result<Seconds, Refused> {
         Some(Value::String(text)) => {
             let text = brief(&text);
             return Err(invalid(format!(
-                "the token's {name} is the text {text} and has to be a number: seconds since 1970, without quotes"
+                "the token's {name} is the string {text} but must be a number: seconds since 1970, without quotes"
             )));
         }
         Some(other) => {
             return Err(invalid(format!(
-                "the token's {name} is {} and has to be a number: seconds since 1970",
+                "the token's {name} is {} but must be a number: seconds since 1970",
                 kind(&other)
             )));
         }
@@ -192,7 +193,7 @@ fn seconds(name: &str, value: Option<Value>) -> Result<Seconds, Refused> {
     };
     if number.abs() >= MILLISECONDS_FROM {
         return Err(invalid(format!(
-            "the token's {name} is {number:e}, which is no time in seconds: divide milliseconds by 1000"
+            "the token's {name} is {number:e}, which is not a time in seconds: divide milliseconds by 1000"
         )));
     }
     Ok(Seconds(number))
@@ -209,10 +210,10 @@ fn absent(name: &str) -> Refused {
 fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
-        Value::Bool(_) => "true or false",
+        Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
-        Value::String(_) => "a text",
-        Value::Array(_) => "a list",
+        Value::String(_) => "a string",
+        Value::Array(_) => "an array",
         Value::Object(_) => "an object",
     }
 }

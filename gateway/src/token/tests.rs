@@ -242,8 +242,8 @@ fn what_is_around_a_token_is_told() {
     let good = token(&GOOD);
     let (signed, signature) = good.rsplit_once('.').unwrap();
     assert_all_told(&[
-        (String::new(), &["no JWT", "has 0"]),
-        ("nonsense".to_owned(), &["no JWT", "has 1"]),
+        (String::new(), &["not a JWT", "has 0"]),
+        ("nonsense".to_owned(), &["not a JWT", "has 1"]),
         (format!("{good}\n"), &["line end"]),
         (format!(" {good}"), &["white space"]),
         (format!("Bearer {good}"), &["`Bearer `"]),
@@ -262,7 +262,7 @@ fn what_is_around_a_token_is_told() {
 #[test]
 fn what_is_wrong_with_the_header_of_a_token_is_told() {
     assert_all_told(&[
-        (headed("[\"HS256\",\"1\"]"), &["header", "no JSON object"]),
+        (headed("[\"HS256\",\"1\"]"), &["header", "not a JSON object"]),
         (headed(r#"{"alg":"HS256"}"#), &["no kid", "header"]),
         (headed(r#"{"alg":"HS256","kid":1}"#), &["kid", "number", "\"1\""]),
         (
@@ -296,7 +296,7 @@ fn each_refused_token_is_told_what_is_wrong_with_it() {
     assert_all_told(&[
         (
             written(HEADER, r#"["app","ann",1700000000,1700000060]"#),
-            &["claims", "no JSON object"],
+            &["claims", "not a JSON object"],
         ),
         (written(HEADER, "{\"app\":"), &["claims", "JSON"]),
         (
@@ -308,7 +308,7 @@ fn each_refused_token_is_told_what_is_wrong_with_it() {
             &["no exp", "claims"],
         ),
         (claiming(&json!({ "sub": 42 })), &["sub", "number", "\"42\""]),
-        (claiming(&json!({ "sub": null })), &["sub", "null", "text"]),
+        (claiming(&json!({ "sub": null })), &["sub", "null", "string"]),
         (claiming(&json!({ "sub": "" })), &["sub", "at least 1 byte"]),
         (claiming(&json!({ "exp": null })), &["exp", "null", "number"]),
         (claiming(&json!({ "nbf": null })), &["nbf", "null"]),
@@ -323,7 +323,7 @@ fn each_refused_token_is_told_what_is_wrong_with_it() {
         (claiming(&json!({ "iat": -1e300 })), &["iat", "-1e300"]),
         (
             claiming(&json!({ "exp": u64::MAX })),
-            &["exp", "no time in seconds"],
+            &["exp", "not a time in seconds"],
         ),
         // The times, beside those of the edge.
         (

@@ -1,4 +1,4 @@
-//! Times that follow the distance to a core node.
+//! Timeouts that adapt to the round-trip time to a core node.
 
 use tokio::time::Duration;
 

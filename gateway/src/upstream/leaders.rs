@@ -1,4 +1,4 @@
-//! Who leads which shard, as far as nodes have said, and which of them are silent.
+//! The leader cache: the last reported leader of each shard, and the nodes that are unresponsive.
 
 use std::collections::{BTreeSet, HashMap};
 

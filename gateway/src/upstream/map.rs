@@ -1,4 +1,4 @@
-//! The cluster's map, read again from time to time and when there is reason to doubt it.
+//! The cached cluster map, refreshed periodically and whenever it may be stale.
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ impl Upstream {
                     self.read_level().await;
                 }
                 Ok(other) => drop(Refused::unexpected(&other)),
-                Err(error) => tracing::warn!(%error, "the cluster's map cannot be read"),
+                Err(error) => tracing::warn!(%error, "cannot read the cluster map"),
             }
             sleep(MAP_INTERVAL_MIN).await;
             if self.current_map().is_some() {
@@ -109,7 +109,7 @@ impl Upstream {
                 tracing::info!(
                     version = map.version,
                     nodes = map.nodes.len(),
-                    "the cluster's map"
+                    "cluster map updated"
                 );
             }
             if changed {
@@ -121,5 +121,5 @@ impl Upstream {
 }
 
 fn unknown() -> Refused {
-    Refused::unavailable("no core node has told the cluster's map yet")
+    Refused::unavailable("no core node has sent the cluster map yet")
 }

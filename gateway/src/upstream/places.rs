@@ -1,5 +1,5 @@
-//! Where core nodes are. The configuration says it and so does the map that nodes tell; either may be the older one after
-//! nodes have moved.
+//! Addresses of core nodes, from the configuration and from the cluster map. After nodes have moved, either
+//! source may be stale.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
-//! Finding out that a core node is there again, whose answers are late.
+//! Probes an unresponsive core node to detect its recovery.
 //!
-//! It is asked what it leads, four times a second and beside all else, until it answers. A link that was away is found to be
-//! back by the first of these packets that gets through; its acknowledgement makes QUIC repeat whatever was lost, on all lanes.
-//! What the node says then also tells who leads, without a request that has to look for it.
+//! The edge queries the node for the shards that it leads, four times a second and independently of other
+//! requests, until it responds. The first probe to cross a restored link is acknowledged, which makes QUIC
+//! retransmit the lost data of all lanes. The response also updates the leader cache, which saves client
+//! requests the search.
 
 use std::collections::BTreeSet;
 
@@ -67,7 +68,7 @@ impl Upstream {
                 Some(answer) = asked.next() => {
                     let answer: Option<Answer> = answer;
                     if answer.is_some() {
-                        tracing::debug!(%node, "a core node whose answers were late answers");
+                        tracing::debug!(%node, "an unresponsive core node has recovered");
                         return node;
                     }
                 }

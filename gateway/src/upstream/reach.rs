@@ -1,17 +1,17 @@
-//! Which shards have a leader that this edge reaches: what it needs to serve clients.
+//! Readiness of an edge: which shards have a reachable leader.
 //!
-//! Without the meta shard, or any shard of groups or of channels, it can serve nobody and is not ready. If only some shards
-//! are out of reach, it serves the others: every edge lacks the same ones, most likely, and a balancer that sent clients
-//! elsewhere would find none.
+//! The edge is not ready without the meta shard, or without any management shard or any message shard. If
+//! only some shards are unreachable, it serves the rest: other edges most likely lack the same shards, so a
+//! load balancer would find no better one.
 //!
-//! The core nodes are asked for that, twice a second, since an edge without clients asks for nothing else. What a node says
-//! counts for [`REACH_LAST`]: longer than an election takes, and than an answer from another continent. Who is asked for
-//! what does not depend on it.
+//! Core nodes are polled twice a second, since an idle edge sends no other requests. A response stays valid
+//! for [`REACH_LAST`], which is longer than an election or an intercontinental round trip. Request routing
+//! does not depend on it.
 //!
-//! No election explains that nothing comes from any node, so that counts sooner, after [`REACH_SILENT`] and two round trips.
-//! Whatever a node sends is a sign of it, also a bare acknowledgement: after a cut it comes a round trip or two before the
-//! answers, which wait for what was lost before them. While nothing comes, the nodes are asked more often, since QUIC repeats
-//! by itself more and more rarely.
+//! Silence from all nodes cannot be caused by an election, so it counts sooner: after [`REACH_SILENT`] plus
+//! two round trips. Any packet is a sign of life, even a bare acknowledgement, which after a partition
+//! arrives a round trip or two before the responses that wait for retransmissions. During silence the nodes
+//! are polled more often, because QUIC's own retransmissions back off.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -180,7 +180,7 @@ impl NodeReports {
         }
         let Some(map) = map else {
             return Some(Lack::of_all(
-                "no core node has told the cluster's map yet".to_owned(),
+                "no core node has sent the cluster map yet".to_owned(),
             ));
         };
         if fresh(self.untold.as_ref()) {
@@ -201,9 +201,9 @@ impl NodeReports {
             shards.peek().is_some() && shards.all(|shard| unled.contains(&shard.id))
         };
         let text = match silent.is_empty() {
-            true => format!("{which} ({}): the logs of the core nodes say why", list(&unled)),
+            true => format!("{which} ({}): see the logs of the core nodes", list(&unled)),
             false => format!(
-                "{which}; core nodes that do not answer: {}. Start them, or mend the network to them",
+                "{which}; core nodes that do not answer: {}. Start them, or fix the network to them",
                 list(&silent)
             ),
         };
@@ -338,7 +338,7 @@ impl Upstream {
             None => tracing::info!("ready: every shard has a leader that this edge reaches"),
             Some(Lack {
                 serves: true, text, ..
-            }) => tracing::warn!("ready, but not for all: {text}"),
+            }) => tracing::warn!("ready, but degraded: {text}"),
             Some(Lack { text, .. }) => tracing::warn!("not ready: {text}"),
         }
     }

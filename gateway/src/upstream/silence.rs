@@ -1,8 +1,8 @@
-//! Core nodes that give no answer.
+//! A circuit breaker for unresponsive core nodes.
 //!
-//! A killed leader answers nothing, and its followers name it until they have noticed. Whoever follows them pays the whole time
-//! of an attempt for nothing, in every call until an election is over. So a node that is silent is left out until it answers
-//! again, which is found out beside the requests of clients (`pulse.rs`): none of them is given up for it.
+//! The followers of a killed leader keep redirecting to it until they detect the failure, so every call would
+//! waste a full attempt timeout until the election ends. An unresponsive node is therefore skipped until it
+//! responds again. Separate probes (`pulse.rs`) detect that, so no client request is spent on it.
 
 use std::collections::HashMap;
 

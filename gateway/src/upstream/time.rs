@@ -1,7 +1,8 @@
-//! How far the core's clock is ahead of the edge's.
+//! Estimates the clock offset between the core and this edge.
 //!
-//! Clients reckon by the clock of their edge, and the core judges by its own how old an attempt is. Where one of the two is wrong, or was
-//! set a while before the other, a message of now would be an old retry, or one of the future. So an edge compares them.
+//! Clients date an attempt by their edge's clock, while the core checks its age by its own. If one clock is
+//! wrong or was stepped before the other, a fresh message would look like an expired retry or a future one,
+//! so the edge measures the offset.
 
 use std::sync::atomic::Ordering;
 

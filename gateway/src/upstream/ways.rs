@@ -1,4 +1,4 @@
-//! How the way to each core node is, for operators.
+//! Link statistics per core node, for monitoring.
 
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::NodeId;

@@ -135,7 +135,9 @@ async fn what_keeps_an_edge_from_starting_is_named() {
     );
     let other = with(&|config| config.id = EdgeId(2)).await.unwrap_err();
     assert!(
-        other.to_string().contains("that of edge 1, but this is edge 2"),
+        other
+            .to_string()
+            .contains("belongs to edge 1, but this is edge 2"),
         "{other}"
     );
     assert!(matches!(

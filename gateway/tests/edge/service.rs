@@ -28,7 +28,7 @@ async fn far_edge() -> (Edge, Arc<Link>) {
 fn lost(edges: &[&str]) -> Service {
     Service {
         serves: false,
-        reason: "the edge does not reach the core".to_owned(),
+        reason: "the edge cannot reach the core".to_owned(),
         edges: edges.iter().map(|edge| (*edge).to_owned()).collect(),
     }
 }

@@ -233,7 +233,7 @@ fn an_expired_and_a_foreign_token_are_told_apart() {
     };
     let signature = why(&text).expect("a reason");
     assert!(
-        signature.starts_with("the signature is not one by "),
+        signature.starts_with("the signature does not match "),
         "{signature}"
     );
     let (code, text) = chat("nonsense");

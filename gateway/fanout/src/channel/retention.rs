@@ -1,4 +1,5 @@
-//! Entries that retention has removed from the log: the ring lets go of them, and nobody waits for them.
+//! Retention in the fan-out: entries removed from the log are evicted from the ring, and subscribers do not
+//! wait for them.
 
 use throng_protocol::ids::{Epoch, Seq};
 use throng_protocol::model::Hole;

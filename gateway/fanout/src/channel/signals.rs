@@ -1,4 +1,4 @@
-//! Who of a channel's subscribers hears a signal.
+//! Selects the subscribers of a channel that receive a signal.
 
 use throng_protocol::ids::{SessionId, UserNumber};
 

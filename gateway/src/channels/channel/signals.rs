@@ -1,4 +1,4 @@
-//! Signals of a channel: handed to the workers when they come, and kept nowhere.
+//! Passes a channel's signals to the workers on arrival, without storing them.
 
 use std::sync::Arc;
 

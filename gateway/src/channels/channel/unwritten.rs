@@ -1,4 +1,5 @@
-//! How long messages take from the core to clients: one measurement for each, however many clients there are.
+//! Measures delivery latency from the core to clients: one sample per message, regardless of the number of
+//! subscribers.
 
 use throng_protocol::ids::Ts;
 use tokio::time::Duration;

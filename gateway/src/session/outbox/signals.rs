@@ -1,7 +1,7 @@
-//! Signals to a session: in datagrams, or on the volatile lane where they go into none.
+//! Sends signals to a session in datagrams, or on the volatile lane if they do not fit.
 //!
-//! Nothing waits for a client here. What a client does not take is dropped, what was told too late is not told, and
-//! a client that stops the lane is told nothing more of what needs it.
+//! Delivery is best effort and never blocks. Signals that are late or that the client cannot accept are
+//! dropped. After a client stops the lane, it receives only signals that fit into a datagram.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -133,7 +133,7 @@ impl Outbox {
 
     /// The lane cannot be written to. A client that does not know it stops it; everything else goes on.
     fn end_signals(&self, error: &WriteError) {
-        tracing::debug!(%error, "a client takes no signals");
+        tracing::debug!(%error, "cannot send signals to a client");
         if let Some(signals) = self.signals.lock().as_mut() {
             let lane = &mut signals.lane;
             (lane.busy, lane.stopped) = (false, true);

@@ -1,4 +1,4 @@
-//! Signals that wait for their turn at a worker.
+//! A worker's queue of pending signals.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Private channels: who may have lost access reads nothing after the place of the loss, whatever an edge knew when the
-//! subscription began, and out of rings and pages alike.
+//! Private channels: a subscriber that may have lost access reads nothing after the revocation, from the ring
+//! or from pages, regardless of the edge's state when the subscription began.
 
 use proptest::prelude::*;
 use throng_protocol::model::FenceKind;

@@ -1,4 +1,5 @@
-//! A shard that fences, a feed of it that loses and reopens, and sessions by old and new grants.
+//! Model test of fences: a shard that issues them, a feed that drops and reopens, and sessions with stale and
+//! fresh grants.
 
 use proptest::prelude::*;
 use throng_protocol::model::FenceKind;

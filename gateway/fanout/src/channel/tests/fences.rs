@@ -1,4 +1,4 @@
-//! Fences against subscriptions: nothing after one reaches an older grant, everything before it does.
+//! A subscription with an older grant receives every entry before a fence and none after it.
 
 use throng_protocol::model::FenceKind;
 

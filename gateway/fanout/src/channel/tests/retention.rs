@@ -1,4 +1,4 @@
-//! Fan-out of a log that begins later than with its first entry.
+//! Fan-out of a log whose prefix was removed by retention.
 
 use super::fences::{ask, end, rights, table};
 use super::*;

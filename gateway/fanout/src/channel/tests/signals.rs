@@ -1,4 +1,4 @@
-//! Who hears a signal.
+//! Recipient selection for signals.
 
 use super::fences::{ask, rights, table};
 use super::*;

@@ -1,4 +1,4 @@
-//! Messages for some members alone: who is handed them out of the ring, and what others are handed instead.
+//! Targeted messages: recipients get the body from the ring, and other subscribers get a placeholder.
 
 use throng_protocol::model::{KeptQualities, Qualities};
 
