@@ -1,9 +1,11 @@
 //! The cluster as one node sees it: the map, membership, peers, heartbeats, leader placement, cluster versions and clock skew.
+//!
+//! [`Cluster`] is the context of this layer. The layers above use it to find the replica or the leader of a shard.
 
 pub(crate) mod bootstrap;
 pub(crate) mod clock_skew;
 pub(crate) mod heartbeats;
-pub(crate) mod join;
+mod join;
 pub(crate) mod levels;
 pub(crate) mod map;
 pub(crate) mod membership;
@@ -11,3 +13,233 @@ pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod rtt;
 pub(crate) mod traffic;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use throng_protocol::cluster::{NodeStatus, Refusal, ShardStatus};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
+use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
+use tokio_util::sync::CancellationToken;
+
+use crate::counters::Counters;
+use crate::raft::Parts;
+use crate::refusal::refused;
+use crate::shard::ShardHost;
+use crate::shard::replica::Replica;
+use clock_skew::ClockSkew;
+use heartbeats::Beats;
+use levels::Levels;
+use map::{ClusterState, ClusterWatch};
+use peers::Peers;
+use placement::Leaders;
+use rtt::Distances;
+
+/// This node's replicas and its view of the other nodes.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub shards: ShardHost,
+    /// The map, the cluster keys and the cluster version.
+    pub metadata: ClusterWatch,
+    pub peers: Arc<Peers>,
+    /// How long a peer may miss heartbeats before it counts as unresponsive.
+    pub peer_timeout: Duration,
+    pub heartbeats: Beats,
+    pub skew: ClockSkew,
+    pub rtt: Distances,
+    /// The operator's leader preferences.
+    pub placement: Leaders,
+    pub levels: Levels,
+    /// Cancelled when the node begins a graceful shutdown.
+    pub draining: CancellationToken,
+    /// Cancelled when the node gives up leadership until its next restart.
+    pub resting: CancellationToken,
+}
+
+impl Cluster {
+    /// This node's id.
+    pub fn id(&self) -> NodeId {
+        self.shards.context().node
+    }
+
+    /// The wall clock, in Unix milliseconds.
+    pub fn now_ms(&self) -> u64 {
+        self.shards.context().clock.now_ms()
+    }
+
+    pub fn counters(&self) -> &Counters {
+        &self.shards.context().counters
+    }
+
+    /// A snapshot of this node's replicas, ascending by shard.
+    pub fn replicas(&self) -> std::vec::IntoIter<Arc<Replica>> {
+        self.shards.all().into_iter()
+    }
+
+    /// The tasks of this layer that start and stop with a replica: joining its group, and following the map and the cluster version.
+    pub fn replica_tasks(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        unstarted: Option<Parts>,
+    ) -> Vec<BoxFuture<'static, ()>> {
+        // A replica that starts late inherits the node's restrictions.
+        if self.resting.is_cancelled() || self.skew.offset_ms() != 0 {
+            replica.handle().stand_for_election(false);
+        }
+        let mut tasks = vec![
+            join::run(Arc::clone(self), Arc::clone(replica), unstarted).boxed(),
+            membership::follow(Arc::clone(self), Arc::clone(replica)).boxed(),
+        ];
+        if replica.shard() != META_SHARD {
+            tasks.push(levels::follow(Arc::clone(self), Arc::clone(replica)).boxed());
+        }
+        tasks
+    }
+
+    /// The shards that this node leads with a quorum.
+    pub fn leads(&self) -> Vec<ShardId> {
+        let serves =
+            |replica: &Arc<Replica>| replica.leader() == Some(self.id()) && replica.failure().is_none();
+        self.replicas()
+            .filter(serves)
+            .map(|replica| replica.shard())
+            .collect()
+    }
+
+    /// The other core nodes: those of the map, and of the configuration until there is one.
+    pub fn others(&self) -> BTreeSet<NodeId> {
+        let nodes: BTreeSet<NodeId> = match self.metadata.current() {
+            Some(state) => state.map.nodes.iter().map(|node| node.id).collect(),
+            None => {
+                let voters = self.replicas().flat_map(|replica| replica.voters().to_vec());
+                voters.collect()
+            }
+        };
+        nodes.into_iter().filter(|node| *node != self.id()).collect()
+    }
+
+    /// The nodes that have a replica of a shard, as the map orders them.
+    pub fn voters_of(&self, replica: &Replica) -> Vec<NodeId> {
+        match self.metadata.voters(replica.shard()) {
+            voters if voters.is_empty() => replica.voters().to_vec(),
+            voters => voters,
+        }
+    }
+
+    /// Stops this node from standing for election until it restarts. The caller transfers the shards that it leads.
+    pub fn rest(&self) {
+        self.resting.cancel();
+        for replica in self.replicas() {
+            replica.handle().stand_for_election(false);
+        }
+    }
+
+    /// Whether an operator has taken this node out of the cluster.
+    pub fn is_removed(&self) -> bool {
+        self.state().is_ok() && !self.peers.members().contains(&self.id())
+    }
+
+    /// Extends a timeout for a quorum by the round trips to the farthest peer.
+    pub fn within_reach_of_all(&self, time: Duration) -> Duration {
+        let others = self.others().into_iter();
+        let patiences = others.map(|node| self.peers.within_reach(node, time));
+        patiences.max().unwrap_or(time)
+    }
+
+    /// The status of this node's replicas, ascending by shard, including those that could not be opened.
+    pub fn status(&self) -> NodeStatus {
+        let damaged = self
+            .shards
+            .damaged()
+            .into_iter()
+            .map(|(shard, reason)| ShardStatus {
+                shard,
+                leader: None,
+                term: 0,
+                last_log: 0,
+                applied: 0,
+                failed: Some(reason),
+            });
+        let mut shards: Vec<ShardStatus> = self
+            .replicas()
+            .map(|replica| replica.status())
+            .chain(damaged)
+            .collect();
+        shards.sort_by_key(|status| status.shard);
+        NodeStatus {
+            node: self.id(),
+            shards,
+        }
+    }
+
+    /// The map, the keys and the cluster version; refused until the cluster is bootstrapped.
+    pub fn state(&self) -> Result<Arc<ClusterState>, Refusal> {
+        let state = self.metadata.current();
+        state.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
+    }
+
+    /// The shard that holds a key.
+    pub fn shard_of(&self, key: PlacementKey<'_>) -> Result<ShardId, Refusal> {
+        let state = self.state()?;
+        let shard = state.map.shard_of(key);
+        shard.map(|shard| shard.id).ok_or_else(|| {
+            refused(
+                Code::Unavailable,
+                format!("plane {:?} has no shards", key.plane()),
+            )
+        })
+    }
+
+    /// This node's replica of a shard; without one, a redirect to a node that has one.
+    pub fn replica(&self, shard: ShardId) -> Result<Arc<Replica>, Refusal> {
+        if let Some(replica) = self.shards.get(shard) {
+            return Ok(replica);
+        }
+        if let Some(reason) = self.shards.damaged().get(&shard) {
+            let text = format!("this node's replica of shard {shard} cannot be opened: {reason}");
+            return Err(refused(Code::StoreFailed, text));
+        }
+        let voters = self.metadata.voters(shard);
+        if voters.is_empty() {
+            return Err(refused(Code::InvalidField, format!("there is no shard {shard}")));
+        }
+        // The map may name this node although its replica is stopped.
+        let leader = voters.into_iter().find(|node| *node != self.id());
+        Err(Refusal::NotLeader { leader })
+    }
+
+    /// This node's replica of a shard that must be of a plane.
+    pub fn replica_of(&self, shard: ShardId, plane: Plane) -> Result<Arc<Replica>, Refusal> {
+        let replica = self.replica(shard)?;
+        if replica.plane() == plane {
+            return Ok(replica);
+        }
+        Err(refused(
+            Code::InvalidField,
+            format!("shard {shard} is not of plane {plane:?}"),
+        ))
+    }
+
+    /// This node's replica of the shard that holds a group's management.
+    pub fn group_replica(&self, app: &AppId, group: &GroupId) -> Result<Arc<Replica>, Refusal> {
+        self.replica(self.shard_of(PlacementKey::Group(app, group))?)
+    }
+
+    /// The leader of a shard, if this node hosts it and knows.
+    pub fn known_leader(&self, shard: ShardId) -> Option<NodeId> {
+        self.shards.get(shard)?.handle().leadership().leader
+    }
+
+    /// A voter of a shard in round-robin order, for a caller that knows no leader.
+    pub fn voter(&self, shard: ShardId, turn: usize) -> Option<NodeId> {
+        let mut voters = self.metadata.voters(shard);
+        if voters.is_empty() {
+            voters = self.shards.get(shard)?.voters().to_vec();
+        }
+        voters.get(turn % voters.len().max(1)).copied()
+    }
+}

@@ -8,9 +8,10 @@ mod access;
 mod authorization;
 mod changes;
 mod channel;
+mod context;
 mod fences;
 pub(crate) mod forward;
-pub(crate) mod grant;
+mod grant;
 mod group;
 mod hidden;
 mod history_cache;
@@ -27,7 +28,6 @@ mod node;
 mod online;
 mod preferences;
 mod signal;
-mod status;
 mod unread;
 mod upgrade;
 mod user;
@@ -48,8 +48,9 @@ use throng_protocol::limits::MENTIONS_PAGE_MAX;
 use throng_state::query::MentionsWanted;
 
 use channel::ShardChannel;
+pub(crate) use context::Context;
 
-use crate::core::Core;
+use crate::refusal::refused;
 
 /// Who may ask what.
 fn permitted(peer: PeerId, request: &Request) -> bool {
@@ -140,54 +141,54 @@ fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
 }
 
 /// Answers a request. The future of each message is moved about until it runs: it holds what the answer needs, and not the request.
-pub(crate) fn answer(core: &Core, peer: PeerId, request: Request) -> impl Future<Output = Answer> + Send {
-    let clients_create = core.clients_create_groups.load(Ordering::Relaxed);
+pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output = Answer> + Send {
+    let clients_create = ctx.clients_create_groups.load(Ordering::Relaxed);
     let answer = if !clients_create && is_new_group_of_client(peer, &request) {
         let text = "groups are created by the back end of the app";
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     } else if permitted(peer, &request) {
-        Either::Right(carry_out(core, request))
+        Either::Right(carry_out(ctx, request))
     } else {
         let text = format!("{peer} may not ask this");
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     };
-    answer.inspect(|answer| core.metrics().answered(answer))
+    answer.inspect(|answer| ctx.cluster.counters().answered(answer))
 }
 
-fn carry_out(core: &Core, request: Request) -> impl Future<Output = Answer> {
+fn carry_out(ctx: &Context, request: Request) -> impl Future<Output = Answer> {
     match request {
         Request::Shard {
             shard,
             request: ShardRequest::Append(append),
-        } => Either::Left(message::append(core, shard, append)),
+        } => Either::Left(message::append(ctx, shard, append)),
         // With memory of its own: else a message would bring the room for the largest of these with it.
-        request => Either::Right(carry_out_other(core, request).boxed()),
+        request => Either::Right(carry_out_other(ctx, request).boxed()),
     }
 }
 
-async fn carry_out_other(core: &Core, request: Request) -> Answer {
+async fn carry_out_other(ctx: &Context, request: Request) -> Answer {
     match request {
-        Request::Meta(request) => meta::carry_out(core, request).await,
-        Request::Group { app, group, request } => group::carry_out(core, app, group, request).await,
-        Request::Fence { app, group, request } => fences::take(core, app, group, request).await,
+        Request::Meta(request) => meta::carry_out(ctx, request).await,
+        Request::Group { app, group, request } => group::carry_out(ctx, app, group, request).await,
+        Request::Fence { app, group, request } => fences::take(ctx, app, group, request).await,
         Request::Channel {
             shard,
             channel,
             request,
-        } => channel::read(core, ShardChannel { shard, channel }, request).await,
-        Request::Shard { shard, request } => by_shard(core, shard, request).await,
-        Request::User(request) => user::carry_out(core, request).await,
-        Request::Node(request) => node::carry_out(core, request).await,
+        } => channel::read(ctx, ShardChannel { shard, channel }, request).await,
+        Request::Shard { shard, request } => by_shard(ctx, shard, request).await,
+        Request::User(request) => user::carry_out(ctx, request).await,
+        Request::Node(request) => node::carry_out(ctx, request).await,
     }
 }
 
-async fn by_shard(core: &Core, shard: ShardId, request: ShardRequest) -> Answer {
+async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answer {
     match request {
-        ShardRequest::Append(append) => message::append(core, shard, append).await,
-        ShardRequest::Change(change) => changes::append(core, shard, change).await,
-        ShardRequest::Signal(signal) => signal::pass(core, shard, signal).await,
+        ShardRequest::Append(append) => message::append(ctx, shard, append).await,
+        ShardRequest::Change(change) => changes::append(ctx, shard, change).await,
+        ShardRequest::Signal(signal) => signal::pass(ctx, shard, signal).await,
         ShardRequest::Groups { app, after, limit } => {
-            management::groups(core, shard, &app, after.as_ref(), limit).await
+            management::groups(ctx, shard, &app, after.as_ref(), limit).await
         }
         ShardRequest::Memberships {
             app,
@@ -203,16 +204,14 @@ async fn by_shard(core: &Core, shard: ShardId, request: ShardRequest) -> Answer 
                 limit,
                 open,
             };
-            memberships::of_shard(core, shard, wanted).await
+            memberships::of_shard(ctx, shard, wanted).await
         }
-        ShardRequest::Read { reads } => unread::take(core, shard, reads).await,
-        ShardRequest::Unread { groups } => unread::count(core, shard, groups).await,
-        ShardRequest::News { since } => list_updates::since(core, shard, since).await,
-        ShardRequest::GroupNews { since, groups } => {
-            list_updates::of_groups(core, shard, since, groups).await
-        }
-        ShardRequest::Listed { users } => list_updates::tell(core, shard, users).await,
-        ShardRequest::Pages { questions } => history_cache::places(core, shard, questions).await,
+        ShardRequest::Read { reads } => unread::take(ctx, shard, reads).await,
+        ShardRequest::Unread { groups } => unread::count(ctx, shard, groups).await,
+        ShardRequest::News { since } => list_updates::since(ctx, shard, since).await,
+        ShardRequest::GroupNews { since, groups } => list_updates::of_groups(ctx, shard, since, groups).await,
+        ShardRequest::Listed { users } => list_updates::tell(ctx, shard, users).await,
+        ShardRequest::Pages { questions } => history_cache::places(ctx, shard, questions).await,
         ShardRequest::Mentions {
             after,
             before,
@@ -224,43 +223,29 @@ async fn by_shard(core: &Core, shard: ShardId, request: ShardRequest) -> Answer 
                 before,
                 limit: limit.clamp(1, MENTIONS_PAGE_MAX) as usize,
             };
-            mentions::of_shard(core, shard, &wanted, &grant).await
+            mentions::of_shard(ctx, shard, &wanted, &grant).await
         }
     }
 }
 
 /// Carries out what core nodes ask of each other, and a node of itself. These never call another
 /// node, so that calls between nodes cannot wait for each other in a circle.
-pub(crate) async fn between_cores(core: &Core, request: Request) -> Answer {
+pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
     match request {
         Request::Node(
             request @ (NodeRequest::Deliver { .. } | NodeRequest::LeaseNumbers { .. } | NodeRequest::Clock),
-        ) => node::carry_out(core, request).await,
+        ) => node::carry_out(ctx, request).await,
         Request::Group {
             app,
             group,
             request: request @ (GroupRequest::Grant { .. } | GroupRequest::Channel { .. }),
-        } => group::carry_out(core, app, group, request).await,
+        } => group::carry_out(ctx, app, group, request).await,
         Request::Shard {
             shard,
             request: request @ ShardRequest::Listed { .. },
-        } => by_shard(core, shard, request).await,
+        } => by_shard(ctx, shard, request).await,
         _ => Err(refused(Code::Internal, "not a request between core nodes")),
     }
-}
-
-/// A numbered refusal.
-pub(crate) fn refused(code: Code, text: impl Into<String>) -> Refusal {
-    Refusal::Code {
-        code,
-        text: text.into(),
-    }
-}
-
-/// For a reply of the state machine that cannot be the answer to what was proposed.
-pub(crate) fn unexpected(reply: &throng_state::Reply) -> Refusal {
-    tracing::error!(?reply, "a command was answered with the reply to another");
-    refused(Code::Internal, "the state machine gave another kind of reply")
 }
 
 #[cfg(test)]

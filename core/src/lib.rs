@@ -13,14 +13,16 @@
 
 mod clock;
 mod cluster;
-mod core;
+mod counters;
 mod dispatch;
 mod feed;
 mod limits;
 mod node;
 mod presence;
 mod raft;
+mod refusal;
 mod shard;
+mod text;
 
 pub use clock::{Clock, SharedClock, SystemClock};
 pub use cluster::placement::{Leaders, Preferred};

@@ -1,62 +1,41 @@
-//! A core node from start to drain.
+//! A core node from startup to shutdown: configuration, reload, repair, readiness and metrics. The top layer, which wires up the others.
 
-pub(crate) mod backup;
+mod backup;
 pub(crate) mod config;
 mod drain;
 pub(crate) mod error;
-pub(crate) mod http;
-pub(crate) mod listener;
-pub(crate) mod metrics;
-pub(crate) mod readiness;
+mod http;
+mod listener;
+mod metrics;
+mod readiness;
 pub(crate) mod recover;
 mod reload;
 mod start;
-pub(crate) mod status_log;
+mod status_log;
 
-pub(crate) use drain::hand_over;
-
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use throng_protocol::cluster::{Answer, NodeStatus, PeerId, Request};
+use throng_protocol::cluster::{Answer, NodeStatus, Request};
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, META_SHARD, Plane};
-use throng_raft_store::{NodeStore, StoreOptions};
-use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
+use throng_protocol::placement::META_SHARD;
+use throng_raft_store::NodeStore;
+use throng_transport::{CertificatesInUse, ClusterEndpoint};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::clock::{SharedClock, SystemClock};
-use crate::cluster::bootstrap;
-use crate::cluster::clock_skew;
-use crate::cluster::heartbeats;
-use crate::cluster::join;
-use crate::cluster::levels;
-use crate::cluster::membership;
-use crate::cluster::peers::Peers;
-use crate::cluster::placement;
-use crate::core::Core;
-use crate::dispatch::forward;
-use crate::dispatch::list_notifier;
-use crate::dispatch::refused;
+use crate::cluster::Cluster;
+use crate::dispatch::{Context, forward};
 use crate::limits::SWEEP_INTERVAL;
-use crate::raft::{Parts, RaftServer};
-use crate::shard::outbox;
-use crate::shard::purge;
-use crate::shard::replica::{Progress, Replica};
-use crate::shard::retention;
+use crate::refusal::refused;
+use crate::shard::replica::Progress;
 use config::CoreConfig;
 use error::CoreError;
-use listener::Listener;
-use metrics::Metrics;
 use readiness::Sight;
-
-use start::Assembly;
 
 /// The folder of the store inside a node's data folder.
 pub const STORE_FOLDER: &str = "store";
@@ -74,14 +53,15 @@ const GOODBYE: Duration = Duration::from_millis(500);
 /// leaves the disk in order; [`Self::drain`] is the kind way.
 #[derive(Debug)]
 pub struct CoreNode {
-    core: Arc<Core>,
+    cluster: Arc<Cluster>,
+    ctx: Arc<Context>,
+    certificates: Arc<CertificatesInUse>,
     endpoint: Arc<ClusterEndpoint>,
     address: SocketAddr,
     observe: Option<SocketAddr>,
     tasks: TaskTracker,
     stop: CancellationToken,
     stopped: CancellationToken,
-    store: NodeStore,
 }
 
 /// What a node stands on: its clock, disk and network.
@@ -110,11 +90,11 @@ impl CoreNode {
     /// [`Self::start`] with another clock.
     pub async fn start_with_clock(config: CoreConfig, clock: SharedClock) -> Result<Self, CoreError> {
         config.check().map_err(CoreError::Config)?;
-        let tls = load_tls(&config)?;
-        let store = open_store(&config).await?;
+        let tls = start::load_tls(&config)?;
+        let store = start::open_store(&config).await?;
         let endpoint = ClusterEndpoint::bind(config.listen, &tls)?;
         let observe = match config.observe {
-            Some(address) => Some(observe_at(address).await?),
+            Some(address) => Some(start::bind_http(address).await?),
             None => None,
         };
         let parts = CoreParts {
@@ -133,47 +113,7 @@ impl CoreNode {
     /// would come from are not read.
     pub async fn start_on(config: CoreConfig, parts: CoreParts) -> Result<Self, CoreError> {
         config.check().map_err(CoreError::Config)?;
-        let CoreParts {
-            clock,
-            store,
-            endpoint,
-            observe,
-            sweep_every,
-        } = parts;
-        let endpoint = Arc::new(endpoint);
-        if endpoint.me() != PeerId::Core(config.id) {
-            return Err(CoreError::OtherIdentity {
-                expected: config.id.0,
-                found: endpoint.me(),
-            });
-        }
-        let address = endpoint.local_addr().map_err(|error| CoreError::Listen {
-            address: config.listen,
-            reason: error.to_string(),
-        })?;
-        let pool = ClusterPool::new(Arc::clone(&endpoint));
-        let initial = config.initial_map();
-        let (resting, metrics) = (CancellationToken::new(), Metrics::default());
-        let peers = Arc::new(Peers::new(pool, &initial));
-        metrics.identify(config.id, config.leaders.regions.get(&config.id));
-        let assembly = Assembly {
-            raft: RaftServer::new(
-                resting.clone(),
-                Arc::clone(&peers),
-                metrics.clone(),
-                config.shard_timing(),
-            ),
-            peers,
-            feeds: Arc::default(),
-            metrics,
-            resting,
-            config,
-            clock,
-            sweep_every,
-            store,
-            newcomers: BTreeMap::new(),
-        };
-        assembly.assemble(initial, endpoint, address, observe).await
+        start::start(&config, parts).await
     }
 
     /// Where the node listens.
@@ -188,13 +128,13 @@ impl CoreNode {
 
     /// What this node hosts.
     pub fn status(&self) -> NodeStatus {
-        self.core.status()
+        self.cluster.status()
     }
 
     /// The shards that this node leads as far as Raft has told it, with a quorum or without.
     pub fn claims_to_lead(&self) -> Vec<ShardId> {
         let led = self
-            .core
+            .cluster
             .replicas()
             .filter(|replica| replica.handle().leadership().leads);
         led.map(|replica| replica.shard()).collect()
@@ -204,32 +144,35 @@ impl CoreNode {
     /// for. Ends with the node.
     pub fn back_ends(&self) -> BackEnds {
         BackEnds {
-            core: Arc::clone(&self.core),
+            ctx: Arc::clone(&self.ctx),
         }
     }
 
     /// How far the Raft groups of this node are.
     pub fn progress(&self) -> Vec<Progress> {
-        self.core.replicas().map(|replica| replica.progress()).collect()
+        self.cluster
+            .replicas()
+            .map(|replica| replica.progress())
+            .collect()
     }
 
     /// How many beats of other nodes this one has heard.
     pub fn beats_heard(&self) -> u64 {
-        self.core.beats.heard()
+        self.cluster.heartbeats.heard()
     }
 
     /// Why the node is not ready to serve, a line for each reason; empty if it is.
     pub fn unready(&self) -> Vec<String> {
-        Sight::of(&self.core).missing()
+        Sight::of(&self.cluster).missing()
     }
 
     /// Waits until the cluster has a map and every shard of this node has a leader that a quorum follows. Replicas that have
     /// stopped are not waited for.
     pub async fn ready(&self) {
-        let mut cluster = self.core.cluster.subscribe();
+        let mut metadata = self.cluster.metadata.subscribe();
         // Fails only if the node is gone, which `self` rules out.
-        let _ = cluster.wait_for(Option::is_some).await;
-        while !Sight::of(&self.core).is_led() {
+        let _ = metadata.wait_for(Option::is_some).await;
+        while !Sight::of(&self.cluster).is_led() {
             tokio::time::sleep(READY_PAUSE).await;
         }
     }
@@ -237,9 +180,9 @@ impl CoreNode {
     /// Hands a shard that this node leads to another voter, and waits until it has let go.
     pub async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), String> {
         let replica = self
-            .core
-            .replicas
-            .get(&shard)
+            .cluster
+            .shards
+            .get(shard)
             .ok_or_else(|| format!("shard {shard} is not here"))?;
         replica.handle().transfer_leader(to).await?;
         let mut leadership = replica.handle().watch_leadership();
@@ -250,6 +193,29 @@ impl CoreNode {
         }
     }
 
+    /// Stops this node's replica of a shard, with its tasks, while the other replicas keep serving. Its data stays. If it leads, the
+    /// shard fails over; call [`Self::transfer_leader`] first to avoid that. The meta shard's replica cannot be stopped.
+    pub async fn stop_replica(&self, shard: ShardId) -> Result<(), String> {
+        if shard == META_SHARD {
+            return Err("every node needs its replica of the meta shard".to_owned());
+        }
+        match self.cluster.shards.stop(shard).await {
+            true => Ok(()),
+            false => Err(format!("shard {shard} is not on this node")),
+        }
+    }
+
+    /// Starts a replica that the map places on this node and that is not running. It catches up from the shard's leader.
+    pub async fn start_replica(&self, shard: ShardId) -> Result<(), String> {
+        let cluster = &self.cluster;
+        let state = cluster.metadata.current();
+        let info = state.and_then(|state| state.map.shard(shard).cloned());
+        let info = info.filter(|info| info.voters.contains(&cluster.id()));
+        let info = info.ok_or_else(|| format!("the map does not place shard {shard} on this node"))?;
+        let started = cluster.shards.start(info, &cluster.peers, &self.ctx).await;
+        started.map_err(|error| format!("shard {shard} cannot be started: {error}"))
+    }
+
     /// Stops at once, handing nothing over: other nodes notice by their election timeouts.
     pub async fn stop(&self) {
         self.halt(CLOSE_NORMAL, "stopped").await;
@@ -257,7 +223,7 @@ impl CoreNode {
 
     /// Waits until something is read from the store that is not what was written, and says what. That is written down beside the store.
     pub async fn damaged(&self) -> String {
-        self.store.damaged().await
+        self.cluster.shards.store().damaged().await
     }
 
     /// Waits until the node has been drained or stopped.
@@ -273,8 +239,7 @@ impl CoreNode {
         let _ = tokio::time::timeout(GOODBYE, self.endpoint.wait_idle()).await;
         self.tasks.close();
         self.tasks.wait().await;
-        let groups = self.core.replicas().map(|replica| replica.handle().shutdown());
-        futures_util::future::join_all(groups).await;
+        self.cluster.shards.shutdown().await;
         tracing::info!("stopped");
         self.stopped.cancel();
     }
@@ -283,19 +248,19 @@ impl CoreNode {
 /// Requests of app back ends, judged by whoever hands them in: a back end speaks for its app alone.
 #[derive(Debug, Clone)]
 pub struct BackEnds {
-    core: Arc<Core>,
+    ctx: Arc<Context>,
 }
 
 impl BackEnds {
     /// Carries a request out. It may be carried out more than once: all that can be asked is idempotent, a
     /// kick as long as the user does not come back.
     pub async fn ask(&self, request: &Request) -> Answer {
-        let under_way = self.core.requests.token();
-        if self.core.draining.is_cancelled() {
+        let under_way = self.ctx.requests.token();
+        if self.ctx.cluster.draining.is_cancelled() {
             return Err(refused(Code::Draining, "the node is draining"));
         }
-        let answer = forward::ask(&self.core, request).await;
-        self.core.metrics().answered_back_end(&answer);
+        let answer = forward::ask(&self.ctx, request).await;
+        self.ctx.cluster.counters().answered_back_end(&answer);
         drop(under_way);
         answer
     }
@@ -306,121 +271,4 @@ impl Drop for CoreNode {
         self.stop.cancel();
         self.endpoint.close(CLOSE_NORMAL, "stopped");
     }
-}
-
-impl CoreNode {
-    /// Starts the node's tasks; all end with `stop`.
-    fn run(
-        &self,
-        raft: RaftServer,
-        initial: ClusterMap,
-        meta_applied: watch::Receiver<u64>,
-        config: &CoreConfig,
-        mut newcomers: BTreeMap<ShardId, Parts>,
-    ) {
-        let core = &self.core;
-        let listener = Listener {
-            core: Arc::clone(core),
-            raft: Arc::new(raft),
-            tasks: self.tasks.clone(),
-            stop: self.stop.clone(),
-        };
-        self.spawn(listener.run(Arc::clone(&self.endpoint)));
-        for replica in core.replicas() {
-            let parts = newcomers.remove(&replica.shard());
-            self.spawn(join::run(Arc::clone(core), Arc::clone(replica), parts));
-            self.spawn(serve_replica(Arc::clone(core), Arc::clone(replica)));
-            self.spawn(membership::follow(Arc::clone(core), Arc::clone(replica)));
-            if replica.shard() != META_SHARD {
-                self.spawn(levels::follow(Arc::clone(core), Arc::clone(replica)));
-            }
-            // The others tell nobody anything.
-            if matches!(replica.plane(), Plane::Management | Plane::Message) {
-                self.spawn(outbox::run(Arc::clone(core), Arc::clone(replica)));
-                self.spawn(purge::run(Arc::clone(core), Arc::clone(replica)));
-            }
-            if replica.plane() == Plane::Message {
-                self.spawn(retention::run(Arc::clone(core), Arc::clone(replica)));
-            }
-        }
-        self.spawn(heartbeats::run(Arc::clone(core), config.shard_timing()));
-        self.spawn(placement::run(Arc::clone(core)));
-        self.spawn(list_notifier::run(Arc::clone(core)));
-        self.spawn(levels::keep(Arc::clone(core)));
-        self.spawn(membership::watch(Arc::clone(core)));
-        if let Some(meta) = core.replicas.get(&META_SHARD) {
-            self.spawn(bootstrap::watch(Arc::clone(core), Arc::clone(meta), meta_applied));
-            self.spawn(bootstrap::begin(Arc::clone(core), Arc::clone(meta), initial));
-        }
-        self.spawn(clock_skew::run(Arc::clone(core)));
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let stop = self.stop.clone();
-        self.tasks.spawn(async move {
-            tokio::select! {
-                () = task => {}
-                () = stop.cancelled() => {}
-            }
-        });
-    }
-}
-
-/// Ends all replicas when the store has failed, those too that nobody writes to at the moment: what
-/// they lead must find leaders that can store.
-async fn give_up_with_store(core: Arc<Core>, store: NodeStore) {
-    let mut failure = store.watch_failure();
-    let failed = failure
-        .wait_for(Option::is_some)
-        .await
-        .ok()
-        .and_then(|failed| failed.clone());
-    let Some(failed) = failed else { return };
-    for replica in core.replicas() {
-        replica.give_up(&failed.to_string());
-    }
-}
-
-/// Serves a replica, and tells the followers of its channels when it has stopped: silence would look
-/// like quiet channels.
-async fn serve_replica(core: Arc<Core>, replica: Arc<Replica>) {
-    replica.serve().await;
-    core.feeds().replaced(replica.shard());
-}
-
-fn load_tls(config: &CoreConfig) -> Result<ClusterTls, CoreError> {
-    let files = &config.tls;
-    let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster)?;
-    if tls.me() == PeerId::Core(config.id) {
-        return Ok(tls);
-    }
-    Err(CoreError::OtherIdentity {
-        expected: config.id.0,
-        found: tls.me(),
-    })
-}
-
-async fn open_store(config: &CoreConfig) -> Result<NodeStore, CoreError> {
-    let folder = config.data.join(STORE_FOLDER);
-    let options = StoreOptions {
-        map_bytes: config.store_bytes_max(),
-    };
-    let opening = tokio::task::spawn_blocking(move || NodeStore::open(&folder, &options)).await;
-    match opening {
-        Ok(opened) => opened.map_err(|error| CoreError::store(&config.data, error)),
-        Err(error) => Err(CoreError::Store {
-            path: config.data.clone(),
-            reason: error.to_string(),
-        }),
-    }
-}
-
-async fn observe_at(address: SocketAddr) -> Result<TcpListener, CoreError> {
-    http::bind(address).await.map_err(|error| match error.kind() {
-        std::io::ErrorKind::AddrInUse => CoreError::AddressInUse { address },
-        _ => CoreError::Listen {
-            address,
-            reason: error.to_string(),
-        },
-    })
 }

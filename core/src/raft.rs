@@ -21,12 +21,13 @@ mod pre_vote;
 mod reconfiguration;
 mod server;
 mod ticks;
+mod transport;
 
-pub(crate) use handle::{Parts, ProposeError, ShardHandle};
+pub(crate) use handle::{Leadership, Parts, ProposeError, ShardHandle};
 pub(crate) use lanes::{BEAT_LANE, VOTE_LANE, is_raft_lane};
 pub(crate) use liveness::patience;
-pub(crate) use network::NetworkFactory;
 pub(crate) use server::RaftServer;
+pub(crate) use transport::{SendError, Transport};
 
 /// A shard's Raft group.
 pub(crate) type Raft = openraft::Raft<throng_raft_store::TypeConfig, throng_raft_store::StateMachine>;

@@ -1,8 +1,49 @@
-//! The shard replicas on this node and their background tasks.
+//! The shard replicas on this node, and their background tasks.
+//!
+//! [`ShardHost`] starts and stops replicas while the node runs. This layer knows neither the cluster map nor request routing: it
+//! reaches the layers above through [`ShardEnv`] and [`LogListener`].
 
 pub(crate) mod change_log;
-pub(crate) mod observer;
-pub(crate) mod outbox;
-pub(crate) mod purge;
+mod host;
+mod leader_task;
+mod observer;
+mod outbox;
+mod purge;
 pub(crate) mod replica;
-pub(crate) mod retention;
+mod retention;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use throng_protocol::cluster::{Answer, Request};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_raft_store::ShardTiming;
+
+use crate::clock::SharedClock;
+use crate::counters::Counters;
+use crate::raft::Parts;
+pub(crate) use host::{Loaded, Opened, ShardHost, StartError, until_cancelled};
+pub(crate) use observer::LogListener;
+use replica::Replica;
+
+/// The settings and services that all replicas of a node share.
+#[derive(Debug)]
+pub(crate) struct ShardContext {
+    pub node: NodeId,
+    pub timing: ShardTiming,
+    pub clock: SharedClock,
+    /// The interval of retention passes, and of checks for deleted data.
+    pub sweep_every: Duration,
+    pub counters: Counters,
+}
+
+/// The calls from a replica into the layers above.
+pub(crate) trait ShardEnv: Send + Sync + 'static {
+    /// Executes an idempotent request at the leader of a shard, on this node or another.
+    fn call_leader(&self, shard: ShardId, request: &Request) -> impl Future<Output = Answer> + Send;
+
+    /// Further tasks that start and stop with a replica. `unstarted` is present if the replica's store is new: one of the tasks must
+    /// then determine its member id and start its Raft group.
+    fn replica_tasks(&self, replica: &Arc<Replica>, unstarted: Option<Parts>) -> Vec<BoxFuture<'static, ()>>;
+}

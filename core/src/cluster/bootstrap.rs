@@ -10,11 +10,11 @@ use std::time::Duration;
 use throng_protocol::placement::ClusterMap;
 use throng_state::Reply;
 use throng_state::command::{ClusterKey, Command, MetaCommand};
-use tokio::sync::watch;
+
 use tokio::time::sleep;
 
+use crate::cluster::Cluster;
 use crate::cluster::map::ClusterState;
-use crate::core::Core;
 use crate::shard::replica::Replica;
 
 /// The first cluster key.
@@ -24,10 +24,10 @@ const FIRST_KEY: u32 = 1;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Commits the first map and key whenever this node leads the meta shard and there are none.
-pub(crate) async fn begin(core: Arc<Core>, meta: Arc<Replica>, map: ClusterMap) {
+pub(crate) async fn begin(cluster: Arc<Cluster>, meta: Arc<Replica>, map: ClusterMap) {
     let mut leadership = meta.handle().watch_leadership();
     while leadership.wait_for(|now| now.leads).await.is_ok() {
-        match commit(&core, &meta, &map).await {
+        match commit(&cluster, &meta, &map).await {
             Ok(()) => return,
             Err(reason) => {
                 tracing::warn!(reason, "the cluster has not begun yet");
@@ -37,10 +37,10 @@ pub(crate) async fn begin(core: Arc<Core>, meta: Arc<Replica>, map: ClusterMap) 
     }
 }
 
-async fn commit(core: &Core, meta: &Replica, map: &ClusterMap) -> Result<(), String> {
+async fn commit(cluster: &Cluster, meta: &Replica, map: &ClusterMap) -> Result<(), String> {
     let text = |refusal| format!("{refusal:?}");
     meta.linearize().await.map_err(text)?;
-    if refresh(core, meta) {
+    if refresh(cluster, meta) {
         return Ok(());
     }
     let command = MetaCommand::Bootstrap {
@@ -65,10 +65,11 @@ async fn commit(core: &Core, meta: &Replica, map: &ClusterMap) -> Result<(), Str
 }
 
 /// Reads the map and the keys again whenever the meta shard has applied something.
-pub(crate) async fn watch(core: Arc<Core>, meta: Arc<Replica>, mut applied: watch::Receiver<u64>) {
+pub(crate) async fn watch(cluster: Arc<Cluster>, meta: Arc<Replica>) {
+    let mut applied = meta.watch_applied();
     loop {
         applied.mark_unchanged();
-        refresh(&core, &meta);
+        refresh(&cluster, &meta);
         if applied.changed().await.is_err() {
             return;
         }
@@ -76,12 +77,12 @@ pub(crate) async fn watch(core: Arc<Core>, meta: Arc<Replica>, mut applied: watc
 }
 
 /// Takes over what the meta replica holds; tells whether the cluster has begun.
-fn refresh(core: &Core, meta: &Replica) -> bool {
+fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
     let Ok(Some(state)) = meta.read(ClusterState::read) else {
         return false;
     };
-    core.peers().follow(&state.map);
-    if core.cluster.set(state) {
+    cluster.peers.follow(&state.map);
+    if cluster.metadata.set(state) {
         tracing::debug!("the cluster's map or keys have changed");
     }
     true

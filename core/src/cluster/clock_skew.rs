@@ -10,56 +10,79 @@
 //! Such a node may have the only whole log of a shard, and then no other node can be elected. So it leads a shard that has had no
 //! leader for a while, gives the log to another node, and takes no commands meanwhile.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
+use parking_lot::Mutex;
 use throng_protocol::cluster::{NodeRequest, Reply, Request};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::steady;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use crate::core::Core;
+use crate::cluster::Cluster;
 use crate::limits::{
     CATCH_UP_TIMEOUT, CLOCK_AHEAD_MS_MAX, CLOCK_BEHIND_MS_MAX, CLOCK_DOUBT_MAX, CLOCK_INTERVAL,
     CLOCK_LEADERLESS_MAX, CLOCK_ROUND_TRIP_MAX,
 };
 use crate::shard::replica::Replica;
 
+/// The result of the latest clock comparison.
+#[derive(Debug, Default)]
+pub(crate) struct ClockSkew {
+    offset_ms: AtomicI64,
+    /// The peers whose clocks are too far from this one for both to be right.
+    differing: Mutex<BTreeSet<NodeId>>,
+}
+
+impl ClockSkew {
+    /// This clock minus the majority's while the skew bars this node from leading; 0 otherwise.
+    pub fn offset_ms(&self) -> i64 {
+        self.offset_ms.load(Ordering::Relaxed)
+    }
+
+    /// Whether a peer's clock is too far from this one for both to be right.
+    pub fn differs_from(&self, node: NodeId) -> bool {
+        self.differing.lock().contains(&node)
+    }
+}
+
 /// Compares clocks until dropped.
-pub(crate) async fn run(core: Arc<Core>) {
+pub(crate) async fn run(cluster: Arc<Cluster>) {
     let mut ticks = interval(CLOCK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut leaderless = BTreeMap::new();
     loop {
         ticks.tick().await;
-        let others: Vec<NodeId> = core.others().into_iter().collect();
+        let others: Vec<NodeId> = cluster.others().into_iter().collect();
         // Together: one that does not answer holds up no other.
-        let asked = others.iter().map(|node| ahead_of(&core, *node));
+        let asked = others.iter().map(|node| ahead_of(&cluster, *node));
         let ahead: Vec<(NodeId, i64)> = join_all(asked).await.into_iter().flatten().collect();
         let apart = ahead.iter().filter(|(_, ms)| is_wrong(ms.saturating_neg()));
-        note_distances(&core, &others);
-        *core.other_clocks_wrong.lock() = apart.map(|(node, _)| *node).collect();
+        note_distances(&cluster, &others);
+        *cluster.skew.differing.lock() = apart.map(|(node, _)| *node).collect();
         let by = ahead_of_majority(others.len() + 1, &ahead);
-        core.metrics().clock_ahead(by);
+        cluster.counters().clock_ahead(by);
         let bar = is_wrong(by);
-        core.clock_wrong_ms
+        cluster
+            .skew
+            .offset_ms
             .store(if bar { by } else { 0 }, Ordering::Relaxed);
         // A node that rests leads nothing either, unless a shard finds no other leader.
-        let rests = core.resting.is_cancelled();
+        let rests = cluster.resting.is_cancelled();
         if !bar && !rests {
             leaderless.clear();
         }
-        for replica in core.replicas() {
-            let nobody_leads = (bar || rests) && nobody_leads(replica, &mut leaderless);
+        for replica in cluster.replicas() {
+            let nobody_leads = (bar || rests) && nobody_leads(&replica, &mut leaderless);
             let still_leads = replica.only_gives_over() && replica.handle().leadership().leads;
             replica.only_give_over(bar && (nobody_leads || still_leads));
             // A node that stops has given its place up already.
-            if !core.draining.is_cancelled() {
+            if !cluster.draining.is_cancelled() {
                 let may = !(bar || rests) || nobody_leads;
-                replica.handle().stand_for_election(may && !core.is_removed());
+                replica.handle().stand_for_election(may && !cluster.is_removed());
             }
         }
         if bar {
@@ -67,7 +90,7 @@ pub(crate) async fn run(core: Arc<Core>) {
                 ahead_ms = by,
                 "this clock is not the majority's: leading no shard until it is right"
             );
-            step_down(&core, by, &ahead).await;
+            step_down(&cluster, by, &ahead).await;
         }
     }
 }
@@ -83,20 +106,20 @@ fn nobody_leads(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) 
 }
 
 /// Notes how long the ways to the others are, which these questions keep in use.
-fn note_distances(core: &Core, others: &[NodeId]) {
-    let heard = |node: &&NodeId| core.peers().heard(**node, core.silence_max);
+fn note_distances(cluster: &Cluster, others: &[NodeId]) {
+    let heard = |node: &&NodeId| cluster.peers.heard(**node, cluster.peer_timeout);
     let round_trips = others.iter().filter(heard).filter_map(|node| {
-        let path = core.peers().path(*node)?;
+        let path = cluster.peers.path(*node)?;
         Some((*node, path.round_trip?))
     });
-    core.distances.note(round_trips);
+    cluster.rtt.note(round_trips);
 }
 
 /// How far this clock is ahead of another node's, `None` if it cannot be told.
-async fn ahead_of(core: &Core, node: NodeId) -> Option<(NodeId, i64)> {
-    let (asked_ms, asked) = (core.now_ms(), Instant::now());
-    let answer = core
-        .peers()
+async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
+    let (asked_ms, asked) = (cluster.now_ms(), Instant::now());
+    let answer = cluster
+        .peers
         .ask(node, &Request::Node(NodeRequest::Clock), CLOCK_ROUND_TRIP_MAX)
         .await;
     let Ok(Ok(Reply::Clock(theirs))) = answer else {
@@ -132,18 +155,18 @@ fn is_wrong(ahead_ms: i64) -> bool {
 }
 
 /// Hands the shards this node leads to nodes whose clocks say as the majority's do that this one is wrong.
-async fn step_down(core: &Core, by: i64, ahead: &[(NodeId, i64)]) {
+async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
     let right = |node: &NodeId| {
         ahead
             .iter()
             .any(|(other, ms)| other == node && ms.signum() == by.signum() && is_wrong(*ms))
     };
-    let led = core
+    let led = cluster
         .replicas()
         .filter(|replica| replica.handle().leadership().leads);
-    let handed = led.map(|replica| async {
-        let voters: Vec<NodeId> = core.voters_of(replica).into_iter().filter(right).collect();
-        if let Err(error) = give_over(core, replica, &voters).await {
+    let handed = led.map(|replica| async move {
+        let voters: Vec<NodeId> = cluster.voters_of(&replica).into_iter().filter(right).collect();
+        if let Err(error) = give_over(cluster, &replica, &voters).await {
             tracing::warn!(shard = %replica.shard(), error, "leadership was not handed over");
         }
     });
@@ -151,13 +174,13 @@ async fn step_down(core: &Core, by: i64, ahead: &[(NodeId, i64)]) {
 }
 
 /// Hands a shard to the first of some voters that has all of its log.
-async fn give_over(core: &Core, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
+async fn give_over(cluster: &Cluster, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
     if voters.is_empty() {
         return Err("no node with a right clock has a replica of it".to_owned());
     }
     let caught_up = voters.iter().map(|&node| {
         Box::pin(async move {
-            let patience = core.peers().within_reach(node, CATCH_UP_TIMEOUT);
+            let patience = cluster.peers.within_reach(node, CATCH_UP_TIMEOUT);
             let caught_up = timeout(patience, replica.handle().catch_up(node)).await;
             caught_up.map(|()| node)
         })

@@ -9,7 +9,7 @@
 //!
 //! A beat decides nothing. Who leads, and when a shard stands for election, stays openraft's affair.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,14 +22,13 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_raft_store::ShardTiming;
+
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use crate::core::Core;
+use crate::cluster::Cluster;
 use crate::limits::BEATS_UNDER_WAY_MAX;
-use crate::node::readiness::Sight;
-use crate::node::status_log::Journal;
+
 use crate::raft::BEAT_LANE;
 
 /// What a node says of itself.
@@ -73,14 +72,15 @@ impl Beats {
     }
 }
 
-/// Every time between heartbeats, until dropped: exchanges beats with the other nodes, has shards look for a
-/// leader whose own is silent, sends the heartbeats that are due, and writes down what has changed. An answer may take
-/// longer than until the next beat, as that of a node far away does.
-pub(crate) async fn run(core: Arc<Core>, timing: ShardTiming) {
+/// Once per heartbeat interval, until dropped: exchanges node heartbeats, enables the election timers of groups whose leader is silent,
+/// and sends the Raft heartbeats that are due. `on_round` is called before each round of Raft heartbeats, with the shards that this node
+/// leads. A distant peer's response may take longer than one interval.
+pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster, BTreeSet<ShardId>)) {
+    let timing = cluster.shards.context().timing;
     let period = timing.heartbeat;
     let mut beats = interval(period);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut journal = Journal::begin(Instant::now());
+
     let room = || Arc::new(Semaphore::new(BEATS_UNDER_WAY_MAX));
     let mut rooms: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
     let mut under_way = FuturesUnordered::new();
@@ -90,58 +90,62 @@ pub(crate) async fn run(core: Arc<Core>, timing: ShardTiming) {
             _ = beats.tick() => {}
             Some(()) = under_way.next() => continue,
         }
-        core.replicas()
+        cluster
+            .replicas()
             .for_each(|replica| replica.handle().listen_for_leader());
         let due = turn.is_multiple_of(timing.beats_per_heartbeat());
-        let led: Vec<_> = core
+        let led: Vec<_> = cluster
             .replicas()
             .filter(|replica| due && replica.handle().leadership().leads)
             .collect();
         if due {
             let leads = led.iter().map(|replica| replica.shard()).collect();
-            journal.note(Instant::now(), &Sight::of(&core), leads);
+            on_round(&cluster, leads);
         }
-        let heartbeats = join_all(led.into_iter().map(|replica| replica.handle().heartbeat()));
+        let heartbeats = join_all(
+            led.into_iter()
+                .map(|replica| async move { replica.handle().heartbeat().await }),
+        );
         // One whose queue is full holds up no other.
         under_way.push(timeout(period, heartbeats).map(drop).boxed());
-        let others = core.others();
+        let others = cluster.others();
         rooms.retain(|node, _| others.contains(node));
         for other in others {
             let room = rooms.entry(other).or_insert_with(room);
-            if core.beats.asks(core.id(), other, period)
+            if cluster.heartbeats.asks(cluster.id(), other, period)
                 && let Ok(place) = Arc::clone(room).try_acquire_owned()
             {
-                under_way.push(ask(&core, other, timing.election_max, place).boxed());
+                under_way.push(ask(&cluster, other, timing.election_max, place).boxed());
             }
         }
         if due {
-            core.beats.round.notify_one();
+            cluster.heartbeats.round.notify_one();
         }
         turn = turn.wrapping_add(1);
     }
 }
 
-async fn ask(core: &Core, other: NodeId, patience: Duration, _place: OwnedSemaphorePermit) {
-    let beat = cluster::encode(&beat(core));
+async fn ask(cluster: &Cluster, other: NodeId, patience: Duration, _place: OwnedSemaphorePermit) {
+    let beat = cluster::encode(&beat(cluster));
     // A node that does not answer is silent, which is all there is to know.
-    if let Ok(answer) = core.peers().call(other, BEAT_LANE, beat, patience).await {
-        hear(core, other, &answer);
+    if let Ok(answer) = cluster.peers.call(other, BEAT_LANE, beat, patience).await {
+        hear(cluster, other, &answer);
     }
 }
 
 /// Takes another node's beat, and answers with this one's.
-pub(crate) fn answer(core: &Core, from: NodeId, request: &Bytes) -> Bytes {
+pub(crate) fn answer(cluster: &Cluster, from: NodeId, request: &Bytes) -> Bytes {
     // One that was removed while it did not run finds out by hearing of no leader.
-    if !core.peers().members().contains(&from) {
+    if !cluster.peers.members().contains(&from) {
         return cluster::encode(&Beat { leads: Vec::new() });
     }
-    core.beats.asked_by(from);
-    hear(core, from, request);
-    cluster::encode(&beat(core))
+    cluster.heartbeats.asked_by(from);
+    hear(cluster, from, request);
+    cluster::encode(&beat(cluster))
 }
 
-fn beat(core: &Core) -> Beat {
-    let led = core.replicas().filter_map(|replica| {
+fn beat(cluster: &Cluster) -> Beat {
+    let led = cluster.replicas().filter_map(|replica| {
         let leadership = replica.handle().leadership();
         // Followers cannot know how many others follow.
         let leads = leadership.leads && replica.handle().is_led();
@@ -150,15 +154,15 @@ fn beat(core: &Core) -> Beat {
     Beat { leads: led.collect() }
 }
 
-fn hear(core: &Core, from: NodeId, beat: &Bytes) {
-    core.peers().hear(from);
+fn hear(cluster: &Cluster, from: NodeId, beat: &Bytes) {
+    cluster.peers.hear(from);
     let Ok(beat) = cluster::decode::<Beat>(beat) else {
         tracing::warn!(%from, "a node's beat makes no sense");
         return;
     };
-    core.beats.heard.fetch_add(1, Ordering::Relaxed);
+    cluster.heartbeats.heard.fetch_add(1, Ordering::Relaxed);
     let leads: BTreeMap<ShardId, u64> = beat.leads.into_iter().collect();
-    for replica in core.replicas() {
+    for replica in cluster.replicas() {
         match leads.get(&replica.shard()) {
             Some(term) => replica.handle().heard_node(from, *term),
             None => replica.handle().missed_node(from),

@@ -19,11 +19,11 @@ use throng_raft_store::Member;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::core::Core;
+use crate::cluster::Cluster;
 use crate::limits::{ALONE_AFTER, CALL_ATTEMPT_TIMEOUT, NEWCOMER_PAUSE, PROPOSE_TIMEOUT, REMOVED_PAUSE};
-use crate::node::readiness::{NAMED_MAX, list};
 use crate::raft::{Parts, VOTE_LANE};
 use crate::shard::replica::Replica;
+use crate::text::{NAMED_MAX, list};
 
 /// What the others of a shard say of themselves.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -37,11 +37,16 @@ struct Others {
 }
 
 /// Has a replica take part in its shard's group. `parts` are there as long as it is in none.
-pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>, parts: Option<Parts>) {
+pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<Parts>) {
     if let Some(parts) = parts {
-        let member = settle(&core, &replica).await;
+        let member = settle(&cluster, &replica).await;
         let begun = match parts.log.become_member(member).await {
-            Ok(()) => replica.handle().begin(member, parts).await,
+            Ok(()) => {
+                replica
+                    .handle()
+                    .begin(member, parts, Arc::clone(&cluster.peers))
+                    .await
+            }
             Err(error) => Err(error.to_string()),
         };
         if let Err(error) = begun {
@@ -50,23 +55,23 @@ pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>, parts: Option<Pa
         }
     }
     match replica.handle().member() {
-        Some(member) if member.life > 0 => join(&core, &replica, member).await,
-        _ => form(&core, &replica).await,
+        Some(member) if member.life > 0 => join(&cluster, &replica, member).await,
+        _ => form(&cluster, &replica).await,
     }
     replica.handle().wait_for(None);
 }
 
 /// Finds out which member of its group a replica is.
-async fn settle(core: &Core, replica: &Replica) -> Member {
-    let (me, began) = (core.id(), Instant::now());
+async fn settle(cluster: &Cluster, replica: &Replica) -> Member {
+    let (me, began) = (cluster.id(), Instant::now());
     loop {
-        let others = look(core, replica).await;
+        let others = look(cluster, replica).await;
         if planted!("emptied_disk_votes") {
             return Member::first(me);
         }
         if !others.hold.is_empty() {
-            match ask_to_join(core, replica, &others.hold, None).await {
-                Ok((0, _)) => match added(core, replica, &others.hold).await {
+            match ask_to_join(cluster, replica, &others.hold, None).await {
+                Ok((0, _)) => match added(cluster, replica, &others.hold).await {
                     Ok(member) => return member,
                     Err(reason) => wait(replica, reason).await,
                 },
@@ -80,7 +85,7 @@ async fn settle(core: &Core, replica: &Replica) -> Member {
                 }
                 Err(reason) => {
                     // Who leads may have come after this configuration was written.
-                    learn_nodes(core, &others.hold).await;
+                    learn_nodes(cluster, &others.hold).await;
                     wait(replica, others.lost(me, &reason)).await;
                 }
             }
@@ -96,9 +101,9 @@ async fn settle(core: &Core, replica: &Replica) -> Member {
 }
 
 /// Takes over which nodes there are from others that have the map.
-async fn learn_nodes(core: &Core, others: &[NodeId]) -> Option<ClusterMap> {
+async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap> {
     let map = ask_others(
-        core,
+        cluster,
         others,
         Request::Meta(MetaRequest::Map),
         |reply| match reply {
@@ -107,17 +112,17 @@ async fn learn_nodes(core: &Core, others: &[NodeId]) -> Option<ClusterMap> {
         },
     );
     let map = map.await?;
-    core.peers().update(&map);
+    cluster.peers.update(&map);
     Some(map)
 }
 
 /// Who the replica of a node is that was added to the cluster.
-async fn added(core: &Core, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
-    let map = learn_nodes(core, others)
+async fn added(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
+    let map = learn_nodes(cluster, others)
         .await
         .ok_or("no other node tells the cluster's map")?;
     let theirs: BTreeSet<ShardId> = map.shards.iter().map(|shard| shard.id).collect();
-    let ours: BTreeSet<ShardId> = core.replicas().map(|replica| replica.shard()).collect();
+    let ours: BTreeSet<ShardId> = cluster.replicas().map(|replica| replica.shard()).collect();
     if theirs != ours {
         let of = |plane| map.shards.iter().filter(|shard| shard.plane == plane).count();
         return Err(format!(
@@ -129,12 +134,12 @@ async fn added(core: &Core, replica: &Replica, others: &[NodeId]) -> Result<Memb
         ));
     }
     let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
-    let version = ask_others(core, others, request, |reply| match reply {
+    let version = ask_others(cluster, others, request, |reply| match reply {
         Reply::Nodes(NodesReply::MapVersion(version)) => Some(version),
         _ => None,
     });
     let version = version.await.ok_or("nobody leads the meta shard at the moment")?;
-    let member = Member::added(core.id(), version);
+    let member = Member::added(cluster.id(), version);
     let member =
         member.ok_or("the nodes of this cluster were changed too often to add one that was there before")?;
     tracing::info!(shard = %replica.shard(), "this node was added to the cluster: it gets the data of the shard from the others");
@@ -143,14 +148,14 @@ async fn added(core: &Core, replica: &Replica, others: &[NodeId]) -> Result<Memb
 
 /// The first answer of some nodes that is one to a question.
 async fn ask_others<T>(
-    core: &Core,
+    cluster: &Cluster,
     nodes: &[NodeId],
     request: Request,
     take: impl Fn(Reply) -> Option<T>,
 ) -> Option<T> {
     for node in nodes {
-        let patience = core.peers().within_reach(*node, CALL_ATTEMPT_TIMEOUT);
-        if let Ok(Ok(reply)) = core.peers().ask(*node, &request, patience).await
+        let patience = cluster.peers.within_reach(*node, CALL_ATTEMPT_TIMEOUT);
+        if let Ok(Ok(reply)) = cluster.peers.ask(*node, &request, patience).await
             && let Some(answer) = take(reply)
         {
             return Some(answer);
@@ -160,14 +165,14 @@ async fn ask_others<T>(
 }
 
 /// Asks the leader until this replica has a vote, and the one before it has none any more.
-async fn join(core: &Core, replica: &Replica, member: Member) {
+async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
     loop {
-        let voters = others_of(core, replica);
-        let reason = match ask_to_join(core, replica, &voters, Some(member.life)).await {
+        let voters = others_of(cluster, replica);
+        let reason = match ask_to_join(cluster, replica, &voters, Some(member.life)).await {
             Ok((_, true)) => return,
             Ok(_) => "the others have it, and this node does not have all of it yet".to_owned(),
             // This replica may lead itself.
-            Err(reason) => match replica.handle().complete_own_vote(&core.peers().members()).await {
+            Err(reason) => match replica.handle().complete_own_vote(&cluster.peers.members()).await {
                 Ok(true) => return,
                 _ => reason,
             },
@@ -177,21 +182,21 @@ async fn join(core: &Core, replica: &Replica, member: Member) {
             format!("the store of this node was new, and it has no vote yet: {reason}"),
         )
         .await;
-        if core.is_removed() {
+        if cluster.is_removed() {
             // Its own map says so, which may be old. If it is right, the others say no for as long as this node runs.
-            let _ = timeout(REMOVED_PAUSE, core.cluster.subscribe().changed()).await;
+            let _ = timeout(REMOVED_PAUSE, cluster.metadata.subscribe().changed()).await;
         }
     }
 }
 
 /// Forms a shard's group if this node is the one to do it: the first voter of the map, which differs from shard to shard, so that
 /// leadership begins spread over the nodes.
-async fn form(core: &Core, replica: &Replica) {
-    if replica.voters().first() != Some(&core.id()) {
+async fn form(cluster: &Cluster, replica: &Replica) {
+    if replica.voters().first() != Some(&cluster.id()) {
         return;
     }
     while replica.handle().stand() == Stand::Founds {
-        let others = look(core, replica).await;
+        let others = look(cluster, replica).await;
         if !others.hold.is_empty() {
             return;
         }
@@ -250,23 +255,25 @@ impl Others {
     }
 }
 
-fn others_of(core: &Core, replica: &Replica) -> Vec<NodeId> {
-    let nodes: BTreeSet<NodeId> = match core.cluster() {
-        Ok(_) => core.others(),
+fn others_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
+    let nodes: BTreeSet<NodeId> = match cluster.state() {
+        Ok(_) => cluster.others(),
         // The configuration may be older than the cluster: whoever connects is asked too.
         Err(_) => replica
             .voters()
             .iter()
             .copied()
-            .chain(core.peers().known())
+            .chain(cluster.peers.known())
             .collect(),
     };
-    nodes.into_iter().filter(|node| *node != core.id()).collect()
+    nodes.into_iter().filter(|node| *node != cluster.id()).collect()
 }
 
-async fn look(core: &Core, replica: &Replica) -> Others {
-    let nodes = others_of(core, replica);
-    let asked = nodes.iter().map(|node| ask(core, replica, *node, RaftBody::Look));
+async fn look(cluster: &Cluster, replica: &Replica) -> Others {
+    let nodes = others_of(cluster, replica);
+    let asked = nodes
+        .iter()
+        .map(|node| ask(cluster, replica, *node, RaftBody::Look));
     let mut others = Others::default();
     for (node, answer) in nodes.iter().zip(join_all(asked).await) {
         match answer {
@@ -280,14 +287,14 @@ async fn look(core: &Core, replica: &Replica) -> Others {
 
 /// Asks nodes for a place in the group, until one of them leads it.
 async fn ask_to_join(
-    core: &Core,
+    cluster: &Cluster,
     replica: &Replica,
     nodes: &[NodeId],
     life: Option<u16>,
 ) -> Result<(u16, bool), String> {
     let mut last = "none of them answers".to_owned();
     for node in nodes {
-        match ask(core, replica, *node, RaftBody::Join { life }).await {
+        match ask(cluster, replica, *node, RaftBody::Join { life }).await {
             Ok(Some(RaftAnswer::Joins { life, votes })) => return Ok((life, votes)),
             Ok(Some(RaftAnswer::Failed(reason))) | Err(reason) => last = reason,
             Ok(None) => {
@@ -301,12 +308,12 @@ async fn ask_to_join(
 
 /// What a node's replica answers; `None` if the node is of the first release.
 async fn ask(
-    core: &Core,
+    cluster: &Cluster,
     replica: &Replica,
     node: NodeId,
     body: RaftBody,
 ) -> Result<Option<RaftAnswer>, String> {
-    let client = core.peers().rpc(node, VOTE_LANE).await;
+    let client = cluster.peers.rpc(node, VOTE_LANE).await;
     let client = client.map_err(|error| error.to_string())?;
     if client.version() < NEWEST_VERSION {
         return Ok(None);
@@ -320,7 +327,7 @@ async fn ask(
         life: 0,
         body,
     };
-    let patience = core.peers().within_reach(node, patience);
+    let patience = cluster.peers.within_reach(node, patience);
     let answer = client.call(request.encode(), patience).await;
     let answer = answer.map_err(|error| error.to_string())?;
     RaftAnswer::decode(&answer)

@@ -20,9 +20,9 @@ use throng_state::{Command, Reply};
 use throng_transport::{ClusterConnection, ClusterEndpoint};
 use tokio::time::sleep;
 
-use crate::core::Core;
-use crate::dispatch::unexpected;
+use crate::cluster::Cluster;
 use crate::limits::{EDGES_KNOWN_MAX, RAISE_RETRY_PAUSE};
+use crate::refusal::unexpected;
 use crate::shard::replica::Replica;
 
 use edges::{Connected, Edges};
@@ -49,11 +49,6 @@ impl Levels {
             edges: Edges::default(),
             refused: Mutex::default(),
         }
-    }
-
-    /// The store of this node.
-    pub fn store(&self) -> &NodeStore {
-        &self.store
     }
 
     /// Notes a peer that has connected, until what this returns is dropped.
@@ -87,10 +82,10 @@ impl Levels {
     }
 }
 
-impl Core {
+impl Cluster {
     /// The level of the cluster, as this node has it.
     pub fn level(&self) -> Level {
-        self.cluster.current().map_or(Level::FIRST, |state| state.level)
+        self.metadata.current().map_or(Level::FIRST, |state| state.level)
     }
 
     /// What this node runs and knows of others.
@@ -109,15 +104,15 @@ impl Core {
 }
 
 /// Holds the level of the cluster whenever that has risen, also where this node was not asked for it.
-pub(crate) async fn keep(core: Arc<Core>) {
-    let mut cluster = core.cluster.subscribe();
+pub(crate) async fn keep(cluster: Arc<Cluster>) {
+    let mut metadata = cluster.metadata.subscribe();
     loop {
-        cluster.mark_unchanged();
-        while let Err(error) = core.levels.hold(core.level()).await {
+        metadata.mark_unchanged();
+        while let Err(error) = cluster.levels.hold(cluster.level()).await {
             tracing::error!(%error, "the folder's format could not be raised");
             sleep(RAISE_RETRY_PAUSE).await;
         }
-        if cluster.changed().await.is_err() {
+        if metadata.changed().await.is_err() {
             return;
         }
     }
@@ -133,12 +128,12 @@ async fn raise(replica: &Replica, level: Level) -> Result<(), Refusal> {
 }
 
 /// Raises the level of a shard to that of the cluster whenever this node leads it and it is below.
-pub(crate) async fn follow(core: Arc<Core>, replica: Arc<Replica>) {
-    let (mut cluster, mut leadership) = (core.cluster.subscribe(), replica.handle().watch_leadership());
+pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
+    let (mut metadata, mut leadership) = (cluster.metadata.subscribe(), replica.handle().watch_leadership());
     loop {
-        cluster.mark_unchanged();
+        metadata.mark_unchanged();
         let leads = leadership.borrow_and_update().leads;
-        let level = core.level();
+        let level = cluster.level();
         if leads && replica.level().is_ok_and(|own| own < level) {
             match raise(&replica, level).await {
                 Ok(()) => {
@@ -152,7 +147,7 @@ pub(crate) async fn follow(core: Arc<Core>, replica: Arc<Replica>) {
             }
         }
         tokio::select! {
-            changed = cluster.changed() => if changed.is_err() { return },
+            changed = metadata.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
         }
     }
@@ -179,13 +174,13 @@ mod tests {
             let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
             Arc::new(ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap())
         };
-        let core = PeerId::Core(NodeId(1));
-        let (node, edge) = (bind(core), bind(PeerId::Edge(EdgeId(1))));
+        let cluster = PeerId::Core(NodeId(1));
+        let (node, edge) = (bind(cluster), bind(PeerId::Edge(EdgeId(1))));
         edge.speak(&[FIRST_VERSION]);
         let store = NodeStore::in_memory(SimDisk::new(1).store());
         let levels = Levels::new(store, Arc::clone(&node));
         let accept = async { node.accept().await.unwrap().finish(Duration::from_secs(20)).await };
-        let (there, here) = tokio::join!(edge.connect(node.local_addr().unwrap(), core), accept);
+        let (there, here) = tokio::join!(edge.connect(node.local_addr().unwrap(), cluster), accept);
         let (there, here) = (there.unwrap(), here.unwrap());
         levels.hold(Level::NEWEST).await.unwrap();
         let _connected = levels.connected(&here);

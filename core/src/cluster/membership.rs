@@ -23,10 +23,10 @@ use throng_raft_store::wire::Stand;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply as StateReply, query};
 
-use crate::core::Core;
-use crate::dispatch::{refused, unexpected};
+use crate::cluster::Cluster;
+use crate::cluster::placement::evacuate_all;
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
-use crate::node::hand_over;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 pub(crate) use reconcile::{follow, watch};
@@ -34,54 +34,55 @@ pub(crate) use reconcile::{follow, watch};
 use plan::{Newcomer, Seen};
 
 /// Answers what is asked of the nodes of the cluster.
-pub(crate) async fn answer(core: &Core, request: NodesRequest) -> Answer {
+pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
     let reply = match request {
-        NodesRequest::Look => NodesReply::Node(groups(core)),
-        NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_map(core).await?.version),
-        NodesRequest::Drain => NodesReply::Drained(drain(core).await),
+        NodesRequest::Look => NodesReply::Node(groups(cluster)),
+        NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_map(cluster).await?.version),
+        NodesRequest::Drain => NodesReply::Drained(drain(cluster).await),
         NodesRequest::Survey => {
-            let map = confirmed_map(core).await?;
-            NodesReply::Cluster(survey(core, map).await.report())
+            let map = confirmed_map(cluster).await?;
+            NodesReply::Cluster(survey(cluster, map).await.report())
         }
         NodesRequest::Change {
             change,
             dry_run,
             force,
-        } => alter(core, &change, dry_run, force).await?,
+        } => alter(cluster, &change, dry_run, force).await?,
     };
     Ok(Reply::Nodes(reply))
 }
 
 /// The map, as a quorum has it; refused where another node leads the meta shard.
-async fn confirmed_map(core: &Core) -> Result<ClusterMap, Refusal> {
-    let meta = core.replica(META_SHARD)?;
+async fn confirmed_map(cluster: &Cluster) -> Result<ClusterMap, Refusal> {
+    let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
     let map = meta.read(query::cluster_map)?;
     map.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
 }
 
 /// The version of the map as the leader of the meta shard has it.
-async fn newest_version(core: &Core) -> Option<u64> {
-    let leader = core.known_leader(META_SHARD)?;
-    if leader == core.id() {
-        return confirmed_map(core).await.ok().map(|map| map.version);
+async fn newest_version(cluster: &Cluster) -> Option<u64> {
+    let leader = cluster.known_leader(META_SHARD)?;
+    if leader == cluster.id() {
+        return confirmed_map(cluster).await.ok().map(|map| map.version);
     }
     let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
-    let patience = core.peers().within_reach(leader, CALL_ATTEMPT_TIMEOUT);
-    match core.peers().ask(leader, &request, patience).await {
+    let patience = cluster.peers.within_reach(leader, CALL_ATTEMPT_TIMEOUT);
+    match cluster.peers.ask(leader, &request, patience).await {
         Ok(Ok(Reply::Nodes(NodesReply::MapVersion(version)))) => Some(version),
         _ => None,
     }
 }
 
-fn groups(core: &Core) -> NodeGroups {
+/// The Raft groups of this node, and whether it has data and votes in all of them.
+pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     let holds = |stand| stand == Stand::Holds;
     let takes_part =
-        |replica: &Arc<Replica>| replica.handle().waits().is_none() && replica.failure().is_none();
+        |replica: Arc<Replica>| replica.handle().waits().is_none() && replica.failure().is_none();
     NodeGroups {
-        takes_part: core.replicas().all(takes_part),
-        holds: core.replicas().any(|replica| holds(replica.handle().stand())),
-        groups: core
+        takes_part: cluster.replicas().all(takes_part),
+        holds: cluster.replicas().any(|replica| holds(replica.handle().stand())),
+        groups: cluster
             .replicas()
             .filter_map(|replica| replica.handle().members())
             .collect(),
@@ -89,11 +90,11 @@ fn groups(core: &Core) -> NodeGroups {
 }
 
 /// Looks at all nodes of a map, and at those that have votes without being in it.
-async fn survey(core: &Core, map: ClusterMap) -> Seen {
-    let mut nodes = look_at(core, map.nodes.iter().map(|node| node.id)).await;
+async fn survey(cluster: &Cluster, map: ClusterMap) -> Seen {
+    let mut nodes = look_at(cluster, map.nodes.iter().map(|node| node.id)).await;
     let seen = Seen { map, nodes };
     let others: Vec<NodeId> = seen.voters().filter(|node| !seen.map.has(*node)).collect();
-    nodes = look_at(core, others).await;
+    nodes = look_at(cluster, others).await;
     Seen {
         nodes: seen.nodes.into_iter().chain(nodes).collect(),
         ..seen
@@ -101,15 +102,15 @@ async fn survey(core: &Core, map: ClusterMap) -> Seen {
 }
 
 async fn look_at(
-    core: &Core,
+    cluster: &Cluster,
     nodes: impl IntoIterator<Item = NodeId>,
 ) -> BTreeMap<NodeId, Option<NodeGroups>> {
     let asked = nodes.into_iter().map(|node| async move {
-        if node == core.id() {
-            return (node, Some(groups(core)));
+        if node == cluster.id() {
+            return (node, Some(groups(cluster)));
         }
-        let patience = core.peers().within_reach(node, CALL_ATTEMPT_TIMEOUT);
-        let answer = core.peers().ask(node, &look(), patience).await;
+        let patience = cluster.peers.within_reach(node, CALL_ATTEMPT_TIMEOUT);
+        let answer = cluster.peers.ask(node, &look(), patience).await;
         (node, answer.ok().and_then(told))
     });
     join_all(asked).await.into_iter().collect()
@@ -127,16 +128,21 @@ fn told(answer: Answer) -> Option<NodeGroups> {
 }
 
 /// Commits another map, unless something is in the way.
-async fn alter(core: &Core, change: &NodesChange, dry_run: bool, force: bool) -> Result<NodesReply, Refusal> {
-    let map = confirmed_map(core).await?;
+async fn alter(
+    cluster: &Cluster,
+    change: &NodesChange,
+    dry_run: bool,
+    force: bool,
+) -> Result<NodesReply, Refusal> {
+    let map = confirmed_map(cluster).await?;
     let newcomer = match change {
         NodesChange::Add(new) | NodesChange::Replace { new, .. } if !map.has(new.node) => {
-            look_at_newcomer(core, new).await
+            look_at_newcomer(cluster, new).await
         }
         _ => Newcomer::Silent("nobody has asked it".to_owned()),
     };
-    let seen = survey(core, map).await;
-    if core.replica(META_SHARD)?.level()? == Level::FIRST {
+    let seen = survey(cluster, map).await;
+    if cluster.replica(META_SHARD)?.level()? == Level::FIRST {
         return Ok(NodesReply::Hindered(plan::older()));
     }
     let map = match seen.judge(change, &newcomer, force) {
@@ -148,7 +154,7 @@ async fn alter(core: &Core, change: &NodesChange, dry_run: bool, force: bool) ->
         return Ok(NodesReply::Cluster(seen.report()));
     }
     let command = MetaCommand::PutMap { map: map.clone() };
-    match core.replica(META_SHARD)?.propose(Command::Meta(command)).await {
+    match cluster.replica(META_SHARD)?.propose(Command::Meta(command)).await {
         Ok(StateReply::Done) => {}
         Ok(other) => return Err(unexpected(&other)),
         // Another map has come since this one was read.
@@ -167,9 +173,9 @@ async fn alter(core: &Core, change: &NodesChange, dry_run: bool, force: bool) ->
 }
 
 /// Looks at a node that is in no map, where an operator says that it is.
-async fn look_at_newcomer(core: &Core, new: &NewNode) -> Newcomer {
-    let answer = core
-        .peers()
+async fn look_at_newcomer(cluster: &Cluster, new: &NewNode) -> Newcomer {
+    let answer = cluster
+        .peers
         .ask_at(new.node, &new.address, &look(), CALL_ATTEMPT_TIMEOUT * 2)
         .await;
     match answer {
@@ -180,18 +186,14 @@ async fn look_at_newcomer(core: &Core, new: &NewNode) -> Newcomer {
 }
 
 /// Has this node lead nothing until it is started again. Returns the shards that nobody has taken.
-async fn drain(core: &Core) -> Vec<ShardId> {
-    core.rest();
-    let leaving = core.peers().watch_leaving();
-    let handed = core
-        .replicas()
-        .map(|replica| hand_over(core, replica, leaving.clone()));
-    let offers: usize = join_all(handed).await.into_iter().sum();
+async fn drain(cluster: &Cluster) -> Vec<ShardId> {
+    cluster.rest();
+    let offers = evacuate_all(cluster).await;
     tracing::info!(
         offers,
         "an operator has drained this node: it leads nothing until it is started again"
     );
-    let led = core
+    let led = cluster
         .replicas()
         .filter(|replica| replica.handle().leadership().leads);
     led.map(|replica| replica.shard()).collect()

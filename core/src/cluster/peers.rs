@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use throng_protocol::cluster::{self, Answer, ClusterDecodeError, PeerId, REQUEST_LANE, Request};
 use throng_protocol::ids::NodeId;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::limits::ROUND_TRIP_MAX;
-use crate::node::config::PeerConfig;
+use crate::raft::{SendError, Transport};
 
 /// Why another node gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -128,11 +129,11 @@ impl Peers {
     }
 
     /// Takes over where another configuration has the nodes that this one knows. One that it does not know takes no part.
-    pub fn configure(&self, nodes: &[PeerConfig]) {
+    pub fn configure<'a>(&self, nodes: impl Iterator<Item = (NodeId, &'a String)>) {
         let mut places = self.places.write();
-        for node in nodes {
-            if let Some(place) = places.get_mut(&node.id) {
-                place.address.clone_from(&node.address);
+        for (node, address) in nodes {
+            if let Some(place) = places.get_mut(&node) {
+                place.address.clone_from(address);
                 (place.configured, place.moved) = (true, false);
             }
         }
@@ -351,6 +352,31 @@ impl Peers {
         );
         let client = asked.await.map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
         put(&client, node, request, timeout.saturating_sub(began.elapsed())).await
+    }
+}
+
+impl Transport for Arc<Peers> {
+    fn send(
+        &self,
+        node: NodeId,
+        lane: u8,
+        request: Bytes,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Bytes, SendError>> + Send {
+        self.call(node, lane, request, timeout)
+            .map_err(|error| match error {
+                PeerError::Rpc(RpcError::Timeout) => SendError::Timeout,
+                PeerError::Rpc(RpcError::Lost) => SendError::Lost,
+                error => SendError::Unreachable(error.to_string()),
+            })
+    }
+
+    fn note_draining(&self, node: NodeId) {
+        self.leaves(node);
+    }
+
+    fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>> {
+        self.members()
     }
 }
 

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::PeerId;
 use throng_transport::{ClusterConnection, PathStats};
 
-use crate::core::Core;
+use crate::cluster::Cluster;
 use crate::limits::WAYS_MAX;
 
 /// The connections that others have open to this node, and what came and went over those that have ended.
@@ -69,20 +69,18 @@ impl Ways {
             connection,
         }
     }
-}
 
-impl Core {
     /// What has gone between this node and each other one, whoever connected, and the round trip to those that are there.
-    pub fn paths(&self) -> BTreeMap<Option<PeerId>, PathStats> {
-        let known = self.ways.known.lock();
+    pub fn paths(&self, cluster: &Cluster) -> BTreeMap<Option<PeerId>, PathStats> {
+        let known = self.known.lock();
         let mut paths: BTreeMap<_, _> = known.iter().map(|(peer, way)| (*peer, way.path())).collect();
         drop(known);
-        for node in self.others() {
-            let Some(ours) = self.peers().path(node) else {
+        for node in cluster.others() {
+            let Some(ours) = cluster.peers.path(node) else {
                 continue;
             };
             let path = paths.entry(Some(PeerId::Core(node))).or_default();
-            let is_there = self.peers().heard(node, self.silence_max);
+            let is_there = cluster.peers.heard(node, cluster.peer_timeout);
             *path = PathStats {
                 round_trip: ours.round_trip.filter(|_| is_there).or(path.round_trip),
                 ..added(*path, ours)

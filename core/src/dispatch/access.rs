@@ -6,13 +6,13 @@ use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, UserNumber};
 use throng_protocol::limits::{CHANNELS_LISTED_MAX, MENTIONS_PAGE_MAX};
 use throng_state::{ApplyError, View, query};
 
+use super::Context;
 use super::management::group_unknown;
-use super::refused;
-use crate::core::Core;
+use crate::refusal::refused;
 
 /// Answers a question of a back end.
-pub(super) async fn read(core: &Core, app: &AppId, group: &GroupId, question: AccessQuestion) -> Answer {
-    let replica = core.group_replica(app, group)?;
+pub(super) async fn read(ctx: &Context, app: &AppId, group: &GroupId, question: AccessQuestion) -> Answer {
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let found = replica.read(|view| {
         Ok(match query::group_info(view, app, group)? {
@@ -41,13 +41,13 @@ pub(super) async fn read(core: &Core, app: &AppId, group: &GroupId, question: Ac
 
 /// Those of some channels that a member gets into.
 pub(super) async fn accessible(
-    core: &Core,
+    ctx: &Context,
     of: GroupRef<'_>,
     number: UserNumber,
     mut channels: Vec<ChannelId>,
 ) -> Answer {
     channels.truncate(MENTIONS_PAGE_MAX as usize);
-    let replica = core.group_replica(of.app, of.group)?;
+    let replica = ctx.cluster.group_replica(of.app, of.group)?;
     replica.linearize().await?;
     let found = replica.read(|view| query::accessible(view, of, number, &channels))?;
     Ok(Reply::Accessible(found))
@@ -56,12 +56,12 @@ pub(super) async fn accessible(
 /// The channels of a group that a member gets into, a page of them. What the member is not in is passed over, however much
 /// that is: a page that ended there would tell its name.
 pub(super) async fn member_channels(
-    core: &Core,
+    ctx: &Context,
     of: GroupRef<'_>,
     number: UserNumber,
     mut after: Option<ChannelId>,
 ) -> Answer {
-    let replica = core.group_replica(of.app, of.group)?;
+    let replica = ctx.cluster.group_replica(of.app, of.group)?;
     replica.linearize().await?;
     let Some(group) = replica.read(|view| query::group_info(view, of.app, of.group))? else {
         return Err(group_unknown(of.group));

@@ -6,14 +6,14 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
 use throng_state::query::{self, Right};
 use throng_state::{ApplyError, View};
 
-use super::refused;
-use crate::core::Core;
+use super::Context;
 use crate::dispatch::grant;
+use crate::refusal::refused;
 
 /// By which right something is written: a member's grant, or the app's own.
-pub(super) fn writer(core: &Core, by: By, now_ms: u64) -> Result<GrantClaims, Refusal> {
+pub(super) fn writer(ctx: &Context, by: By, now_ms: u64) -> Result<GrantClaims, Refusal> {
     match by {
-        By::Member(grant) => claims(core, &grant, now_ms),
+        By::Member(grant) => claims(ctx, &grant, now_ms),
         By::App { app, group } => of_app(app, group, now_ms),
     }
 }
@@ -41,8 +41,8 @@ fn of_app(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Ref
 }
 
 /// The claims of a grant whose seal and age are right.
-pub(super) fn claims(core: &Core, grant: &Grant, now_ms: u64) -> Result<GrantClaims, Refusal> {
-    let state = core.cluster()?;
+pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantClaims, Refusal> {
+    let state = ctx.cluster.state()?;
     grant::verify(&state.keys, grant, now_ms).map_err(|error| error.refusal())
 }
 

@@ -6,30 +6,30 @@ use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
 use throng_state::command::{ChangeMessage, Command, MessageCommand};
 
+use super::Context;
 use super::authorization::writer;
 use super::message::{discreet, inboxes};
-use super::{refused, unexpected};
-use crate::core::Core;
+use crate::refusal::{refused, unexpected};
 
 /// Appends a change and makes it. Its limits, and the seal and the age of the grant, are judged here;
 /// everything else when the command is applied.
-pub(super) async fn append(core: &Core, shard: ShardId, append: AppendChange) -> Answer {
-    let replica = core.replica_of(shard, Plane::Message)?;
+pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;
     append
         .change
         .said
         .check()
         .map_err(|error| refused(error.code(), error.to_string()))?;
-    let now = core.now_ms();
-    let claims = writer(core, append.by, now)?;
+    let now = ctx.cluster.now_ms();
+    let claims = writer(ctx, append.by, now)?;
     let mut change = append.change;
     if let Change::Modify {
         mentions: Some(mentions),
         ..
     } = &change.said
     {
-        change.found.inboxes = inboxes(core, &claims.app, mentions);
+        change.found.inboxes = inboxes(ctx, &claims.app, mentions);
     }
     let (channel, target, sender) = (append.channel, append.target.seq, claims.number);
     let command = MessageCommand::Change(ChangeMessage {
@@ -51,7 +51,7 @@ pub(super) async fn append(core: &Core, shard: ShardId, append: AppendChange) ->
             before,
         } => {
             if !repeat {
-                core.metrics().changed.inc();
+                ctx.cluster.counters().changed.inc();
             }
             Ok(Reply::Changed {
                 epoch,

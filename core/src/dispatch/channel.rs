@@ -7,10 +7,11 @@ use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
 use throng_state::query::{self, ChangesWanted, PageWanted, Sent};
 use throng_state::{ApplyError, View};
 
+use super::Context;
 use super::authorization::claims;
+use super::history_cache;
 use super::message::{self, channel_unknown};
-use super::{history_cache, refused};
-use crate::core::Core;
+use crate::refusal::refused;
 
 /// Where a channel's log is.
 #[derive(Clone, Copy)]
@@ -20,7 +21,7 @@ pub(super) struct ShardChannel {
 }
 
 /// Carries out what is asked of a channel's log.
-pub(super) async fn read(core: &Core, of: ShardChannel, request: ChannelRequest) -> Answer {
+pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelRequest) -> Answer {
     match request {
         ChannelRequest::Page {
             anchor,
@@ -37,7 +38,7 @@ pub(super) async fn read(core: &Core, of: ShardChannel, request: ChannelRequest)
                 fences,
                 reader: None,
             };
-            page(core, of, wanted, grant.as_ref()).await
+            page(ctx, of, wanted, grant.as_ref()).await
         }
         ChannelRequest::Changes {
             from,
@@ -45,7 +46,7 @@ pub(super) async fn read(core: &Core, of: ShardChannel, request: ChannelRequest)
             since,
             grant,
         } => {
-            let found = changes(core, of, from, to, since, &grant, query::changes).await;
+            let found = changes(ctx, of, from, to, since, &grant, query::changes).await;
             found.map(Reply::Page)
         }
         ChannelRequest::Versions {
@@ -54,18 +55,18 @@ pub(super) async fn read(core: &Core, of: ShardChannel, request: ChannelRequest)
             since,
             grant,
         } => {
-            let found = changes(core, of, from, to, since, &grant, query::versions).await;
+            let found = changes(ctx, of, from, to, since, &grant, query::versions).await;
             found.map(Reply::Versions)
         }
         ChannelRequest::Expansion { target, after, grant } => {
-            expansion(core, of, target, &after, grant.as_ref()).await
+            expansion(ctx, of, target, &after, grant.as_ref()).await
         }
         ChannelRequest::Sent {
             client_message_id: id,
             grant,
-        } => sent(core, of, id, &grant).await,
+        } => sent(ctx, of, id, &grant).await,
         ChannelRequest::Messages { epoch, seqs, grant } => {
-            let page = message::read(core, of, grant.as_ref(), |view, reader| {
+            let page = message::read(ctx, of, grant.as_ref(), |view, reader| {
                 query::messages(view, of.channel, epoch, &seqs, reader)
             });
             page.await?
@@ -73,31 +74,31 @@ pub(super) async fn read(core: &Core, of: ShardChannel, request: ChannelRequest)
                 .ok_or_else(|| of_another_epoch(of.channel))
         }
         ChannelRequest::Stretch { epoch, from, to } => {
-            history_cache::stretch(core, of, epoch, (from, to)).await
+            history_cache::stretch(ctx, of, epoch, (from, to)).await
         }
     }
 }
 
 /// A page of a channel's log.
-async fn page(core: &Core, of: ShardChannel, wanted: PageWanted, grant: Option<&Grant>) -> Answer {
+async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option<&Grant>) -> Answer {
     if grant.is_some() && wanted.fences {
         let text = "fences are not told on behalf of a user";
         return Err(refused(Code::InvalidField, text));
     }
-    let page = message::read(core, of, grant, |view, reader| {
+    let page = message::read(ctx, of, grant, |view, reader| {
         query::page(view, of.channel, &PageWanted { reader, ..wanted })
     })
     .await?;
     let page = page.ok_or_else(|| channel_unknown(of.channel))?;
-    core.metrics().read_page(&page);
+    ctx.cluster.counters().read_page(&page);
     Ok(Reply::Page(page))
 }
 
 /// What the holder of a grant has stored under a key.
-async fn sent(core: &Core, of: ShardChannel, id: ClientMessageId, grant: &Grant) -> Answer {
-    let sender = claims(core, grant, core.now_ms())?.number;
+async fn sent(ctx: &Context, of: ShardChannel, id: ClientMessageId, grant: &Grant) -> Answer {
+    let sender = claims(ctx, grant, ctx.cluster.now_ms())?.number;
     let sent = |view: &dyn View, _| query::sent(view, of.channel, sender, id);
-    let sent = message::read(core, of, Some(grant), sent).await?;
+    let sent = message::read(ctx, of, Some(grant), sent).await?;
     let appended = |sent: Sent| Reply::Changed {
         epoch: sent.epoch,
         seq: sent.seq,
@@ -112,7 +113,7 @@ async fn sent(core: &Core, of: ShardChannel, id: ClientMessageId, grant: &Grant)
 /// What the holder of a grant may know of the changes in a range, confirmed by a quorum: the changed messages, or where there
 /// are any.
 async fn changes<T>(
-    core: &Core,
+    ctx: &Context,
     of: ShardChannel,
     from: Position,
     to: Seq,
@@ -120,7 +121,7 @@ async fn changes<T>(
     grant: &Grant,
     what: impl Fn(&dyn View, ChannelNumber, &ChangesWanted) -> Result<Option<T>, ApplyError>,
 ) -> Result<T, Refusal> {
-    let found = message::read(core, of, Some(grant), |view, reader| {
+    let found = message::read(ctx, of, Some(grant), |view, reader| {
         let wanted = ChangesWanted {
             from,
             to,
@@ -134,13 +135,13 @@ async fn changes<T>(
 
 /// Keys of a message's expansion, confirmed by a quorum.
 async fn expansion(
-    core: &Core,
+    ctx: &Context,
     of: ShardChannel,
     target: Position,
     after: &str,
     grant: Option<&Grant>,
 ) -> Answer {
-    let found = message::read(core, of, grant, |view, reader| {
+    let found = message::read(ctx, of, grant, |view, reader| {
         query::expansion(view, of.channel, target, after, reader)
     })
     .await?;

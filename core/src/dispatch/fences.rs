@@ -11,13 +11,13 @@ use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumbe
 use throng_state::command::{Command, ManagementCommand, RoleChange, SetRetention};
 use throng_state::{Outgoing, Reply as StateReply, query};
 
-use super::{refused, unexpected};
-use crate::core::Core;
+use super::Context;
 use crate::limits::FENCE_TIMEOUT;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Carries a change out that message shards must hear of.
-pub(super) async fn take(core: &Core, app: AppId, group: GroupId, request: FenceRequest) -> Answer {
+pub(super) async fn take(ctx: &Context, app: AppId, group: GroupId, request: FenceRequest) -> Answer {
     // Members are not told the names of channels that they may not know of.
     let of_member = matches!(
         &request,
@@ -28,8 +28,8 @@ pub(super) async fn take(core: &Core, app: AppId, group: GroupId, request: Fence
             | FenceRequest::ChangeAccess { by: Some(_), .. }
     );
     let touched = touched(&request);
-    let command = command(app.clone(), group.clone(), request, core.now_ms());
-    let replica = core.group_replica(&app, &group)?;
+    let command = command(app.clone(), group.clone(), request, ctx.cluster.now_ms());
+    let replica = ctx.cluster.group_replica(&app, &group)?;
     let (version, waits) = match replica.propose(Command::Management(command)).await? {
         StateReply::Fenced {
             version,
@@ -46,9 +46,9 @@ pub(super) async fn take(core: &Core, app: AppId, group: GroupId, request: Fence
     };
     let late = taken_by_all(&replica, waits).await?;
     if !touched.is_empty() {
-        core.listed.push(&app, touched);
+        ctx.listed.push(&app, touched);
     }
-    answer(core, &replica, &app, &group, version, of_member, &late)
+    answer(ctx, &replica, &app, &group, version, of_member, &late)
 }
 
 /// The users who may get into other channels after a change than before it.
@@ -205,7 +205,7 @@ fn left(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refusal>
 
 /// The answer, which names the channels of shards that are late.
 fn answer(
-    core: &Core,
+    ctx: &Context,
     replica: &Replica,
     app: &AppId,
     group: &GroupId,
@@ -220,7 +220,7 @@ fn answer(
             more: 0,
         });
     }
-    core.metrics().fences_pending.inc();
+    ctx.cluster.counters().fences_pending.inc();
     let channels = replica.read(|view| query::channels_on(view, app, group, late))?;
     let (pending, more) = named(&channels, of_member);
     Ok(Reply::Fenced {

@@ -14,12 +14,13 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, PlacementKey};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::Context;
 use crate::cluster::peers::PeerError;
-use crate::core::Core;
 use crate::dispatch;
 use crate::limits::{
     BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_RETRY_PAUSE, CALL_TIMEOUT,
 };
+use crate::refusal::refused;
 
 /// Whom a call is for.
 #[derive(Debug, Clone, Copy)]
@@ -57,52 +58,53 @@ impl Caller {
 }
 
 /// Carries a request out at the leader of `shard`, on this node or another.
-pub(crate) async fn call(core: &Core, shard: ShardId, request: &Request) -> Result<Reply, Refusal> {
-    call_as(core, Caller::Node, shard, request).await
+pub(crate) async fn call(ctx: &Context, shard: ShardId, request: &Request) -> Result<Reply, Refusal> {
+    call_as(ctx, Caller::Node, shard, request).await
 }
 
 /// Carries a request of an app's back end out, at the leader of the shard it is for.
-pub(crate) async fn ask(core: &Core, request: &Request) -> Answer {
-    let shard = shard_for(core, request)?;
-    call_as(core, Caller::BackEnd, shard, request).await
+pub(crate) async fn ask(ctx: &Context, request: &Request) -> Answer {
+    let shard = shard_for(ctx, request)?;
+    call_as(ctx, Caller::BackEnd, shard, request).await
 }
 
 /// The shard whose leader carries a request of a back end out.
-fn shard_for(core: &Core, request: &Request) -> Result<ShardId, Refusal> {
+fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
     match request {
         Request::Group { app, group, .. } | Request::Fence { app, group, .. } => {
-            core.shard_of(PlacementKey::Group(app, group))
+            ctx.cluster.shard_of(PlacementKey::Group(app, group))
         }
         Request::Channel { shard, .. } | Request::Shard { shard, .. } => Ok(*shard),
         Request::User(UserRequest::Number { app, user } | UserRequest::KnownNumber { app, user }) => {
-            core.shard_of(PlacementKey::Directory(app, user))
+            ctx.cluster.shard_of(PlacementKey::Directory(app, user))
         }
         // Without session shards nobody keeps it, and any node says so.
-        Request::User(UserRequest::Reads { app, user, .. }) => {
-            core.shard_of(PlacementKey::Session(app, user)).or(Ok(META_SHARD))
-        }
+        Request::User(UserRequest::Reads { app, user, .. }) => ctx
+            .cluster
+            .shard_of(PlacementKey::Session(app, user))
+            .or(Ok(META_SHARD)),
         Request::Meta(MetaRequest::Map | MetaRequest::App { .. } | MetaRequest::ApiKeys { .. }) => {
             Ok(META_SHARD)
         }
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";
-            Err(dispatch::refused(Code::Forbidden, text))
+            Err(refused(Code::Forbidden, text))
         }
     }
 }
 
-async fn call_as(core: &Core, caller: Caller, shard: ShardId, request: &Request) -> Answer {
+async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Request) -> Answer {
     let deadline = Instant::now() + caller.timeout(request);
-    let mut hint = core.known_leader(shard);
+    let mut hint = ctx.cluster.known_leader(shard);
     let mut turn = 0;
     let mut last = Refusal::NotLeader { leader: None };
     while Instant::now() < deadline {
-        let Some(node) = hint.take().or_else(|| core.voter(shard, turn)) else {
+        let Some(node) = hint.take().or_else(|| ctx.cluster.voter(shard, turn)) else {
             return Err(last);
         };
         turn += 1;
-        let attempt = timeout_at(deadline, attempt(core, caller, node, request));
-        match attempt.await.unwrap_or_else(|_| Err(late(core, node))) {
+        let attempt = timeout_at(deadline, attempt(ctx, caller, node, request));
+        match attempt.await.unwrap_or_else(|_| Err(late(ctx, node))) {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
                 // A node that knows the leader is followed at once, but not in circles.
@@ -124,21 +126,26 @@ async fn call_as(core: &Core, caller: Caller, shard: ShardId, request: &Request)
     Err(last)
 }
 
-async fn attempt(core: &Core, caller: Caller, node: NodeId, request: &Request) -> Answer {
-    if node == core.id() {
+async fn attempt(ctx: &Context, caller: Caller, node: NodeId, request: &Request) -> Answer {
+    if node == ctx.cluster.id() {
         return match caller {
             // Boxed: else the futures of back ends' requests are nested too deeply for the compiler.
-            Caller::Node => dispatch::between_cores(core, request.clone()).boxed().await,
+            Caller::Node => dispatch::between_cores(ctx, request.clone()).boxed().await,
             // Boxed: answering may call another shard.
             Caller::BackEnd => {
-                let answer = dispatch::answer(core, PeerId::Core(core.id()), request.clone());
+                let answer = dispatch::answer(ctx, PeerId::Core(ctx.cluster.id()), request.clone());
                 answer.boxed().await
             }
         };
     }
-    match core.peers().ask(node, request, caller.attempt_timeout()).await {
+    match ctx
+        .cluster
+        .peers
+        .ask(node, request, caller.attempt_timeout())
+        .await
+    {
         Ok(answer) => answer,
-        Err(error @ PeerError::Older(_)) => Err(dispatch::refused(Code::Unavailable, error.to_string())),
+        Err(error @ PeerError::Older(_)) => Err(refused(Code::Unavailable, error.to_string())),
         Err(error) => Err(match caller {
             Caller::Node => unreachable(node, &error.to_string()),
             // Where nodes are is no business of an app.
@@ -147,8 +154,8 @@ async fn attempt(core: &Core, caller: Caller, node: NodeId, request: &Request) -
     }
 }
 
-fn late(core: &Core, node: NodeId) -> Refusal {
-    if node != core.id() {
+fn late(ctx: &Context, node: NodeId) -> Refusal {
+    if node != ctx.cluster.id() {
         return unreachable(node, "no answer in time");
     }
     // The shard is here, and waits for the others that hold it.

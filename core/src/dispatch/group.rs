@@ -3,33 +3,33 @@
 use throng_protocol::cluster::{Answer, GroupRequest};
 use throng_protocol::ids::{AppId, GroupId, GroupRef};
 
+use super::Context;
 use super::{access, management, memberships, mentions};
-use crate::core::Core;
 
-pub(super) async fn carry_out(core: &Core, app: AppId, group: GroupId, request: GroupRequest) -> Answer {
+pub(super) async fn carry_out(ctx: &Context, app: AppId, group: GroupId, request: GroupRequest) -> Answer {
     match request {
         GroupRequest::CreateGroup { user, number } => {
-            management::create_group(core, app, group, user, number).await
+            management::create_group(ctx, app, group, user, number).await
         }
         GroupRequest::CreateChannel { channel, by, private } => {
-            management::create_channel(core, app, group, channel, by, private).await
+            management::create_channel(ctx, app, group, channel, by, private).await
         }
-        GroupRequest::Join { user, number } => management::join(core, app, group, user, number).await,
-        GroupRequest::Leave { number } => management::leave(core, app, group, number).await,
-        GroupRequest::Grant { user, number } => management::grant(core, &app, &group, &user, number).await,
-        GroupRequest::Channel { channel } => management::channel_by_name(core, &app, &group, &channel).await,
-        GroupRequest::Info => management::group_info(core, &app, &group).await,
-        GroupRequest::Members { after, limit } => management::members(core, &app, &group, after, limit).await,
+        GroupRequest::Join { user, number } => management::join(ctx, app, group, user, number).await,
+        GroupRequest::Leave { number } => management::leave(ctx, app, group, number).await,
+        GroupRequest::Grant { user, number } => management::grant(ctx, &app, &group, &user, number).await,
+        GroupRequest::Channel { channel } => management::channel_by_name(ctx, &app, &group, &channel).await,
+        GroupRequest::Info => management::group_info(ctx, &app, &group).await,
+        GroupRequest::Members { after, limit } => management::members(ctx, &app, &group, after, limit).await,
         GroupRequest::Channels { after, limit } => {
-            management::channels(core, &app, &group, after.as_ref(), limit).await
+            management::channels(ctx, &app, &group, after.as_ref(), limit).await
         }
-        GroupRequest::JoinAll { members } => management::join_all(core, app, group, members).await,
-        GroupRequest::Roles => management::roles(core, &app, &group).await,
-        GroupRequest::Extent { user } => mentions::extent(core, &app, &group, user.as_ref()).await,
-        GroupRequest::ReadAccess { question } => access::read(core, &app, &group, question).await,
+        GroupRequest::JoinAll { members } => management::join_all(ctx, app, group, members).await,
+        GroupRequest::Roles => management::roles(ctx, &app, &group).await,
+        GroupRequest::Extent { user } => mentions::extent(ctx, &app, &group, user.as_ref()).await,
+        GroupRequest::ReadAccess { question } => access::read(ctx, &app, &group, question).await,
         GroupRequest::Accessible { number, channels } => {
             access::accessible(
-                core,
+                ctx,
                 GroupRef {
                     app: &app,
                     group: &group,
@@ -41,7 +41,7 @@ pub(super) async fn carry_out(core: &Core, app: AppId, group: GroupId, request: 
         }
         GroupRequest::MemberChannels { number, after } => {
             access::member_channels(
-                core,
+                ctx,
                 GroupRef {
                     app: &app,
                     group: &group,
@@ -56,8 +56,8 @@ pub(super) async fn carry_out(core: &Core, app: AppId, group: GroupId, request: 
                 app: &app,
                 group: &group,
             };
-            memberships::of_group(core, of, number, after).await
+            memberships::of_group(ctx, of, number, after).await
         }
-        GroupRequest::MembersAmong { users } => management::members_among(core, &app, &group, users).await,
+        GroupRequest::MembersAmong { users } => management::members_among(ctx, &app, &group, users).await,
     }
 }

@@ -10,14 +10,14 @@ use throng_protocol::placement::PlacementKey;
 use throng_state::command::{Command, SessionCommand};
 use throng_state::{Reply as StateReply, query};
 
+use super::Context;
 use super::authorization::claims;
-use super::{refused, unexpected};
-use crate::core::Core;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Hides messages of a channel from the holder of a grant.
 pub(super) async fn hide(
-    core: &Core,
+    ctx: &Context,
     grant: &Grant,
     channel: ChannelNumber,
     epoch: Epoch,
@@ -27,7 +27,7 @@ pub(super) async fn hide(
         let text = format!("{} messages are over the limit of {HIDDEN_SEQS_MAX}", seqs.len());
         return Err(refused(Code::InvalidField, text));
     }
-    let (replica, claims) = session_of(core, grant)?;
+    let (replica, claims) = session_of(ctx, grant)?;
     let GrantClaims {
         app, user, number, ..
     } = claims;
@@ -40,7 +40,7 @@ pub(super) async fn hide(
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {
-            core.presence().listed(replica.shard(), &[number]);
+            ctx.presence.listed(replica.shard(), &[number]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -49,13 +49,13 @@ pub(super) async fn hide(
 
 /// What the holder of a grant has hidden of a channel after a place.
 pub(super) async fn read(
-    core: &Core,
+    ctx: &Context,
     grant: &Grant,
     channel: ChannelNumber,
     epoch: Epoch,
     after: Seq,
 ) -> Answer {
-    let (replica, GrantClaims { app, user, .. }) = session_of(core, grant)?;
+    let (replica, GrantClaims { app, user, .. }) = session_of(ctx, grant)?;
     replica.linearize().await?;
     let (seqs, more) =
         replica.read(|view| query::hidden(view, &app, &user, channel, epoch, after, HIDDEN_SEQS_MAX))?;
@@ -64,8 +64,10 @@ pub(super) async fn read(
 
 /// The session shard of a grant's holder, and what the grant says. The group's fences are not known there: whoever asks has
 /// been let into the channel by its own shard.
-pub(super) fn session_of(core: &Core, grant: &Grant) -> Result<(Arc<Replica>, GrantClaims), Refusal> {
-    let claims = claims(core, grant, core.now_ms())?;
-    let shard = core.shard_of(PlacementKey::Session(&claims.app, &claims.user))?;
-    Ok((core.replica(shard)?, claims))
+pub(super) fn session_of(ctx: &Context, grant: &Grant) -> Result<(Arc<Replica>, GrantClaims), Refusal> {
+    let claims = claims(ctx, grant, ctx.cluster.now_ms())?;
+    let shard = ctx
+        .cluster
+        .shard_of(PlacementKey::Session(&claims.app, &claims.user))?;
+    Ok((ctx.cluster.replica(shard)?, claims))
 }

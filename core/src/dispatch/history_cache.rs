@@ -17,11 +17,11 @@ use throng_protocol::placement::Plane;
 use throng_state::query::{self, PageWanted};
 use throng_state::{ApplyError, View, ViewError};
 
+use super::Context;
 use super::authorization::{claims, unentitled};
 use super::channel::{ShardChannel, of_another_epoch};
 use super::message::{self, channel_unknown};
-use super::refused;
-use crate::core::Core;
+use crate::refusal::refused;
 
 /// Longer records are read anew: those are messages, of which hardly any is looked at twice.
 const REMEMBERED_BYTES_MAX: usize = 4 * 1024;
@@ -66,7 +66,7 @@ impl View for ReadOnce<'_> {
 }
 
 /// Answers all questions by the state of one moment that lies after they came.
-pub(super) async fn places(core: &Core, shard: ShardId, questions: Vec<PageQuestion>) -> Answer {
+pub(super) async fn places(ctx: &Context, shard: ShardId, questions: Vec<PageQuestion>) -> Answer {
     let readers: usize = questions
         .iter()
         .map(|question| question.readers.len().max(1))
@@ -81,13 +81,13 @@ pub(super) async fn places(core: &Core, shard: ShardId, questions: Vec<PageQuest
         );
         return Err(refused(Code::InvalidField, text));
     }
-    let replica = core.replica_of(shard, Plane::Message)?;
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     if !planted!("stale_read") {
         replica.linearize().await?;
     }
-    let now_ms = core.now_ms();
+    let now_ms = ctx.cluster.now_ms();
     // Before the view is open, since the shard applies nothing meanwhile.
-    let verify = |grant: &Option<Grant>| grant.as_ref().map(|grant| claims(core, grant, now_ms));
+    let verify = |grant: &Option<Grant>| grant.as_ref().map(|grant| claims(ctx, grant, now_ms));
     let readers_of = |question: &PageQuestion| question.readers.iter().map(verify).collect();
     let verified: Vec<Vec<Reader>> = questions.iter().map(readers_of).collect();
     let answers = replica.read(|view| {
@@ -97,7 +97,7 @@ pub(super) async fn places(core: &Core, shard: ShardId, questions: Vec<PageQuest
             .map(|(question, readers)| answer(&view, question, readers))
             .collect::<Result<_, _>>()
     })?;
-    core.metrics().pages_confirmed.inc_by(readers as u64);
+    ctx.cluster.counters().pages_confirmed.inc_by(readers as u64);
     Ok(Reply::Pages(answers))
 }
 
@@ -130,11 +130,11 @@ fn answer(
 }
 
 /// Entries for an edge that keeps them.
-pub(super) async fn stretch(core: &Core, of: ShardChannel, epoch: Epoch, range: (Seq, Seq)) -> Answer {
-    let found = message::read(core, of, None, |view, _| {
+pub(super) async fn stretch(ctx: &Context, of: ShardChannel, epoch: Epoch, range: (Seq, Seq)) -> Answer {
+    let found = message::read(ctx, of, None, |view, _| {
         query::stretch(view, of.channel, epoch, range, STRETCH_BYTES_MAX)
     });
     let stretch = found.await?.ok_or_else(|| of_another_epoch(of.channel))?;
-    core.metrics().read_page(&stretch.page);
+    ctx.cluster.counters().read_page(&stretch.page);
     Ok(Reply::Stretch(stretch))
 }

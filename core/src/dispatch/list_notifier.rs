@@ -10,7 +10,7 @@ use throng_protocol::cluster::ShardRequest;
 use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
 use tokio::sync::Notify;
 
-use crate::core::Core;
+use super::Context;
 use crate::dispatch::forward;
 use crate::limits::LISTED_WAITING_MAX;
 
@@ -48,22 +48,22 @@ impl Listed {
 }
 
 /// Tells them, for ever.
-pub(crate) async fn run(core: Arc<Core>) {
+pub(crate) async fn run(ctx: Arc<Context>) {
     loop {
-        core.listed.came.notified().await;
-        let Ok(cluster) = core.cluster() else { continue };
+        ctx.listed.came.notified().await;
+        let Ok(state) = ctx.cluster.state() else { continue };
         let mut shards: BTreeMap<ShardId, Vec<UserNumber>> = BTreeMap::new();
-        for (app, users) in core.listed.take() {
+        for (app, users) in ctx.listed.take() {
             let named = users.iter().map(|(user, number)| (user, *number));
-            for (shard, numbers) in cluster.map.session_shards(&app, named) {
+            for (shard, numbers) in state.map.session_shards(&app, named) {
                 shards.entry(shard).or_default().extend(numbers);
             }
         }
         let told = shards.into_iter().map(|(shard, users)| {
-            let core = &core;
+            let ctx = &ctx;
             async move {
                 let request = ShardRequest::Listed { users }.to(shard);
-                if let Err(refusal) = forward::call(core, shard, &request).await {
+                if let Err(refusal) = forward::call(ctx, shard, &request).await {
                     tracing::debug!(%shard, ?refusal, "devices are not told of other channels in their lists");
                 }
             }

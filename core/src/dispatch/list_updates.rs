@@ -9,7 +9,7 @@ use throng_protocol::placement::Plane;
 use throng_state::{ApplyError, View, query};
 use tokio::task::yield_now;
 
-use crate::core::Core;
+use super::Context;
 use crate::shard::change_log::Place;
 
 /// Channels that are looked up before others have a turn: a millisecond or so.
@@ -19,8 +19,8 @@ const CHANNELS_AT_ONCE: usize = 500;
 const CHANNELS_READ_AT_ONCE: usize = 50;
 
 /// Which groups have changed on a shard after a log index.
-pub(super) async fn since(core: &Core, shard: ShardId, index: u64) -> Answer {
-    let replica = core.replica_of(shard, Plane::Message)?;
+pub(super) async fn since(ctx: &Context, shard: ShardId, index: u64) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.leased().await?;
     let (index, changes) = replica.news().since(index);
     let Some(changes) = changes else {
@@ -69,8 +69,8 @@ impl Gathered {
 }
 
 /// What has come to channels of groups on a shard after a log index.
-pub(super) async fn of_groups(core: &Core, shard: ShardId, since: u64, groups: Vec<u64>) -> Answer {
-    let replica = core.replica_of(shard, Plane::Message)?;
+pub(super) async fn of_groups(ctx: &Context, shard: ShardId, since: u64, groups: Vec<u64>) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.leased().await?;
     let (index, changes) = replica.news().since(since);
     let Some(changes) = changes else {
@@ -157,9 +157,9 @@ fn gather(
 }
 
 /// Tells the devices of users that something in their lists has changed.
-pub(super) async fn tell(core: &Core, shard: ShardId, users: Vec<UserNumber>) -> Answer {
-    let replica = core.replica_of(shard, Plane::Session)?;
+pub(super) async fn tell(ctx: &Context, shard: ShardId, users: Vec<UserNumber>) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
     replica.leased().await?;
-    core.presence().listed(shard, &users);
+    ctx.presence.listed(shard, &users);
     Ok(Reply::Done)
 }

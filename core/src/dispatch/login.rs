@@ -10,14 +10,14 @@ use throng_protocol::limits::INTENTS_MAX;
 use throng_protocol::placement::PlacementKey;
 use tokio::time::timeout;
 
+use super::Context;
 use super::user_numbers;
-use crate::core::Core;
 use crate::dispatch::forward;
 use crate::limits::ARRIVAL_WAIT;
 
 /// Says who a user is, and what the shards say of the places that the user is about to open.
 pub(super) async fn tell(
-    core: &Core,
+    ctx: &Context,
     app: AppId,
     user: UserId,
     registers: bool,
@@ -25,8 +25,8 @@ pub(super) async fn tell(
 ) -> Answer {
     opens.truncate(INTENTS_MAX);
     let number = match registers {
-        true => Some(user_numbers::user(core, app.clone(), user.clone()).await?),
-        false => user_numbers::known(core, &app, &user).await?,
+        true => Some(user_numbers::user(ctx, app.clone(), user.clone()).await?),
+        false => user_numbers::known(ctx, &app, &user).await?,
     };
     let mut arrival = Arrival {
         number,
@@ -39,7 +39,7 @@ pub(super) async fn tell(
     let requests = questions(&app, &user, number, &opens);
     let asked = requests
         .iter()
-        .map(|(group, request)| ask(core, &app, group, request));
+        .map(|(group, request)| ask(ctx, &app, group, request));
     for reply in join_all(asked).await.into_iter().flatten() {
         match reply {
             Reply::Grant(grant) => arrival.grants.push(grant),
@@ -83,11 +83,11 @@ fn questions<'a>(
 
 /// Asks the management shard of a group; `None` if the answer takes too long for the distance to its leader. The edge asks
 /// again if it matters.
-async fn ask(core: &Core, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
-    let shard = core.shard_of(PlacementKey::Group(app, group)).ok()?;
-    let asked = forward::call(core, shard, request);
-    let patience = match core.known_leader(shard) {
-        Some(leader) => core.peers().within_reach(leader, ARRIVAL_WAIT),
+async fn ask(ctx: &Context, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
+    let shard = ctx.cluster.shard_of(PlacementKey::Group(app, group)).ok()?;
+    let asked = forward::call(ctx, shard, request);
+    let patience = match ctx.cluster.known_leader(shard) {
+        Some(leader) => ctx.cluster.peers.within_reach(leader, ARRIVAL_WAIT),
         None => ARRIVAL_WAIT,
     };
     timeout(patience, asked).await.ok()?.ok()

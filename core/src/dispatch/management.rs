@@ -12,21 +12,21 @@ use throng_state::command::{Command, ManagementCommand};
 use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
 
-use super::{refused, unexpected};
-use crate::core::Core;
+use super::Context;
 use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Groups of an app on one shard, a page of them.
 pub(super) async fn groups(
-    core: &Core,
+    ctx: &Context,
     shard: ShardId,
     app: &AppId,
     after: Option<&GroupId>,
     limit: u32,
 ) -> Answer {
-    let replica = core.replica_of(shard, Plane::Management)?;
+    let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
     let limit = limit.clamp(1, GROUPS_PAGE_MAX) as usize;
     let found = replica.read(|view| query::groups(view, app, after, limit))?;
@@ -35,13 +35,13 @@ pub(super) async fn groups(
 
 /// Creates a group.
 pub(super) async fn create_group(
-    core: &Core,
+    ctx: &Context,
     app: AppId,
     group: GroupId,
     user: UserId,
     number: UserNumber,
 ) -> Answer {
-    let replica = core.group_replica(&app, &group)?;
+    let replica = ctx.cluster.group_replica(&app, &group)?;
     let command = ManagementCommand::CreateGroup {
         app: app.clone(),
         group,
@@ -50,7 +50,7 @@ pub(super) async fn create_group(
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Group { .. } => {
-            core.listed.push(&app, [(user, number)]);
+            ctx.listed.push(&app, [(user, number)]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -59,24 +59,24 @@ pub(super) async fn create_group(
 
 /// Makes a user a member.
 pub(super) async fn join(
-    core: &Core,
+    ctx: &Context,
     app: AppId,
     group: GroupId,
     user: UserId,
     number: UserNumber,
 ) -> Answer {
-    let replica = core.group_replica(&app, &group)?;
+    let replica = ctx.cluster.group_replica(&app, &group)?;
     let command = ManagementCommand::Join {
         app: app.clone(),
         group: group.clone(),
         user: user.clone(),
         number,
-        proposed_ms: core.now_ms(),
+        proposed_ms: ctx.cluster.now_ms(),
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Membership { .. } => {
             // Also if this is a repetition: the node that was asked first may have told nobody.
-            core.listed.push(&app, [(user, number)]);
+            ctx.listed.push(&app, [(user, number)]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -85,21 +85,21 @@ pub(super) async fn join(
 
 /// Makes many users members.
 pub(super) async fn join_all(
-    core: &Core,
+    ctx: &Context,
     app: AppId,
     group: GroupId,
     members: Vec<(UserId, UserNumber)>,
 ) -> Answer {
-    let replica = core.group_replica(&app, &group)?;
+    let replica = ctx.cluster.group_replica(&app, &group)?;
     let command = ManagementCommand::JoinAll {
         app: app.clone(),
         group: group.clone(),
         members: members.clone(),
-        proposed_ms: core.now_ms(),
+        proposed_ms: ctx.cluster.now_ms(),
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Joined { joined } => {
-            core.listed.push(&app, members);
+            ctx.listed.push(&app, members);
             Ok(Reply::Joined { joined })
         }
         other => Err(unexpected(&other)),
@@ -107,12 +107,12 @@ pub(super) async fn join_all(
 }
 
 /// What a group is.
-pub(super) async fn group_info(core: &Core, app: &AppId, group: &GroupId) -> Answer {
-    let replica = core.group_replica(app, group)?;
+pub(super) async fn group_info(ctx: &Context, app: &AppId, group: &GroupId) -> Answer {
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let info = replica.read(|view| query::group_info(view, app, group))?;
     let holding = |info: GroupInfo| GroupInfo {
-        limits: info.limits.or(&core.limits()),
+        limits: info.limits.or(&ctx.group_limits()),
         ..info
     };
     info.map(holding)
@@ -122,13 +122,13 @@ pub(super) async fn group_info(core: &Core, app: &AppId, group: &GroupId) -> Ans
 
 /// Which of some users are members of a group.
 pub(super) async fn members_among(
-    core: &Core,
+    ctx: &Context,
     app: &AppId,
     group: &GroupId,
     mut users: Vec<UserNumber>,
 ) -> Answer {
     users.truncate(TARGETS_MAX);
-    let replica = core.group_replica(app, group)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
     // For signals alone, of which many come and none is written down.
     replica.leased().await?;
     let found = replica.read(|view| query::members_among(view, app, group, &users))?;
@@ -138,13 +138,13 @@ pub(super) async fn members_among(
 
 /// Members of a group, a page of them.
 pub(super) async fn members(
-    core: &Core,
+    ctx: &Context,
     app: &AppId,
     group: &GroupId,
     after: UserNumber,
     limit: u32,
 ) -> Answer {
-    let replica = core.group_replica(app, group)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let limit = limit.clamp(1, MEMBERS_PAGE_MAX) as usize;
     let found = replica.read(|view| {
@@ -158,13 +158,13 @@ pub(super) async fn members(
 
 /// Channels of a group, a page of them.
 pub(super) async fn channels(
-    core: &Core,
+    ctx: &Context,
     app: &AppId,
     group: &GroupId,
     after: Option<&ChannelId>,
     limit: u32,
 ) -> Answer {
-    let replica = core.group_replica(app, group)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let limit = limit.clamp(1, CHANNELS_PAGE_MAX) as usize;
     let found = replica.read(|view| {
@@ -177,8 +177,8 @@ pub(super) async fn channels(
 }
 
 /// The roles of a group.
-pub(super) async fn roles(core: &Core, app: &AppId, group: &GroupId) -> Answer {
-    let replica = core.group_replica(app, group)?;
+pub(super) async fn roles(ctx: &Context, app: &AppId, group: &GroupId) -> Answer {
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let found = replica.read(|view| {
         Ok(match query::group_info(view, app, group)? {
@@ -194,19 +194,19 @@ pub(super) fn group_unknown(group: &GroupId) -> Refusal {
 }
 
 /// Ends a membership.
-pub(super) async fn leave(core: &Core, app: AppId, group: GroupId, number: UserNumber) -> Answer {
-    let replica = core.group_replica(&app, &group)?;
+pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: UserNumber) -> Answer {
+    let replica = ctx.cluster.group_replica(&app, &group)?;
     let standing = replica.read(|view| query::standing(view, &app, &group, number))?;
     let command = ManagementCommand::Leave {
         app: app.clone(),
         group: group.clone(),
         number,
-        proposed_ms: core.now_ms(),
+        proposed_ms: ctx.cluster.now_ms(),
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Membership { .. } => {
             if let Standing::Member { name, .. } = standing {
-                core.listed.push(&app, [(name, number)]);
+                ctx.listed.push(&app, [(name, number)]);
             }
             Ok(Reply::Done)
         }
@@ -216,15 +216,17 @@ pub(super) async fn leave(core: &Core, app: AppId, group: GroupId, number: UserN
 
 /// Creates a channel; answers when its log is open, so that the asker can send at once.
 pub(super) async fn create_channel(
-    core: &Core,
+    ctx: &Context,
     app: AppId,
     group: GroupId,
     channel: ChannelId,
     by: Option<UserNumber>,
     private: bool,
 ) -> Answer {
-    let replica = core.group_replica(&app, &group)?;
-    let target = core.shard_of(PlacementKey::Channel(&app, &group, &channel))?;
+    let replica = ctx.cluster.group_replica(&app, &group)?;
+    let target = ctx
+        .cluster
+        .shard_of(PlacementKey::Channel(&app, &group, &channel))?;
     let command = ManagementCommand::CreateChannel {
         app,
         group,
@@ -233,7 +235,7 @@ pub(super) async fn create_channel(
         issuer: replica.shard(),
         target,
         private,
-        configured: core.limits(),
+        configured: ctx.group_limits(),
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Channel { info, .. } => opened(&replica, info).await,
@@ -243,12 +245,12 @@ pub(super) async fn create_channel(
 
 /// A channel by name; like creation, answers when its log is open.
 pub(super) async fn channel_by_name(
-    core: &Core,
+    ctx: &Context,
     app: &AppId,
     group: &GroupId,
     channel: &ChannelId,
 ) -> Answer {
-    let replica = core.group_replica(app, group)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let found = replica.read(|view| query::channel_by_name(view, app, group, channel))?;
     match found {
@@ -319,22 +321,22 @@ fn opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
 
 /// A grant for a member.
 pub(super) async fn grant(
-    core: &Core,
+    ctx: &Context,
     app: &AppId,
     group: &GroupId,
     user: &UserId,
     number: UserNumber,
 ) -> Answer {
-    let replica = core.group_replica(app, group)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let standing = replica.read(|view| query::standing(view, app, group, number))?;
     let of = GroupRef { app, group };
-    Ok(Reply::Grant(granted(core, &replica, of, user, number, standing)?))
+    Ok(Reply::Grant(granted(ctx, &replica, of, user, number, standing)?))
 }
 
 /// The grant of a user who stands so to a group.
 pub(super) fn granted(
-    core: &Core,
+    ctx: &Context,
     replica: &Replica,
     GroupRef { app, group }: GroupRef<'_>,
     user: &UserId,
@@ -362,14 +364,14 @@ pub(super) fn granted(
             number,
             version,
             since,
-            issued_ms: core.now_ms(),
+            issued_ms: ctx.cluster.now_ms(),
             muted_until,
             fenced,
             permissions,
             roles,
             user_groups,
             // A configuration that names the protocol's own limits adds nothing to every message.
-            limits: Some(limits.or(&core.limits()))
+            limits: Some(limits.or(&ctx.group_limits()))
                 .filter(|limits| limits.whole() != GroupLimits::default().whole()),
         },
         // The number is another user's: the asker's idea of it is wrong.
@@ -380,7 +382,7 @@ pub(super) fn granted(
             ));
         }
     };
-    let state = core.cluster()?;
+    let state = ctx.cluster.state()?;
     let key = state
         .sealing_key()
         .ok_or_else(|| refused(Code::Unavailable, "this node knows no cluster key yet"))?;

@@ -10,9 +10,9 @@ use throng_protocol::placement::Plane;
 use throng_state::query::{self, Standing};
 use tokio::task::yield_now;
 
+use super::Context;
 use super::management::{granted, group_unknown};
-use super::refused;
-use crate::core::Core;
+use crate::refusal::refused;
 use crate::shard::replica::Replica;
 
 /// What is asked of the groups of a user.
@@ -26,8 +26,8 @@ pub(super) struct MembershipsWanted {
 }
 
 /// Groups of an app on one shard that a user is in, a page of them.
-pub(super) async fn of_shard(core: &Core, shard: ShardId, wanted: MembershipsWanted) -> Answer {
-    let replica = core.replica_of(shard, Plane::Management)?;
+pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsWanted) -> Answer {
+    let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.linearize().await?;
     let MembershipsWanted {
         app, number, after, ..
@@ -45,7 +45,7 @@ pub(super) async fn of_shard(core: &Core, shard: ShardId, wanted: MembershipsWan
             break;
         }
         let open = match wanted.open {
-            true => whole(core, &replica, GroupRef { app, group: &group }, *number).await?,
+            true => whole(ctx, &replica, GroupRef { app, group: &group }, *number).await?,
             false => None,
         };
         channels += open.as_ref().map_or(0, |open| open.channels.len());
@@ -60,12 +60,12 @@ pub(super) async fn of_shard(core: &Core, shard: ShardId, wanted: MembershipsWan
 
 /// What a member may read of a group; `None` for who is none any more.
 async fn whole(
-    core: &Core,
+    ctx: &Context,
     replica: &Replica,
     of: GroupRef<'_>,
     number: UserNumber,
 ) -> Result<Option<OpenGroup>, Refusal> {
-    let Some(mut open) = begin(core, replica, of, number)? else {
+    let Some(mut open) = begin(ctx, replica, of, number)? else {
         return Ok(None);
     };
     let mut after = None;
@@ -85,7 +85,7 @@ async fn whole(
 
 /// The right of a member in a group, without channels yet.
 fn begin(
-    core: &Core,
+    ctx: &Context,
     replica: &Replica,
     of: GroupRef<'_>,
     number: UserNumber,
@@ -96,20 +96,20 @@ fn begin(
     };
     let name = name.clone();
     Ok(Some(OpenGroup {
-        grant: granted(core, replica, of, &name, number, standing)?,
+        grant: granted(ctx, replica, of, &name, number, standing)?,
         channels: Vec::new(),
     }))
 }
 
 /// When a member of a group became one, and a page of the channels that let the member in.
 pub(super) async fn of_group(
-    core: &Core,
+    ctx: &Context,
     of: GroupRef<'_>,
     number: UserNumber,
     mut after: Option<ChannelId>,
 ) -> Answer {
     let GroupRef { app, group } = of;
-    let replica = core.group_replica(app, group)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     if replica
         .read(|view| query::group_info(view, app, group))?
@@ -118,7 +118,7 @@ pub(super) async fn of_group(
         return Err(group_unknown(group));
     }
     let since_ms = replica.read(|view| query::member_since(view, app, group, number))?;
-    let (Some(since_ms), Some(mut open)) = (since_ms, begin(core, &replica, of, number)?) else {
+    let (Some(since_ms), Some(mut open)) = (since_ms, begin(ctx, &replica, of, number)?) else {
         let text = format!("only members of {group} are told its channels");
         return Err(refused(Code::NotMember, text));
     };

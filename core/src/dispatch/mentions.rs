@@ -6,21 +6,21 @@ use throng_protocol::ids::{AppId, GroupId, ShardId, UserId};
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::query::{self, Extent, MentionsWanted};
 
+use super::Context;
 use super::authorization::{claims, outdated};
 use super::management::group_unknown;
-use super::refused;
-use crate::core::Core;
+use crate::refusal::refused;
 
 /// How far a group has come, and the shards that may know of mentions in it.
-pub(super) async fn extent(core: &Core, app: &AppId, group: &GroupId, user: Option<&UserId>) -> Answer {
-    let replica = core.group_replica(app, group)?;
+pub(super) async fn extent(ctx: &Context, app: &AppId, group: &GroupId, user: Option<&UserId>) -> Answer {
+    let replica = ctx.cluster.group_replica(app, group)?;
     replica.linearize().await?;
     let found = replica.read(|view| query::extent(view, app, group))?;
     let Some(Extent { version, mut shards }) = found else {
         return Err(group_unknown(group));
     };
     if let Some(user) = user {
-        let state = core.cluster()?;
+        let state = ctx.cluster.state()?;
         let session = state.map.shard_of(PlacementKey::Session(app, user));
         // A cluster from before there were session shards keeps mentions on the others.
         shards.extend(session.map(|shard| shard.id));
@@ -29,10 +29,15 @@ pub(super) async fn extent(core: &Core, app: &AppId, group: &GroupId, user: Opti
 }
 
 /// What a shard knows of the mentions of a grant's holder, confirmed by a quorum.
-pub(super) async fn of_shard(core: &Core, shard: ShardId, wanted: &MentionsWanted, grant: &Grant) -> Answer {
-    let replica = core.replica(shard)?;
+pub(super) async fn of_shard(
+    ctx: &Context,
+    shard: ShardId,
+    wanted: &MentionsWanted,
+    grant: &Grant,
+) -> Answer {
+    let replica = ctx.cluster.replica(shard)?;
     replica.linearize().await?;
-    let claims = claims(core, grant, core.now_ms())?;
+    let claims = claims(ctx, grant, ctx.cluster.now_ms())?;
     let found: Result<_, Refusal> = match replica.plane() {
         Plane::Message => replica.read(|view| {
             Ok(match outdated(view, &claims)? {

@@ -13,16 +13,16 @@ use throng_state::command::{AppendMessage, Command, MessageCommand, SessionComma
 use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
+use super::Context;
 use super::authorization::{claims, unentitled, writer};
 use super::channel::ShardChannel;
-use super::{refused, unexpected};
-use crate::core::Core;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::{Encoded, Replica};
 
 /// Appends a message. The seal and the age of the grant are judged here, everything else when the
 /// command is applied.
-pub(super) fn append(core: &Core, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
-    let appending = begin(core, shard, append);
+pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
+    let appending = begin(ctx, shard, append);
     async move {
         let Appending {
             replica,
@@ -45,8 +45,8 @@ pub(super) fn append(core: &Core, shard: ShardId, append: Append) -> impl Future
                 repeat,
             } => {
                 if !repeat {
-                    core.metrics().appended.inc();
-                    core.metrics().appended_bytes.inc_by(bytes as u64);
+                    ctx.cluster.counters().appended.inc();
+                    ctx.cluster.counters().appended_bytes.inc_by(bytes as u64);
                 }
                 Ok(Reply::Appended {
                     epoch,
@@ -72,8 +72,8 @@ struct Appending {
     quoted: Option<Seq>,
 }
 
-fn begin(core: &Core, shard: ShardId, append: Append) -> Result<Appending, Refusal> {
-    let replica = core.replica_of(shard, Plane::Message)?;
+fn begin(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, Refusal> {
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;
     let bytes = append.body.len();
     if bytes > BODY_BYTES_MAX {
@@ -82,8 +82,8 @@ fn begin(core: &Core, shard: ShardId, append: Append) -> Result<Appending, Refus
             format!("the body has {bytes} bytes, {BODY_BYTES_MAX} are allowed"),
         ));
     }
-    let now = core.now_ms();
-    let claims = writer(core, append.by, now)?;
+    let now = ctx.cluster.now_ms();
+    let claims = writer(ctx, append.by, now)?;
     if planted!("fence_not_judged_in_apply")
         && let Some(refusal) = replica.read(|view| unentitled(view, append.channel, &claims))?
     {
@@ -104,7 +104,7 @@ fn begin(core: &Core, shard: ShardId, append: Append) -> Result<Appending, Refus
         proposed_ms: now,
         body: append.body,
         qualities: append.qualities.map(|mut qualities| {
-            qualities.found.inboxes = inboxes(core, &app, &qualities.said.mentions);
+            qualities.found.inboxes = inboxes(ctx, &app, &qualities.said.mentions);
             qualities
         }),
         expansion: append.expansion,
@@ -146,8 +146,8 @@ pub(super) fn discreet(
 }
 
 /// The session shards of the users that a message mentions; none if the cluster has none.
-pub(super) fn inboxes(core: &Core, app: &AppId, mentions: &Mentions) -> Vec<ShardId> {
-    let shard = |user| core.shard_of(PlacementKey::Session(app, user));
+pub(super) fn inboxes(ctx: &Context, app: &AppId, mentions: &Mentions) -> Vec<ShardId> {
+    let shard = |user| ctx.cluster.shard_of(PlacementKey::Session(app, user));
     let shards: Result<Vec<ShardId>, Refusal> = mentions.users.iter().map(shard).collect();
     shards.unwrap_or_default()
 }
@@ -155,17 +155,17 @@ pub(super) fn inboxes(core: &Core, app: &AppId, mentions: &Mentions) -> Vec<Shar
 /// Reads a channel, confirmed by a quorum, for whoever has a grant, which is judged against the same state that is
 /// read; or for the app. `what` is told who reads: what is for others does not leave the shard.
 pub(super) async fn read<T>(
-    core: &Core,
+    ctx: &Context,
     ShardChannel { shard, channel }: ShardChannel,
     grant: Option<&Grant>,
     what: impl Fn(&dyn View, Option<UserNumber>) -> Result<T, ApplyError>,
 ) -> Result<T, Refusal> {
-    let replica = core.replica_of(shard, Plane::Message)?;
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     if !planted!("stale_read") {
         replica.linearize().await?;
     }
     let claims = match grant {
-        Some(grant) => Some(claims(core, grant, core.now_ms())?),
+        Some(grant) => Some(claims(ctx, grant, ctx.cluster.now_ms())?),
         None => None,
     };
     replica.read(|view| {
@@ -192,18 +192,18 @@ pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
 
 /// Takes an outbox record of another shard.
 pub(super) async fn deliver(
-    core: &Core,
+    ctx: &Context,
     shard: ShardId,
     source: ShardId,
     number: u64,
     delivery: &Bytes,
 ) -> Answer {
-    let replica = core.replica(shard)?;
+    let replica = ctx.cluster.replica(shard)?;
     let mut delivery = Delivery::decode(delivery)
         .map_err(|error| refused(Code::Internal, format!("the delivery cannot be read: {error}")))?;
     if let Delivery::Quoted { at_ms, .. } = &mut delivery {
         // It becomes the time of logs here: a leader whose clock leaps ahead is to spoil its own at most.
-        *at_ms = core.now_ms().min(*at_ms);
+        *at_ms = ctx.cluster.now_ms().min(*at_ms);
     }
     let command = match replica.plane() {
         Plane::Message => Command::Message(MessageCommand::Deliver {

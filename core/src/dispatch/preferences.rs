@@ -5,14 +5,14 @@ use throng_protocol::ids::{ChannelNumber, UserRef};
 use throng_state::command::{Command, SessionCommand};
 use throng_state::{Reply as StateReply, query};
 
+use super::Context;
 use super::hidden::session_of;
-use super::unexpected;
 use super::unread::is_risen;
-use crate::core::Core;
+use crate::refusal::unexpected;
 
 /// Changes what the holder of a grant keeps of a channel.
-pub(super) async fn keep(core: &Core, grant: &Grant, channel: ChannelNumber, change: KeepChange) -> Answer {
-    let (replica, claims) = session_of(core, grant)?;
+pub(super) async fn keep(ctx: &Context, grant: &Grant, channel: ChannelNumber, change: KeepChange) -> Answer {
+    let (replica, claims) = session_of(ctx, grant)?;
     is_risen(&replica)?;
     let GrantClaims {
         app, user, number, ..
@@ -25,7 +25,7 @@ pub(super) async fn keep(core: &Core, grant: &Grant, channel: ChannelNumber, cha
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {
-            core.presence().listed(replica.shard(), &[number]);
+            ctx.presence.listed(replica.shard(), &[number]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -33,8 +33,8 @@ pub(super) async fn keep(core: &Core, grant: &Grant, channel: ChannelNumber, cha
 }
 
 /// What the holder of a grant has begun to write in a channel.
-pub(super) async fn draft(core: &Core, grant: &Grant, channel: ChannelNumber) -> Answer {
-    let (replica, GrantClaims { app, user, .. }) = session_of(core, grant)?;
+pub(super) async fn draft(ctx: &Context, grant: &Grant, channel: ChannelNumber) -> Answer {
+    let (replica, GrantClaims { app, user, .. }) = session_of(ctx, grant)?;
     replica.linearize().await?;
     let of = UserRef {
         app: &app,

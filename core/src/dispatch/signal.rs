@@ -6,21 +6,21 @@ use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::placement::Plane;
 use throng_state::{Reply as StateReply, query};
 
+use super::Context;
 use super::authorization::writer;
-use super::{refused, unexpected};
-use crate::core::Core;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Passes a signal on: to the lanes that follow its channel or channels of its group, or to those whose users it names.
-pub(super) async fn pass(core: &Core, shard: ShardId, signal: Signal) -> Answer {
+pub(super) async fn pass(ctx: &Context, shard: ShardId, signal: Signal) -> Answer {
     signal
         .content
         .check()
         .map_err(|(code, text)| refused(code, text))?;
-    let replica = core.replica(shard)?;
+    let replica = ctx.cluster.replica(shard)?;
     match replica.plane() {
-        Plane::Message => to_followers(core, &replica, signal).await,
-        Plane::Session => to_users(core, &replica, signal).await,
+        Plane::Message => to_followers(ctx, &replica, signal).await,
+        Plane::Session => to_users(ctx, &replica, signal).await,
         plane => {
             let text = format!("shard {shard} is of plane {plane:?}, which passes no signals on");
             Err(refused(Code::InvalidField, text))
@@ -30,7 +30,7 @@ pub(super) async fn pass(core: &Core, shard: ShardId, signal: Signal) -> Answer 
 
 /// Passes a signal on to users, wherever they are online. Their shard knows neither the group nor who is in it: whoever asks
 /// has asked management for both, and for the grant.
-async fn to_users(core: &Core, replica: &Replica, signal: Signal) -> Answer {
+async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let (id, mut content) = (signal.id, signal.content);
     let users = std::mem::take(&mut content.users);
     if signal.channel.is_some() || users.is_empty() {
@@ -38,17 +38,17 @@ async fn to_users(core: &Core, replica: &Replica, signal: Signal) -> Answer {
         return Err(refused(Code::InvalidField, text));
     }
     replica.leased().await?;
-    let now_ms = core.now_ms();
-    let claims = writer(core, signal.by, now_ms)?;
+    let now_ms = ctx.cluster.now_ms();
+    let claims = writer(ctx, signal.by, now_ms)?;
     judge_grant(replica, &claims, now_ms)?;
     let group = claims.group.clone();
     let signal = let_through(id, None, claims, now_ms, 0, content);
-    let dropped = core.presence().signal(replica.shard(), &group, &users, &signal);
-    Ok(passed(core, dropped))
+    let dropped = ctx.presence.signal(replica.shard(), &group, &users, &signal);
+    Ok(passed(ctx, dropped))
 }
 
 /// Passes a signal on to whoever follows its channel, or channels of its group.
-async fn to_followers(core: &Core, replica: &Replica, signal: Signal) -> Answer {
+async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let Signal {
         id,
         channel,
@@ -57,10 +57,10 @@ async fn to_followers(core: &Core, replica: &Replica, signal: Signal) -> Answer 
     } = signal;
     let shard = replica.shard();
     replica.leased().await?;
-    let now_ms = core.now_ms();
-    let claims = writer(core, by, now_ms)?;
+    let now_ms = ctx.cluster.now_ms();
+    let claims = writer(ctx, by, now_ms)?;
     let group = (shard, claims.app.clone(), claims.group.clone());
-    if channel.is_none() && !core.feeds().is_followed(&group) {
+    if channel.is_none() && !ctx.feeds.is_followed(&group) {
         // The shard may know nothing of the group, and there is nobody here to hear of it.
         judge_grant(replica, &claims, now_ms)?;
         return Ok(Reply::Done);
@@ -69,10 +69,10 @@ async fn to_followers(core: &Core, replica: &Replica, signal: Signal) -> Answer 
     let fenced = judged.map_err(refusal)?;
     let signal = let_through(id, channel, claims, now_ms, fenced, content);
     let dropped = match channel {
-        Some(channel) => core.feeds().signal((shard, channel), &signal),
-        None => core.feeds().signal_group(&group, &signal),
+        Some(channel) => ctx.feeds.signal((shard, channel), &signal),
+        None => ctx.feeds.signal_group(&group, &signal),
     };
-    Ok(passed(core, dropped))
+    Ok(passed(ctx, dropped))
 }
 
 /// Refuses whom the grant alone lets signal nothing.
@@ -101,9 +101,9 @@ fn let_through(
     }
 }
 
-fn passed(core: &Core, dropped: u64) -> Reply {
-    core.metrics().signals.inc();
-    core.metrics().signals_dropped.inc_by(dropped);
+fn passed(ctx: &Context, dropped: u64) -> Reply {
+    ctx.cluster.counters().signals.inc();
+    ctx.cluster.counters().signals_dropped.inc_by(dropped);
     Reply::Done
 }
 

@@ -16,9 +16,9 @@ use throng_state::query;
 use throng_state::{ApplyError, Reply as StateReply, View};
 use tokio::task::yield_now;
 
+use super::Context;
 use super::authorization::{claims, outdated, unentitled};
-use super::{refused, unexpected};
-use crate::core::Core;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Channels whose places are read before others have a turn: less than a millisecond.
@@ -29,12 +29,12 @@ const CHANNELS_AT_ONCE: usize = 100;
 const COUNTED_AT_ONCE: usize = 50;
 
 /// Takes note up to where users have read channels.
-pub(super) async fn take(core: &Core, shard: ShardId, reads: Vec<UserRead>) -> Answer {
+pub(super) async fn take(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) -> Answer {
     if reads.len() > READS_MAX {
         let text = format!("{} places are over the limit of {READS_MAX}", reads.len());
         return Err(refused(Code::InvalidField, text));
     }
-    let replica = core.replica_of(shard, Plane::Session)?;
+    let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
     is_risen(&replica)?;
     let users: Vec<UserNumber> = reads.iter().map(|read| read.number).collect();
     let read = |read: UserRead| command::UserRead {
@@ -51,7 +51,7 @@ pub(super) async fn take(core: &Core, shard: ShardId, reads: Vec<UserRead>) -> A
         .await?
     {
         StateReply::Read(holds) => {
-            core.presence().listed(shard, &users);
+            ctx.presence.listed(shard, &users);
             Ok(Reply::Read(holds))
         }
         other => Err(unexpected(&other)),
@@ -60,15 +60,15 @@ pub(super) async fn take(core: &Core, shard: ShardId, reads: Vec<UserRead>) -> A
 
 /// Takes note that a user has read everything that there was at a moment.
 pub(super) async fn take_all(
-    core: &Core,
+    ctx: &Context,
     of: UserRef<'_>,
     number: UserNumber,
     mut shards: Vec<(ShardId, u64)>,
 ) -> Answer {
-    let shard = core.shard_of(PlacementKey::Session(of.app, of.user))?;
-    let replica = core.replica(shard)?;
+    let shard = ctx.cluster.shard_of(PlacementKey::Session(of.app, of.user))?;
+    let replica = ctx.cluster.replica(shard)?;
     is_risen(&replica)?;
-    let cluster = core.cluster()?;
+    let cluster = ctx.cluster.state()?;
     // What a client holds may be of another cluster.
     shards.retain(|(shard, _)| {
         let known = cluster.map.shard(*shard);
@@ -85,7 +85,7 @@ pub(super) async fn take_all(
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {
-            core.presence().listed(shard, &[number]);
+            ctx.presence.listed(shard, &[number]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -105,14 +105,14 @@ pub(super) fn is_risen(replica: &Replica) -> Result<(), Refusal> {
 }
 
 /// Up to where a user has read channels.
-pub(super) async fn reads(core: &Core, of: UserRef<'_>, mut channels: Vec<ChannelNumber>) -> Answer {
+pub(super) async fn reads(ctx: &Context, of: UserRef<'_>, mut channels: Vec<ChannelNumber>) -> Answer {
     channels.truncate(UNREAD_CHANNELS_MAX);
-    let cluster = core.cluster()?;
+    let cluster = ctx.cluster.state()?;
     let Some(shard) = cluster.map.shard_of(PlacementKey::Session(of.app, of.user)) else {
         // Nobody keeps it in a cluster from before there were session shards.
         return Ok(Reply::Reads(UserReads::default()));
     };
-    let replica = core.replica(shard.id)?;
+    let replica = ctx.cluster.replica(shard.id)?;
     replica.linearize().await?;
     // Before anything is read: what changes meanwhile is told again.
     let index = replica.applied();
@@ -137,21 +137,21 @@ pub(super) async fn reads(core: &Core, of: UserRef<'_>, mut channels: Vec<Channe
 }
 
 /// What the holder of grants has not read of channels on a shard.
-pub(super) async fn count(core: &Core, shard: ShardId, groups: Vec<GroupAsk>) -> Answer {
+pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) -> Answer {
     let asked: usize = groups.iter().map(|group| group.channels.len()).sum();
     if asked > UNREAD_CHANNELS_MAX {
         let text = format!("{asked} channels are over the limit of {UNREAD_CHANNELS_MAX}");
         return Err(refused(Code::InvalidField, text));
     }
-    let replica = core.replica_of(shard, Plane::Message)?;
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     if !planted!("count_without_quorum") {
         replica.linearize().await?;
     }
     is_risen(&replica)?;
-    let (index, now_ms) = (replica.applied(), core.now_ms());
+    let (index, now_ms) = (replica.applied(), ctx.cluster.now_ms());
     let mut counts = Vec::with_capacity(asked);
     for GroupAsk { grant, channels } in &groups {
-        let claims = claims(core, grant, now_ms)?;
+        let claims = claims(ctx, grant, now_ms)?;
         // Also where nothing has changed: the edge is about to tell news of the group to whoever asks.
         if let Some(refusal) = replica.read(|view| outdated(view, &claims))? {
             return Err(refusal);

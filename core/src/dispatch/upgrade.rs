@@ -4,9 +4,9 @@ use throng_protocol::cluster::{Answer, PeerId, Refusal, Reply, UpgradeReply, Upg
 use throng_protocol::code::Code;
 use throng_protocol::model::Level;
 
-use super::refused;
+use super::Context;
 use crate::cluster::levels;
-use crate::core::Core;
+use crate::refusal::refused;
 
 /// Who may ask what. Edges are told the level, which their metrics show.
 pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {
@@ -17,23 +17,27 @@ pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {
     }
 }
 
-pub(super) async fn carry_out(core: &Core, request: UpgradeRequest) -> Answer {
+pub(super) async fn carry_out(ctx: &Context, request: UpgradeRequest) -> Answer {
     let reply = match request {
-        UpgradeRequest::Level => UpgradeReply::Level(core.level().number()),
-        UpgradeRequest::Look => UpgradeReply::Node(core.versions()),
-        UpgradeRequest::Hold { level } => hold(core, level).await?,
-        UpgradeRequest::Survey { without } => UpgradeReply::Cluster(levels::survey(core, &without).await?),
-        UpgradeRequest::Finish { without } => UpgradeReply::Cluster(levels::finish(core, &without).await?),
+        UpgradeRequest::Level => UpgradeReply::Level(ctx.cluster.level().number()),
+        UpgradeRequest::Look => UpgradeReply::Node(ctx.cluster.versions()),
+        UpgradeRequest::Hold { level } => hold(ctx, level).await?,
+        UpgradeRequest::Survey { without } => {
+            UpgradeReply::Cluster(levels::survey(&ctx.cluster, &without).await?)
+        }
+        UpgradeRequest::Finish { without } => {
+            UpgradeReply::Cluster(levels::finish(&ctx.cluster, &without).await?)
+        }
     };
     Ok(Reply::Upgrade(reply))
 }
 
-async fn hold(core: &Core, level: u16) -> Result<UpgradeReply, Refusal> {
+async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
     let Some(level) = Level::new(level) else {
         let text = format!("this node knows levels up to {}, and not {level}", Level::NEWEST);
         return Err(refused(Code::InvalidField, text));
     };
-    let held = core.levels.hold(level).await;
+    let held = ctx.cluster.levels.hold(level).await;
     held.map_err(|error| {
         refused(
             Code::StoreFailed,

@@ -3,34 +3,34 @@
 use throng_protocol::cluster::{Answer, Reply, UserRequest};
 use throng_protocol::ids::UserRef;
 
+use super::Context;
 use super::{hidden, login, online, preferences, unread, user_numbers};
-use crate::core::Core;
 
-pub(super) async fn carry_out(core: &Core, request: UserRequest) -> Answer {
+pub(super) async fn carry_out(ctx: &Context, request: UserRequest) -> Answer {
     match request {
-        UserRequest::Number { app, user } => Ok(Reply::User(user_numbers::user(core, app, user).await?)),
+        UserRequest::Number { app, user } => Ok(Reply::User(user_numbers::user(ctx, app, user).await?)),
         UserRequest::KnownNumber { app, user } => {
-            Ok(Reply::KnownUser(user_numbers::known(core, &app, &user).await?))
+            Ok(Reply::KnownUser(user_numbers::known(ctx, &app, &user).await?))
         }
         UserRequest::Hide {
             grant,
             channel,
             epoch,
             seqs,
-        } => hidden::hide(core, &grant, channel, epoch, seqs).await,
+        } => hidden::hide(ctx, &grant, channel, epoch, seqs).await,
         UserRequest::Hidden {
             grant,
             channel,
             epoch,
             after,
-        } => hidden::read(core, &grant, channel, epoch, after).await,
-        UserRequest::Online { app, user, number } => online::edges(core, &app, &user, number).await,
+        } => hidden::read(ctx, &grant, channel, epoch, after).await,
+        UserRequest::Online { app, user, number } => online::edges(ctx, &app, &user, number).await,
         UserRequest::Reads { app, user, channels } => {
             let of = UserRef {
                 app: &app,
                 user: &user,
             };
-            unread::reads(core, of, channels).await
+            unread::reads(ctx, of, channels).await
         }
         UserRequest::ReadAll {
             app,
@@ -42,19 +42,19 @@ pub(super) async fn carry_out(core: &Core, request: UserRequest) -> Answer {
                 app: &app,
                 user: &user,
             };
-            unread::take_all(core, of, number, shards).await
+            unread::take_all(ctx, of, number, shards).await
         }
         UserRequest::Keep {
             grant,
             channel,
             change,
-        } => preferences::keep(core, &grant, channel, change).await,
-        UserRequest::Draft { grant, channel } => preferences::draft(core, &grant, channel).await,
+        } => preferences::keep(ctx, &grant, channel, change).await,
+        UserRequest::Draft { grant, channel } => preferences::draft(ctx, &grant, channel).await,
         UserRequest::Arrive {
             app,
             user,
             registers,
             opens,
-        } => login::tell(core, app, user, registers, opens).await,
+        } => login::tell(ctx, app, user, registers, opens).await,
     }
 }

@@ -7,10 +7,10 @@ use throng_protocol::placement::{META_SHARD, PlacementKey};
 use throng_state::command::{Command, ManagementCommand};
 use throng_state::{Reply as StateReply, query};
 
-use super::{refused, unexpected};
-use crate::core::Core;
+use super::Context;
 use crate::dispatch::forward;
 use crate::limits::NUMBERS_PER_LEASE;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Attempts to register a user, a lease between each two: the first finds the stock empty, others
@@ -18,9 +18,9 @@ use crate::shard::replica::Replica;
 const ATTEMPTS_MAX: usize = 4;
 
 /// A user's number, issued at the first call.
-pub(super) async fn user(core: &Core, app: AppId, user: UserId) -> Result<UserNumber, Refusal> {
-    let shard = core.shard_of(PlacementKey::Directory(&app, &user))?;
-    let replica = core.replica(shard)?;
+pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<UserNumber, Refusal> {
+    let shard = ctx.cluster.shard_of(PlacementKey::Directory(&app, &user))?;
+    let replica = ctx.cluster.replica(shard)?;
     // Numbers never change: one that is known needs no quorum.
     if let Some(number) = replica.read(|view| query::user_number(view, &app, &user))? {
         return Ok(number);
@@ -29,7 +29,7 @@ pub(super) async fn user(core: &Core, app: AppId, user: UserId) -> Result<UserNu
     for _ in 0..ATTEMPTS_MAX {
         match replica.propose(command.clone()).await? {
             StateReply::User(number) => return Ok(number),
-            StateReply::NumbersExhausted => lease(core, &replica).await?,
+            StateReply::NumbersExhausted => lease(ctx, &replica).await?,
             other => return Err(unexpected(&other)),
         }
     }
@@ -40,9 +40,9 @@ pub(super) async fn user(core: &Core, app: AppId, user: UserId) -> Result<UserNu
 }
 
 /// A user's number, if one was issued.
-pub(super) async fn known(core: &Core, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, Refusal> {
-    let shard = core.shard_of(PlacementKey::Directory(app, user))?;
-    let replica = core.replica(shard)?;
+pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, Refusal> {
+    let shard = ctx.cluster.shard_of(PlacementKey::Directory(app, user))?;
+    let replica = ctx.cluster.replica(shard)?;
     let read = || replica.read(|view| query::user_number(view, app, user));
     if let Some(number) = read()? {
         return Ok(Some(number));
@@ -52,7 +52,7 @@ pub(super) async fn known(core: &Core, app: &AppId, user: &UserId) -> Result<Opt
 }
 
 /// Adds a range to a shard's stock, unless somebody else just has.
-async fn lease(core: &Core, replica: &Replica) -> Result<(), Refusal> {
+async fn lease(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
     // One at a time: who waits here finds the stock filled.
     let _turn = replica.lease_turn().await;
     let stock = replica.read(query::number_stock)?;
@@ -64,7 +64,7 @@ async fn lease(core: &Core, replica: &Replica) -> Result<(), Refusal> {
         count: NUMBERS_PER_LEASE,
         request: stock.next_request,
     });
-    let Reply::Leased { start, end } = forward::call(core, META_SHARD, &request).await? else {
+    let Reply::Leased { start, end } = forward::call(ctx, META_SHARD, &request).await? else {
         return Err(refused(
             Code::Internal,
             "a lease was answered with something else",

@@ -13,11 +13,11 @@ use throng_state::query::{self, ChannelHead, FeedPosition, FeedStep};
 use throng_transport::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::Instant;
 
-use super::registry::{Followed, LaneWaker};
-use crate::core::Core;
-use crate::dispatch::refused;
+use super::registry::{FeedRegistry, Followed, LaneWaker};
+use crate::cluster::Cluster;
 use crate::feed::signal_queue::Waiting;
 use crate::limits::{FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
+use crate::refusal::refused;
 use crate::shard::replica::Replica;
 
 /// Why a lane ended before its follower finished it.
@@ -41,7 +41,8 @@ struct Feed {
 
 /// One follower's lane.
 struct Lane<'a> {
-    core: &'a Core,
+    cluster: &'a Cluster,
+    registry: &'a FeedRegistry,
     /// The version of the wire that the follower speaks.
     version: u16,
     waker: Arc<LaneWaker>,
@@ -51,25 +52,27 @@ struct Lane<'a> {
 impl Drop for Lane<'_> {
     fn drop(&mut self) {
         for feed in self.feeds.values() {
-            self.core.feeds().unfollow(&feed.info, &self.waker);
+            self.registry.unfollow(&feed.info, &self.waker);
         }
         let followed = i64::try_from(self.feeds.len()).unwrap_or(i64::MAX);
-        self.core.metrics().feed_followers.dec_by(followed);
-        self.core.metrics().feed_lanes.dec();
+        self.cluster.counters().feed_followers.dec_by(followed);
+        self.cluster.counters().feed_lanes.dec();
     }
 }
 
 /// Serves a lane until its follower finishes it. While a write waits for a slow follower, nothing
 /// else of the lane goes on: the follower's requests wait as well.
 pub(crate) async fn serve(
-    core: &Core,
+    cluster: &Cluster,
+    registry: &FeedRegistry,
     version: u16,
     mut writer: LaneWriter,
     mut reader: LaneReader,
 ) -> Result<(), FeedError> {
-    core.metrics().feed_lanes.inc();
+    cluster.counters().feed_lanes.inc();
     let mut lane = Lane {
-        core,
+        cluster,
+        registry,
         version,
         waker: Arc::default(),
         feeds: HashMap::new(),
@@ -99,7 +102,7 @@ pub(crate) async fn serve(
             lane.write(&mut writer, &event).await?;
         }
         let (signal, late) = lane.waker.take_signal(Instant::now());
-        core.metrics().signals_dropped.inc_by(late);
+        cluster.counters().signals_dropped.inc_by(late);
         if let Some(event) = signal.and_then(|signal| lane.signal(signal)) {
             lane.write(&mut writer, &event).await?;
         }
@@ -115,7 +118,7 @@ impl Lane<'_> {
                 Some(match self.follow(channel, position).await {
                     Ok(event) => event,
                     Err(refusal) => {
-                        self.core.metrics().answered(&Err(refusal.clone()));
+                        self.cluster.counters().answered(&Err(refusal.clone()));
                         FeedEvent::Refused {
                             channel: number,
                             refusal,
@@ -136,7 +139,7 @@ impl Lane<'_> {
             let text = format!("a lane follows at most {FOLLOWED_PER_LANE_MAX} channels");
             return Err(refused(Code::Overloaded, text));
         }
-        let replica = self.core.replica_of(info.shard, Plane::Message)?;
+        let replica = self.cluster.replica_of(info.shard, Plane::Message)?;
         let head = self.head(&replica, channel, position).await?;
         let ChannelHead { epoch, head, .. } = head;
         let from_head = position == Position::default();
@@ -145,8 +148,8 @@ impl Lane<'_> {
         let fences = fence_table(&replica, channel, from)?;
         let from = behind_gone(from, &fences);
         self.drop_feed(channel);
-        self.core.feeds().follow(&info, &self.waker);
-        self.core.metrics().feed_followers.inc();
+        self.registry.follow(&info, &self.waker);
+        self.cluster.counters().feed_followers.inc();
         let position = FeedPosition {
             epoch,
             sent: from,
@@ -195,7 +198,7 @@ impl Lane<'_> {
             return Ok(head);
         }
         // Bounded: the other channels of the lane wait meanwhile.
-        let patience = self.core.within_reach_of_all(FOLLOW_LINEARIZE_TIMEOUT);
+        let patience = self.cluster.within_reach_of_all(FOLLOW_LINEARIZE_TIMEOUT);
         match tokio::time::timeout(patience, replica.linearize()).await {
             Ok(confirmed) => confirmed?,
             Err(_) => return Err(refused(Code::Unavailable, "no quorum confirms the log's end")),
@@ -225,7 +228,10 @@ impl Lane<'_> {
                     self.waker.mark(followed);
                 }
                 (feed.position.sent, feed.position.oldest) = (page.entries.last()?.seq, page.oldest);
-                self.core.metrics().feed_entries.inc_by(page.entries.len() as u64);
+                self.cluster
+                    .counters()
+                    .feed_entries
+                    .inc_by(page.entries.len() as u64);
                 Some(FeedEvent::Batch {
                     channel,
                     epoch: page.epoch,
@@ -246,7 +252,7 @@ impl Lane<'_> {
             FeedStep::Fence { after, fence } => {
                 self.waker.mark(followed);
                 feed.position.fenced = fence.version;
-                self.core.metrics().feed_fences.inc();
+                self.cluster.counters().feed_fences.inc();
                 Some(FeedEvent::Fence {
                     channel,
                     after,
@@ -310,7 +316,7 @@ impl Lane<'_> {
         if !untold.is_empty() {
             untold.into_iter().for_each(|channel| self.waker.mark(channel));
             let dropped = self.waker.signal(waiting);
-            self.core.metrics().signals_dropped.inc_by(dropped);
+            self.cluster.counters().signals_dropped.inc_by(dropped);
             return None;
         }
         Some(FeedEvent::Signal {
@@ -327,14 +333,14 @@ impl Lane<'_> {
 
     fn drop_feed(&mut self, channel: ChannelNumber) {
         if let Some(feed) = self.feeds.remove(&channel) {
-            self.core.feeds().unfollow(&feed.info, &self.waker);
-            self.core.metrics().feed_followers.dec();
+            self.registry.unfollow(&feed.info, &self.waker);
+            self.cluster.counters().feed_followers.dec();
         }
     }
 
     async fn write(&self, writer: &mut LaneWriter, event: &FeedEvent) -> Result<(), LaneWriteError> {
         let frame: Bytes = event.encode(self.version);
-        self.core.metrics().feed_bytes.inc_by(frame.len() as u64);
+        self.cluster.counters().feed_bytes.inc_by(frame.len() as u64);
         writer.write_one(frame).await
     }
 }

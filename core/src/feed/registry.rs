@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::feed::signal_queue::{Signals, Waiting};
+use crate::shard::LogListener;
 
 /// A group with channels on a shard.
 pub(crate) type FollowedGroup = (ShardId, AppId, GroupId);
@@ -210,6 +211,20 @@ impl FeedRegistry {
                 followers.forget(channel);
             }
         }
+    }
+}
+
+impl LogListener for FeedRegistry {
+    fn channel_advanced(&self, shard: ShardId, channel: ChannelNumber) {
+        self.advanced((shard, channel));
+    }
+
+    fn group_fenced(&self, shard: ShardId, app: AppId, group: GroupId) {
+        self.fenced(&(shard, app, group));
+    }
+
+    fn shard_reset(&self, shard: ShardId) {
+        self.replaced(shard);
     }
 }
 

@@ -14,7 +14,7 @@ use throng_raft_store::heed_store::MAP_BYTES;
 use throng_raft_store::{NODE_MAX, ShardTiming};
 
 use crate::cluster::placement::Leaders;
-use crate::node::readiness::{NAMED_MAX, list};
+use crate::text::{NAMED_MAX, list};
 
 const MIB: usize = 1024 * 1024;
 

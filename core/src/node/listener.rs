@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::cluster::heartbeats;
-use crate::core::Core;
-use crate::dispatch::{self, refused};
+use crate::cluster::traffic::Ways;
+use crate::dispatch::{self, Context};
 use crate::feed;
 use crate::limits::{
     BEATS_IN_FLIGHT_PER_LANE, CONNECTIONS_MAX, FEED_LANES_MAX, PRESENCE_LANES_MAX,
@@ -23,7 +23,9 @@ use crate::limits::{
 };
 use crate::node::backup;
 use crate::presence;
-use crate::raft::{BEAT_LANE, RaftServer, is_raft_lane};
+use crate::raft::{BEAT_LANE, is_raft_lane};
+use crate::refusal::refused;
+use crate::shard::until_cancelled;
 
 /// How long another node may take over its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,8 +33,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// What a connection is served with.
 #[derive(Clone)]
 pub(crate) struct Listener {
-    pub core: Arc<Core>,
-    pub raft: Arc<RaftServer>,
+    pub ctx: Arc<Context>,
+    pub traffic: Arc<Ways>,
     /// All connections and lanes; waited for at the end.
     pub tasks: TaskTracker,
     /// Ends them all.
@@ -66,7 +68,7 @@ impl Listener {
     fn not_taken(&self, error: &AcceptError) {
         match error {
             // It tries again at once, and for as long as it runs.
-            AcceptError::Version { peer, .. } if self.core.levels.refuses(*peer) => {
+            AcceptError::Version { peer, .. } if self.ctx.cluster.levels.refuses(*peer) => {
                 tracing::warn!(%error, "a node was not taken");
             }
             AcceptError::Version { .. } => {}
@@ -88,17 +90,17 @@ impl Listener {
         let (peer, address) = (connection.peer(), connection.remote_address());
         tracing::debug!(?peer, %address, "connected");
         if let PeerId::Core(node) = peer {
-            self.core.peers().connected(node, address);
+            self.ctx.cluster.peers.connected(node, address);
         }
-        let _counted = self.core.ways.count(&connection);
-        let _connected = self.core.levels.connected(&connection);
+        let _counted = self.traffic.count(&connection);
+        let _connected = self.ctx.cluster.levels.connected(&connection);
         let version = connection.version();
         while let Ok((kind, writer, reader)) = connection.accept_lane().await {
             let listener = self.clone();
             self.spawn(async move { listener.lane(peer, version, kind, writer, reader).await });
         }
         if let PeerId::Core(node) = peer {
-            self.core.peers().disconnected(node, address);
+            self.ctx.cluster.peers.disconnected(node, address);
         }
         tracing::debug!(?peer, "disconnected");
     }
@@ -115,27 +117,36 @@ impl Listener {
         let ended = match (kind, peer) {
             (REQUEST_LANE, _) => self.requests(peer, version, writer, reader).await,
             (FEED_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_feed() => {
-                feed::serve(&self.core, version, writer, reader)
+                feed::serve(&self.ctx.cluster, &self.ctx.feeds, version, writer, reader)
                     .await
                     .map_err(|error| error.to_string())
             }
             (PRESENCE_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_presence() => {
-                presence::serve(&self.core, peer, writer, reader)
+                presence::serve(&self.ctx.cluster, &self.ctx.presence, peer, writer, reader)
                     .await
                     .map_err(|error| error.to_string())
             }
             (BACKUP_LANE, PeerId::Admin) => {
-                let served = backup::serve(self.core.levels.store(), writer).await;
+                let served = backup::serve(self.ctx.cluster.shards.store(), writer).await;
                 served.map_err(|error| error.to_string())
             }
             (kind, PeerId::Core(from)) if is_raft_lane(kind) => {
-                let handler = |request: Bytes| Arc::clone(&self.raft).answer(from, version, request);
+                let handler = |request: Bytes| {
+                    let cluster = Arc::clone(&self.ctx.cluster);
+                    async move {
+                        cluster
+                            .shards
+                            .raft()
+                            .answer(&cluster.peers, from, version, request)
+                            .await
+                    }
+                };
                 let served = serve_rpc(writer, reader, handler, RAFT_REQUESTS_IN_FLIGHT_PER_LANE).await;
                 served.map_err(|error| error.to_string())
             }
             (BEAT_LANE, PeerId::Core(from)) => {
-                let core = &self.core;
-                let handler = |beat: Bytes| std::future::ready(heartbeats::answer(core, from, &beat));
+                let cluster = &self.ctx.cluster;
+                let handler = |beat: Bytes| std::future::ready(heartbeats::answer(cluster, from, &beat));
                 let served = serve_rpc(writer, reader, handler, BEATS_IN_FLIGHT_PER_LANE).await;
                 served.map_err(|error| error.to_string())
             }
@@ -152,11 +163,12 @@ impl Listener {
     }
 
     fn room_for_feed(&self) -> bool {
-        usize::try_from(self.core.metrics().feed_lanes.get()).is_ok_and(|lanes| lanes < FEED_LANES_MAX)
+        usize::try_from(self.ctx.cluster.counters().feed_lanes.get())
+            .is_ok_and(|lanes| lanes < FEED_LANES_MAX)
     }
 
     fn room_for_presence(&self) -> bool {
-        let lanes = self.core.metrics().presence_lanes.get();
+        let lanes = self.ctx.cluster.counters().presence_lanes.get();
         usize::try_from(lanes).is_ok_and(|lanes| lanes < PRESENCE_LANES_MAX)
     }
 
@@ -168,12 +180,12 @@ impl Listener {
         reader: LaneReader,
     ) -> Result<(), String> {
         let handler = |request: Bytes| {
-            let core = Arc::clone(&self.core);
-            let under_way = core.requests.token();
+            let ctx = Arc::clone(&self.ctx);
+            let under_way = ctx.requests.token();
             async move {
                 let _under_way = under_way;
                 let mut answer: Answer = match Request::decode(&request, version) {
-                    Ok(request) => dispatch::answer(&core, peer, request).await,
+                    Ok(request) => dispatch::answer(&ctx, peer, request).await,
                     Err(error) => Err(refused(Code::MalformedFrame, error.to_string())),
                 };
                 if let Ok(Reply::Map(map)) = &mut answer
@@ -181,7 +193,7 @@ impl Listener {
                 {
                     // Edges of the first release take the first map for good, and where a node is found for now may be the
                     // port of a connection.
-                    core.peers().settle(map);
+                    ctx.cluster.peers.settle(map);
                 }
                 cluster::encode_answer(&answer, version)
             }
@@ -191,12 +203,6 @@ impl Listener {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let stop = self.stop.clone();
-        self.tasks.spawn(async move {
-            tokio::select! {
-                () = task => {}
-                () = stop.cancelled() => {}
-            }
-        });
+        self.tasks.spawn(until_cancelled(self.stop.clone(), task));
     }
 }

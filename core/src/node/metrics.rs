@@ -12,70 +12,21 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use throng_protocol::cluster::{Answer, BUILD, Entry, NEWEST_VERSION, Page, PeerId, Refusal};
-use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::cluster::{BUILD, NEWEST_VERSION, PeerId};
+use throng_protocol::ids::{NodeId, Region};
 use throng_protocol::model::Level;
 use throng_raft_store::StoreMetrics;
 use throng_transport::{Lifetime, PathStats};
 
+use crate::counters::{Counters, Labels};
+use crate::shard::replica::ReplicaFigures;
 use certificates::Certificates;
 use traffic::Ways;
 
-type Labels = Vec<(String, String)>;
-
-/// The counters of a node. Cheap to clone; clones count together.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Metrics {
-    /// Commands handed to Raft.
-    pub proposals: Counter,
-    /// Messages appended through this node as the leader; repeats not counted.
-    pub appended: Counter,
-    /// Bytes of bodies appended.
-    pub appended_bytes: Counter,
-    /// Changes to messages appended through this node as the leader; repeats not counted.
-    pub changed: Counter,
-    /// Commands applied by this node's replicas.
-    pub applied: Counter,
-    /// Fences applied by this node's replicas of message shards.
-    pub fences_applied: Counter,
-    /// Kicks and mutes answered before all shards had taken the fence.
-    pub fences_pending: Counter,
-    /// Outbox records delivered.
-    pub outbox_sent: Counter,
-    /// Pages and stretches of logs read for edges and back ends.
-    pages_read: Counter,
-    /// Bytes of their entries.
-    page_bytes: Counter,
-    /// Readers whose right to a page, and whose page's place, edges asked about without its entries.
-    pub pages_confirmed: Counter,
-    /// Sweeps committed for retention.
-    pub sweeps: Counter,
-    /// Snapshots installed from other nodes.
-    pub snapshots_installed: Counter,
-    /// Requests refused, by code.
-    refusals: Family<Labels, Counter>,
-    /// Requests of app back ends by what they came to: `ok` or a code.
-    back_end_requests: Family<Labels, Counter>,
-    /// Channels followed over feed lanes.
-    pub feed_followers: Gauge,
-    /// Open feed lanes.
-    pub feed_lanes: Gauge,
-    /// Users whom edges say to be online, counted at each edge they are at.
-    pub online: Gauge,
-    /// Open lanes over which edges say so.
-    pub presence_lanes: Gauge,
-    /// Bytes sent on feeds.
-    pub feed_bytes: Counter,
-    /// Entries sent on feeds.
-    pub feed_entries: Counter,
-    /// Fences sent on feeds at their places.
-    pub feed_fences: Counter,
-    /// Signals let through by this node as the leader.
-    pub signals: Counter,
-    /// Signals dropped before they reached an edge: too many waited for its lane, or for too long.
-    pub signals_dropped: Counter,
-    /// Steps that removed what was deleted.
-    pub purges: Counter,
+/// All metrics of a node: the shared counters, and gauges that are sampled at each scrape.
+#[derive(Debug, Default)]
+pub(super) struct Metrics {
+    counters: Counters,
     /// One series that is 1, whose labels say what node this is.
     info: Family<Labels, Gauge>,
     /// The same with what it runs.
@@ -89,8 +40,6 @@ pub(crate) struct Metrics {
     failed_shards: Gauge,
     applied_index: Family<Labels, Gauge>,
     purged_index: Family<Labels, Gauge>,
-    clock_ahead: Gauge<f64, AtomicU64>,
-    clock_ahead_ms: Gauge,
 }
 
 /// What the store counts. The gauges are what these were called before they were counters, until the release after 0.1.
@@ -109,45 +58,12 @@ struct StoreCounts {
     old_bytes: Gauge,
 }
 
-/// A replica as the metrics see it.
-pub(crate) struct ReplicaFigures {
-    pub shard: ShardId,
-    pub applied: u64,
-    pub purged: u64,
-    pub leads: bool,
-    pub failed: bool,
-}
-
-/// What a request came to.
-fn code(answer: &Answer) -> Labels {
-    let code = match answer {
-        Ok(_) => "ok",
-        Err(Refusal::NotLeader { .. }) => "not_leader",
-        Err(Refusal::Code { code, .. }) => code.name(),
-        Err(Refusal::GrantStale) => "grant_stale",
-        Err(Refusal::NoAccess) => "no_access",
-    };
-    vec![("code".to_owned(), code.to_owned())]
-}
-
 impl Metrics {
-    /// Counts a refused request.
-    pub fn answered(&self, answer: &Answer) {
-        if answer.is_err() {
-            self.refusals.get_or_create(&code(answer)).inc();
+    pub fn new(counters: Counters) -> Self {
+        Self {
+            counters,
+            ..Self::default()
         }
-    }
-
-    /// Counts a page that was read.
-    pub fn read_page(&self, page: &Page) {
-        self.pages_read.inc();
-        let bytes: usize = page.entries.iter().map(Entry::size).sum();
-        self.page_bytes.inc_by(bytes as u64);
-    }
-
-    /// Counts a request of an app's back end.
-    pub fn answered_back_end(&self, answer: &Answer) {
-        self.back_end_requests.get_or_create(&code(answer)).inc();
     }
 
     /// Sets the gauges that are read off the replicas.
@@ -223,13 +139,6 @@ impl Metrics {
         self.ready.set(ready.into());
     }
 
-    /// Sets how far this node's clock is ahead of the majority's.
-    pub fn clock_ahead(&self, ms: i64) {
-        self.clock_ahead_ms.set(ms);
-        // Exact up to some hundred thousand years.
-        self.clock_ahead.set(ms as f64 / 1_000.0);
-    }
-
     /// A registry with everything in it.
     pub fn registry(&self) -> Registry {
         let mut registry = Registry::default();
@@ -248,57 +157,57 @@ impl Metrics {
         r.register(
             "throng_core_proposals",
             "Commands handed to Raft",
-            m.proposals.clone(),
+            m.counters.proposals.clone(),
         );
         r.register(
             "throng_core_appended_messages",
             "Messages appended as leader",
-            m.appended.clone(),
+            m.counters.appended.clone(),
         );
         r.register(
             "throng_core_appended_changes",
             "Changes to messages appended as leader",
-            m.changed.clone(),
+            m.counters.changed.clone(),
         );
         r.register(
             "throng_core_appended_bytes",
             "Bytes of bodies appended as leader",
-            m.appended_bytes.clone(),
+            m.counters.appended_bytes.clone(),
         );
         r.register(
             "throng_core_applied_commands",
             "Commands applied by replicas",
-            m.applied.clone(),
+            m.counters.applied.clone(),
         );
         r.register(
             "throng_core_outbox_sent",
             "Outbox records delivered",
-            m.outbox_sent.clone(),
+            m.counters.outbox_sent.clone(),
         );
         r.register(
             "throng_core_sweeps",
             "Sweeps committed for retention",
-            m.sweeps.clone(),
+            m.counters.sweeps.clone(),
         );
         r.register(
             "throng_core_fences_applied",
             "Fences applied by replicas",
-            m.fences_applied.clone(),
+            m.counters.fences_applied.clone(),
         );
         r.register(
             "throng_core_fences_pending",
             "Kicks and mutes answered before all shards had them",
-            m.fences_pending.clone(),
+            m.counters.fences_pending.clone(),
         );
         r.register(
             "throng_core_refusals",
             "Requests refused, by code",
-            m.refusals.clone(),
+            m.counters.refusals.clone(),
         );
         r.register(
             "throng_core_back_end_requests",
             "Requests of app back ends, by what they came to",
-            m.back_end_requests.clone(),
+            m.counters.back_end_requests.clone(),
         );
     }
 
@@ -306,17 +215,17 @@ impl Metrics {
         r.register(
             "throng_core_pages_read",
             "Pages of logs read for edges and back ends",
-            self.pages_read.clone(),
+            self.counters.pages_read.clone(),
         );
         r.register(
             "throng_core_page_bytes",
             "Bytes of the entries of these pages",
-            self.page_bytes.clone(),
+            self.counters.page_bytes.clone(),
         );
         r.register(
             "throng_core_pages_confirmed",
             "Pages that edges had and asked about: where they lie, who may read them, what has changed",
-            self.pages_confirmed.clone(),
+            self.counters.pages_confirmed.clone(),
         );
     }
 
@@ -325,48 +234,52 @@ impl Metrics {
         r.register(
             "throng_core_feed_followers",
             "Channels followed over feed lanes",
-            m.feed_followers.clone(),
+            m.counters.feed_followers.clone(),
         );
-        r.register("throng_core_feed_lanes", "Open feed lanes", m.feed_lanes.clone());
+        r.register(
+            "throng_core_feed_lanes",
+            "Open feed lanes",
+            m.counters.feed_lanes.clone(),
+        );
         r.register(
             "throng_core_feed_bytes",
             "Bytes sent on feeds",
-            m.feed_bytes.clone(),
+            m.counters.feed_bytes.clone(),
         );
         r.register(
             "throng_core_feed_entries",
             "Entries sent on feeds",
-            m.feed_entries.clone(),
+            m.counters.feed_entries.clone(),
         );
         r.register(
             "throng_core_feed_fences",
             "Fences sent on feeds",
-            m.feed_fences.clone(),
+            m.counters.feed_fences.clone(),
         );
         r.register(
             "throng_core_online_users",
             "Users online at edges, of the session shards this node leads",
-            m.online.clone(),
+            m.counters.online.clone(),
         );
         r.register(
             "throng_core_presence_lanes",
             "Open lanes over which edges say who is online",
-            m.presence_lanes.clone(),
+            m.counters.presence_lanes.clone(),
         );
         r.register(
             "throng_core_signals",
             "Signals let through as leader",
-            m.signals.clone(),
+            m.counters.signals.clone(),
         );
         r.register(
             "throng_core_signals_dropped",
             "Signals that waited too long for an edge's lane, or with too many others",
-            m.signals_dropped.clone(),
+            m.counters.signals_dropped.clone(),
         );
         r.register(
             "throng_core_purges",
             "Steps that removed what was deleted",
-            m.purges.clone(),
+            m.counters.purges.clone(),
         );
     }
 
@@ -414,7 +327,7 @@ impl Metrics {
         r.register(
             "throng_core_snapshots_installed",
             "Snapshots installed from other nodes",
-            m.snapshots_installed.clone(),
+            m.counters.snapshots_installed.clone(),
         );
         r.register(
             "throng_core_leader_shards",
@@ -459,12 +372,12 @@ impl Metrics {
         r.register(
             "throng_core_clock_ahead_seconds",
             "This clock minus the majority's",
-            m.clock_ahead.clone(),
+            m.counters.clock_ahead.clone(),
         );
         r.register(
             "throng_core_clock_ahead_ms",
             "Old name of throng_core_clock_ahead_seconds, in milliseconds",
-            m.clock_ahead_ms.clone(),
+            m.counters.clock_ahead_ms.clone(),
         );
     }
 }

@@ -4,15 +4,12 @@
 //! that, see [`crate::limits::LEASES_WITHOUT_LEADER`].
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 use throng_protocol::ids::{NodeId, ShardId};
 
-use crate::core::Core;
+use crate::cluster::Cluster;
 use crate::limits::FAR_BEHIND;
-
-/// Names of shards in one line; the rest are counted.
-pub(crate) const NAMED_MAX: usize = 20;
+use crate::text::{NAMED_MAX, list};
 
 /// What a node knows of itself and of the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -42,20 +39,21 @@ pub(crate) struct Sight {
 
 impl Sight {
     /// Looks at a node.
-    pub fn of(core: &Core) -> Self {
+    pub fn of(cluster: &Cluster) -> Self {
+        let (replicas, damaged) = (cluster.replicas(), cluster.shards.damaged());
         let mut sight = Self {
-            draining: core.draining.is_cancelled(),
-            removed: core.is_removed(),
-            mapped: core.cluster().is_ok(),
-            shards: core.replicas.len() + core.damaged.len(),
-            clock_wrong_ms: core.clock_wrong_ms.load(Ordering::Relaxed),
+            draining: cluster.draining.is_cancelled(),
+            removed: cluster.is_removed(),
+            mapped: cluster.state().is_ok(),
+            shards: replicas.len() + damaged.len(),
+            clock_wrong_ms: cluster.skew.offset_ms(),
             ..Self::default()
         };
-        for (shard, reason) in &core.damaged {
+        for (shard, reason) in damaged {
             let text = format!("cannot be opened: {reason}");
-            sight.stopped.push((*shard, text));
+            sight.stopped.push((shard, text));
         }
-        for replica in core.replicas() {
+        for replica in replicas {
             match replica.failure() {
                 Some(failure) => {
                     let text = format!("has stopped: {failure}");
@@ -74,9 +72,9 @@ impl Sight {
                 }
             }
         }
-        let others = core.others();
+        let others = cluster.others();
         sight.nodes = others.len() + 1;
-        let silent = |node: &NodeId| !core.peers().heard(*node, core.silence_max);
+        let silent = |node: &NodeId| !cluster.peers.heard(*node, cluster.peer_timeout);
         sight.silent = others.into_iter().filter(silent).collect();
         sight
     }
@@ -162,16 +160,6 @@ impl Sight {
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let text = format!("the clock is {} ms {side} the majority's", ahead_ms.abs());
         (ahead_ms != 0).then_some(text)
-    }
-}
-
-/// Some names with commas, and how many more there are.
-pub(crate) fn list<T: std::fmt::Display>(items: &[T], max: usize) -> String {
-    let named: Vec<String> = items.iter().take(max).map(ToString::to_string).collect();
-    let more = items.len().saturating_sub(max);
-    match more {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
     }
 }
 
@@ -285,11 +273,5 @@ mod tests {
         for (sight, missing) in cases {
             assert_eq!(sight.missing(), missing, "{sight:?}");
         }
-    }
-
-    #[test]
-    fn long_lists_are_cut() {
-        assert_eq!(list(&shards(0..3), 3), "0, 1, 2");
-        assert_eq!(list(&shards(0..300), 2), "0, 1 and 298 more");
     }
 }

@@ -24,13 +24,13 @@ pub(super) fn begin(in_use: &CertificatesInUse, tls: &ClusterTls) -> bool {
 impl CoreNode {
     /// The certificates in use, by what they are for: `cluster` and `cluster_ca`. Whoever serves the Server API adds its own.
     pub fn certificates(&self) -> &CertificatesInUse {
-        &self.core.certificates
+        &self.certificates
     }
 
     /// Reads the certificate of the cluster wire and the CA there anew; the old ones stay if that fails. Whether one is
     /// another one.
     pub fn renew_certificate(&self, files: &TlsFiles) -> Result<bool, CoreError> {
-        let (endpoint, me) = (&self.endpoint, self.core.id());
+        let (endpoint, me) = (&self.endpoint, self.cluster.id());
         let tls = ClusterTls::load_anew(&files.ca, &files.cert, &files.key, endpoint.cluster())?;
         if tls.me() != PeerId::Core(me) {
             return Err(CoreError::OtherIdentity {
@@ -55,11 +55,12 @@ impl CoreNode {
     ) -> Result<(), CoreError> {
         let checked = group_limits.check();
         checked.map_err(|error| CoreError::Config(format!("group_limits: {error}")))?;
-        let core = &self.core;
-        *core.limits.write() = group_limits;
-        core.clients_create_groups
+        let ctx = &self.ctx;
+        *ctx.limits.write() = group_limits;
+        ctx.clients_create_groups
             .store(clients_create_groups, Ordering::Relaxed);
-        core.peers().configure(nodes);
+        let addresses = nodes.iter().map(|node| (node.id, &node.address));
+        self.cluster.peers.configure(addresses);
         Ok(())
     }
 }

@@ -1,294 +1,324 @@
-//! Putting a node together: its replicas are opened, their Raft groups started, its tasks run.
+//! Node startup: opens the store, the endpoint and the replicas, builds the layers bottom-up, and spawns their tasks.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
+use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::ShardId;
-use throng_protocol::placement::{ClusterMap, FIRST_MAP, META_SHARD, Plane, ShardInfo};
-use throng_raft_store::{NodeStore, OpenError, Shard};
-use throng_transport::{CertificatesInUse, ClusterEndpoint};
+use throng_protocol::placement::{ClusterMap, FIRST_MAP, META_SHARD, Plane};
+use throng_raft_store::{NodeStore, OpenError, StoreOptions};
+use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{CoreNode, give_up_with_store};
-use crate::clock::SharedClock;
-use crate::cluster::heartbeats::Beats;
-use crate::cluster::levels::Levels;
+use super::config::CoreConfig;
+use super::error::CoreError;
+use super::http::{self, Monitored};
+use super::listener::Listener;
+use super::metrics::Metrics;
+use super::readiness::Sight;
+use super::status_log::Journal;
+use super::{CoreNode, CoreParts, STORE_FOLDER};
+use crate::cluster::clock_skew::{self, ClockSkew};
+use crate::cluster::heartbeats::{self, Beats};
+use crate::cluster::levels::{self, Levels};
 use crate::cluster::map::{ClusterState, ClusterWatch};
 use crate::cluster::peers::Peers;
 use crate::cluster::rtt::Distances;
-use crate::cluster::traffic::Ways;
-use crate::core::Core;
-use crate::dispatch::list_notifier::Listed;
+use crate::cluster::{Cluster, bootstrap, membership, placement};
+use crate::counters::Counters;
+use crate::dispatch::Context;
+use crate::dispatch::list_notifier::{self, Listed};
 use crate::feed::FeedRegistry;
-use crate::node::config::CoreConfig;
-use crate::node::error::CoreError;
-use crate::node::http;
-use crate::node::metrics::Metrics;
-use crate::node::readiness::{NAMED_MAX, list};
 use crate::presence::Presence;
-use crate::raft::{NetworkFactory, Parts, RaftServer, ShardHandle, patience};
-use crate::shard::change_log::News;
-use crate::shard::observer::ShardObserver;
-use crate::shard::outbox::OutboxSignals;
-use crate::shard::replica::Replica;
+use crate::raft::patience;
+use crate::shard::{Loaded, Opened, ShardContext, ShardHost, StartError, until_cancelled};
+use crate::text::{NAMED_MAX, list};
 
-/// What a node is put together from.
-pub(super) struct Assembly {
-    pub(super) config: CoreConfig,
-    pub(super) clock: SharedClock,
-    pub(super) sweep_every: Duration,
-    pub(super) store: NodeStore,
-    pub(super) peers: Arc<Peers>,
-    pub(super) feeds: Arc<FeedRegistry>,
-    pub(super) metrics: Metrics,
-    pub(super) raft: RaftServer,
-    pub(super) resting: CancellationToken,
-    /// What the groups of replicas are started with that are no members yet.
-    pub(super) newcomers: BTreeMap<ShardId, Parts>,
+/// Starts a node on its clock, store and endpoint.
+pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreNode, CoreError> {
+    let endpoint = Arc::new(parts.endpoint);
+    check_identity(config, endpoint.me())?;
+    let address = endpoint.local_addr().map_err(|error| CoreError::Listen {
+        address: config.listen,
+        reason: error.to_string(),
+    })?;
+    let observe = parts
+        .observe
+        .as_ref()
+        .and_then(|listener| listener.local_addr().ok());
+    let initial = config.initial_map();
+    let peers = Arc::new(Peers::new(ClusterPool::new(Arc::clone(&endpoint)), &initial));
+    let feeds = Arc::<FeedRegistry>::default();
+    let (resting, stop) = (CancellationToken::new(), CancellationToken::new());
+    let context = ShardContext {
+        node: config.id,
+        timing: config.shard_timing(),
+        clock: parts.clock,
+        sweep_every: parts.sweep_every,
+        counters: Counters::default(),
+    };
+    let shards = ShardHost::new(context, parts.store, feeds.clone(), resting.clone(), stop.clone());
+    let (meta, stored) = open_meta(config, &shards).await?;
+    log_start(config, stored.as_ref(), address, observe);
+    let map = stored.as_ref().map_or(&initial, |state| &state.map);
+    check_nodes(config, map, &initial)?;
+    peers.update(map);
+    let loaded = load_all(config, &shards, &peers, map, meta).await?;
+    let cluster = Arc::new(Cluster {
+        metadata: ClusterWatch::new(stored),
+        peers,
+        // Shorter than the time after which a shard counts as leaderless, so that both are reported together.
+        peer_timeout: patience(config.shard_timing()) / 2,
+        heartbeats: Beats::default(),
+        skew: ClockSkew::default(),
+        rtt: Distances::new(config.shard_timing()),
+        placement: config.leaders.clone(),
+        levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
+        draining: CancellationToken::new(),
+        resting,
+        shards,
+    });
+    let node = CoreNode {
+        ctx: Arc::new(dispatch_context(config, Arc::clone(&cluster), feeds)),
+        cluster,
+        certificates: Arc::default(),
+        endpoint,
+        address,
+        observe,
+        tasks: TaskTracker::new(),
+        stop,
+        stopped: CancellationToken::new(),
+    };
+    node.spawn_tasks(config, initial, loaded, parts.observe);
+    Ok(node)
 }
 
-/// An opened replica, before its Raft group runs.
-struct Opened {
-    shard: Shard,
-    outbox: OutboxSignals,
-    news: Arc<News>,
-    installed: Arc<AtomicU64>,
-    applied: watch::Receiver<u64>,
+fn dispatch_context(config: &CoreConfig, cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
+    Context {
+        cluster,
+        feeds,
+        presence: Presence::default(),
+        listed: Listed::default(),
+        limits: RwLock::new(config.group_limits),
+        clients_create_groups: AtomicBool::new(config.clients_create_groups),
+        requests: TaskTracker::new(),
+    }
 }
 
-/// The replicas of a node, and why others are not among them.
-type Hosted = (BTreeMap<ShardId, Arc<Replica>>, BTreeMap<ShardId, String>);
-
-impl Assembly {
-    pub(super) async fn assemble(
-        mut self,
+impl CoreNode {
+    /// Spawns the tasks of the node and of its replicas; all end with `stop`.
+    fn spawn_tasks(
+        &self,
+        config: &CoreConfig,
         initial: ClusterMap,
-        endpoint: Arc<ClusterEndpoint>,
-        address: SocketAddr,
+        loaded: Vec<Loaded>,
         observe: Option<TcpListener>,
-    ) -> Result<CoreNode, CoreError> {
-        let meta_info = ShardInfo {
-            id: META_SHARD,
-            plane: Plane::Meta,
-            voters: Vec::new(),
+    ) {
+        let cluster = || Arc::clone(&self.cluster);
+        let traffic = Arc::default();
+        let listener = Listener {
+            ctx: Arc::clone(&self.ctx),
+            traffic: Arc::clone(&traffic),
+            tasks: self.tasks.clone(),
+            stop: self.stop.clone(),
         };
-        let opened = BTreeMap::from([(META_SHARD, self.open(&meta_info).await?)]);
-        let known = opened[&META_SHARD]
-            .shard
-            .reader
-            .read(|view, _| ClusterState::read(view));
-        let known = known.map_err(|error| self.shard_error(META_SHARD, error))?;
-        self.announce(known.as_ref(), address, observe.as_ref());
-        let map = known.as_ref().map_or(&initial, |state| &state.map).clone();
-        self.check_nodes(&map, &initial)?;
-        self.peers.update(&map);
-        let me = self.config.id;
-        let meta_applied = opened[&META_SHARD].applied.clone();
-        let (replicas, damaged) = self.host_all(&map, opened).await?;
-        let observe_address = observe.as_ref().and_then(|listener| listener.local_addr().ok());
-        let core = Arc::new(Core {
-            node: me,
-            clock: self.clock,
-            clock_wrong_ms: AtomicI64::new(0),
-            limits: RwLock::new(self.config.group_limits),
-            clients_create_groups: AtomicBool::new(self.config.clients_create_groups),
-            certificates: CertificatesInUse::default(),
-            other_clocks_wrong: Mutex::default(),
-            sweep_every: self.sweep_every,
-            // Before its shards are missed, so that both are told together.
-            silence_max: patience(self.config.shard_timing()) / 2,
-            replicas,
-            damaged,
-            leaders: self.config.leaders.clone(),
-            distances: Distances::new(self.config.shard_timing()),
-            cluster: ClusterWatch::new(known),
-            peers: self.peers,
-            beats: Beats::default(),
-            feeds: self.feeds,
-            presence: Presence::default(),
-            listed: Listed::default(),
-            ways: Ways::default(),
-            levels: Levels::new(self.store.clone(), Arc::clone(&endpoint)),
-            metrics: self.metrics,
-            draining: CancellationToken::new(),
-            resting: self.resting,
-            requests: TaskTracker::new(),
-        });
-        let node = CoreNode {
-            core,
-            endpoint,
-            address,
-            observe: observe_address,
-            tasks: TaskTracker::new(),
-            stop: CancellationToken::new(),
-            stopped: CancellationToken::new(),
-            store: self.store.clone(),
-        };
-        node.run(self.raft, initial, meta_applied, &self.config, self.newcomers);
-        node.spawn(give_up_with_store(Arc::clone(&node.core), self.store.clone()));
+        self.spawn(listener.run(Arc::clone(&self.endpoint)));
+        for replica in loaded {
+            self.cluster.shards.run(replica, &self.ctx);
+        }
+        let mut status_log = Journal::begin(Instant::now());
+        self.spawn(heartbeats::run(cluster(), move |cluster, leads| {
+            status_log.note(Instant::now(), &Sight::of(cluster), leads);
+        }));
+        self.spawn(placement::run(cluster()));
+        self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
+        self.spawn(levels::keep(cluster()));
+        self.spawn(membership::watch(cluster()));
+        if let Some(meta) = self.cluster.shards.get(META_SHARD) {
+            self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));
+            self.spawn(bootstrap::begin(cluster(), meta, initial));
+        }
+        self.spawn(clock_skew::run(cluster()));
+        let watched = cluster();
+        self.spawn(async move { watched.shards.fail_with_store().await });
         if let Some(listener) = observe {
-            node.spawn(http::serve(
-                listener,
-                Arc::clone(&node.core),
-                self.store,
-                node.stop.clone(),
-            ));
-        }
-        Ok(node)
-    }
-
-    /// Refuses the store of another cluster: it knows nodes that the configuration does not, and the other way round. Nodes that
-    /// were only added to the configuration, or only left out of it, keep nobody from starting. Once operators have changed which nodes
-    /// there are, the configuration may be the older one.
-    fn check_nodes(&self, stored: &ClusterMap, configured: &ClusterMap) -> Result<(), CoreError> {
-        if stored.version > FIRST_MAP {
-            return Ok(());
-        }
-        let knows_all =
-            |map: &ClusterMap, of: &ClusterMap| of.nodes.iter().all(|node| map.node(node.id).is_some());
-        if knows_all(stored, configured) || knows_all(configured, stored) {
-            return Ok(());
-        }
-        let ids = |map: &ClusterMap| {
-            list(
-                &map.nodes.iter().map(|node| node.id).collect::<Vec<_>>(),
-                NAMED_MAX,
-            )
-        };
-        Err(CoreError::OtherNodes {
-            path: self.config.data.clone(),
-            found: ids(stored),
-            configured: ids(configured),
-        })
-    }
-
-    /// Writes down what starts, and which settings do not mean what they say.
-    fn announce(&self, known: Option<&ClusterState>, listen: SocketAddr, observe: Option<&TcpListener>) {
-        let observe = observe.and_then(|listener| listener.local_addr().ok());
-        tracing::info!(
-            version = env!("CARGO_PKG_VERSION"),
-            cluster = self.config.cluster,
-            %listen,
-            advertise = self.config.address(),
-            observe = observe.map(|address| address.to_string()),
-            data = %self.config.data.display(),
-            "core node {} starts",
-            self.config.id
-        );
-        for advice in self.config.advice(known.map(|state| &state.map)) {
-            tracing::warn!("{advice}");
+            let metrics = Metrics::new(self.cluster.counters().clone());
+            metrics.identify(config.id, config.leaders.regions.get(&config.id));
+            let monitored = Monitored {
+                cluster: cluster(),
+                traffic,
+                certificates: Arc::clone(&self.certificates),
+                registry: metrics.registry(),
+                metrics,
+            };
+            self.spawn(http::serve(listener, monitored, self.stop.clone()));
         }
     }
 
-    /// Starts this node's replicas. Those that cannot be opened come with the reason.
-    async fn host_all(
-        &mut self,
-        map: &ClusterMap,
-        mut opened: BTreeMap<ShardId, Opened>,
-    ) -> Result<Hosted, CoreError> {
-        let me = self.config.id;
-        // A map without this node may be from before it was added. All replicas are opened then: that of the meta shard gets the newer map,
-        // and nothing would open the others later.
-        let is_missing = !map.has(me);
-        let hosted = map.shards.iter();
-        let hosted = hosted.filter(|shard| is_missing || shard.voters.contains(&me));
-        let (mut replicas, mut damaged) = (BTreeMap::new(), BTreeMap::new());
-        for info in hosted.cloned() {
-            let (id, found) = (info.id, opened.remove(&info.id));
-            match self.host(info, found).await {
-                Ok(replica) => drop(replicas.insert(id, Arc::new(replica))),
-                // Without the meta shard the node knows nothing of the cluster; any other is one less.
-                Err(error @ CoreError::Shard { .. }) if id != META_SHARD => {
-                    tracing::error!(shard = %id, %error, "this replica cannot be opened; the others serve");
-                    damaged.insert(id, error.to_string());
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok((replicas, damaged))
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(until_cancelled(self.stop.clone(), task));
     }
+}
 
-    async fn open(&self, info: &ShardInfo) -> Result<Opened, CoreError> {
-        let outbox = OutboxSignals::default();
-        let installed = Arc::<AtomicU64>::default();
-        let news = Arc::<News>::default();
-        let (sender, applied) = watch::channel(0);
-        let observer = ShardObserver {
-            feeds: Arc::clone(&self.feeds),
-            outbox: outbox.clone(),
-            news: Arc::clone(&news),
-            applied: sender,
-            metrics: self.metrics.clone(),
-            installed: Arc::clone(&installed),
-        };
+/// Opens the meta shard, and reads the stored cluster state if the cluster is bootstrapped.
+async fn open_meta(
+    config: &CoreConfig,
+    shards: &ShardHost,
+) -> Result<(Opened, Option<ClusterState>), CoreError> {
+    let meta = shards.open(META_SHARD, Plane::Meta).await;
+    let meta = meta.map_err(|error| start_error(config, META_SHARD, error))?;
+    let stored = meta.reader().read(|view, _| ClusterState::read(view));
+    let stored = stored.map_err(|error| shard_error(META_SHARD, &error))?;
+    Ok((meta, stored))
+}
+
+/// Loads this node's replicas. One that cannot be opened is marked as damaged, unless it is the meta shard's.
+async fn load_all(
+    config: &CoreConfig,
+    shards: &ShardHost,
+    peers: &Arc<Peers>,
+    map: &ClusterMap,
+    meta: Opened,
+) -> Result<Vec<Loaded>, CoreError> {
+    // A map without this node may predate its addition. All replicas are loaded then: the meta replica will receive the newer map, and
+    // nothing would start the others later.
+    let is_missing = !map.has(config.id);
+    let (mut meta, mut loaded) = (Some(meta), Vec::new());
+    for info in &map.shards {
+        if !is_missing && !info.voters.contains(&config.id) {
+            continue;
+        }
         let id = info.id;
-        let shard = self.store.shard(id, info.plane, Arc::new(observer)).await;
-        Ok(Opened {
-            shard: shard.map_err(|error| match error {
-                OpenError::Shard { .. } => self.shard_error(id, error),
-                error => CoreError::store(&self.config.data, error),
-            })?,
-            outbox,
-            news,
-            installed,
-            applied,
-        })
-    }
-
-    async fn host(&mut self, info: ShardInfo, opened: Option<Opened>) -> Result<Replica, CoreError> {
-        let opened = match opened {
-            Some(opened) => opened,
-            None => self.open(&info).await?,
+        let load = async {
+            let opened = match meta.take_if(|_| id == META_SHARD) {
+                Some(meta) => meta,
+                None => shards.open(id, info.plane).await?,
+            };
+            shards.load(info.clone(), opened, peers).await
         };
-        self.replica(info, opened).await
-    }
-
-    async fn replica(&mut self, info: ShardInfo, opened: Opened) -> Result<Replica, CoreError> {
-        let (me, timing) = (self.config.id, self.config.shard_timing());
-        let member = opened.shard.member(me);
-        let Shard {
-            log,
-            state_machine,
-            reader,
-        } = opened.shard;
-        let network = NetworkFactory::new(info.id, me, timing, Arc::clone(&self.peers));
-        let (handle, parts) = ShardHandle::new(info.id, me, timing, network, log, state_machine);
-        if member.is_none_or(|member| member.life > 0) {
-            // Before anybody can take the node for ready: only the others know whether this replica has a vote.
-            handle.wait_for(Some(
-                "its replica asks the others whether it has a vote".to_owned(),
-            ));
-        }
-        match member {
-            Some(member) => {
-                let begun = handle.begin(member, parts).await;
-                begun.map_err(|error| self.shard_error(info.id, error))?;
+        match load.await.map_err(|error| start_error(config, id, error)) {
+            Ok(replica) => loaded.push(replica),
+            // Without the meta shard the node knows nothing of the cluster; it can do without any other.
+            Err(error @ CoreError::Shard { .. }) if id != META_SHARD => {
+                tracing::error!(shard = %id, %error, "this replica cannot be opened; the others serve");
+                shards.mark_damaged(id, error.to_string());
             }
-            None => drop(self.newcomers.insert(info.id, parts)),
+            Err(error) => return Err(error),
         }
-        self.raft.add(&handle, reader.clone());
-        Ok(Replica::new(
-            info,
-            handle,
-            reader,
-            opened.outbox,
-            opened.news,
-            opened.installed,
-            self.metrics.clone(),
-        ))
     }
+    Ok(loaded)
+}
 
-    fn shard_error(&self, shard: ShardId, error: impl ToString) -> CoreError {
-        CoreError::Shard {
-            shard: shard.0,
-            reason: error.to_string(),
+/// Separates failures of the whole store from those of one shard.
+fn start_error(config: &CoreConfig, shard: ShardId, error: StartError) -> CoreError {
+    match error {
+        StartError::Open(error) if !matches!(error, OpenError::Shard { .. }) => {
+            CoreError::store(&config.data, error)
         }
+        error => shard_error(shard, &error),
     }
+}
+
+fn shard_error(shard: ShardId, error: &impl ToString) -> CoreError {
+    CoreError::Shard {
+        shard: shard.0,
+        reason: error.to_string(),
+    }
+}
+
+/// Refuses the store of another cluster: its map and the configuration each have nodes that the other lacks. Nodes that were only
+/// added to the configuration, or only removed from it, are accepted. After a membership change the check is skipped, because the
+/// configuration may be older than the map.
+fn check_nodes(config: &CoreConfig, stored: &ClusterMap, configured: &ClusterMap) -> Result<(), CoreError> {
+    if stored.version > FIRST_MAP {
+        return Ok(());
+    }
+    let contains_all =
+        |map: &ClusterMap, of: &ClusterMap| of.nodes.iter().all(|node| map.node(node.id).is_some());
+    if contains_all(stored, configured) || contains_all(configured, stored) {
+        return Ok(());
+    }
+    let ids = |map: &ClusterMap| {
+        list(
+            &map.nodes.iter().map(|node| node.id).collect::<Vec<_>>(),
+            NAMED_MAX,
+        )
+    };
+    Err(CoreError::OtherNodes {
+        path: config.data.clone(),
+        found: ids(stored),
+        configured: ids(configured),
+    })
+}
+
+/// Logs the start, and warns of settings that have no effect.
+fn log_start(
+    config: &CoreConfig,
+    stored: Option<&ClusterState>,
+    listen: SocketAddr,
+    observe: Option<SocketAddr>,
+) {
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        cluster = config.cluster,
+        %listen,
+        advertise = config.address(),
+        observe = observe.map(|address| address.to_string()),
+        data = %config.data.display(),
+        "core node {} starts",
+        config.id
+    );
+    for advice in config.advice(stored.map(|state| &state.map)) {
+        tracing::warn!("{advice}");
+    }
+}
+
+/// Refuses a certificate that belongs to another node.
+fn check_identity(config: &CoreConfig, found: PeerId) -> Result<(), CoreError> {
+    if found == PeerId::Core(config.id) {
+        return Ok(());
+    }
+    Err(CoreError::OtherIdentity {
+        expected: config.id.0,
+        found,
+    })
+}
+
+pub(super) fn load_tls(config: &CoreConfig) -> Result<ClusterTls, CoreError> {
+    let files = &config.tls;
+    let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &config.cluster)?;
+    check_identity(config, tls.me())?;
+    Ok(tls)
+}
+
+pub(super) async fn open_store(config: &CoreConfig) -> Result<NodeStore, CoreError> {
+    let folder = config.data.join(STORE_FOLDER);
+    let options = StoreOptions {
+        map_bytes: config.store_bytes_max(),
+    };
+    let opening = tokio::task::spawn_blocking(move || NodeStore::open(&folder, &options)).await;
+    match opening {
+        Ok(opened) => opened.map_err(|error| CoreError::store(&config.data, error)),
+        Err(error) => Err(CoreError::Store {
+            path: config.data.clone(),
+            reason: error.to_string(),
+        }),
+    }
+}
+
+pub(super) async fn bind_http(address: SocketAddr) -> Result<TcpListener, CoreError> {
+    TcpListener::bind(address)
+        .await
+        .map_err(|error| match error.kind() {
+            std::io::ErrorKind::AddrInUse => CoreError::AddressInUse { address },
+            _ => CoreError::Listen {
+                address,
+                reason: error.to_string(),
+            },
+        })
 }

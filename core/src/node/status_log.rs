@@ -7,7 +7,8 @@ use std::time::Duration;
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::Instant;
 
-use crate::node::readiness::{Sight, list};
+use crate::node::readiness::Sight;
+use crate::text::{NAMED_MAX, list};
 
 /// How long what a node leads must have been the same before it is told: shards change hands together, a moment apart.
 const SETTLED: Duration = Duration::from_secs(1);
@@ -17,9 +18,6 @@ const START: Duration = Duration::from_secs(3);
 
 /// How often a node that is not ready says so again.
 const REMIND: Duration = Duration::from_secs(60);
-
-/// Shards named in one line.
-const NAMED_MAX: usize = 20;
 
 /// What has been told, and since when there is something else.
 #[derive(Debug)]

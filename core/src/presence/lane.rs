@@ -10,8 +10,8 @@ use throng_protocol::placement::Plane;
 use throng_transport::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::registry::Outlet;
-use crate::core::Core;
+use super::registry::{Outlet, Presence};
+use crate::cluster::Cluster;
 use crate::shard::replica::Replica;
 
 /// Users of one frame, at some five bytes each.
@@ -34,7 +34,8 @@ pub(crate) enum PresenceError {
 
 /// The users of an edge, as long as its lane lives.
 struct Users<'a> {
-    core: &'a Core,
+    cluster: &'a Cluster,
+    presence: &'a Presence,
     shard: ShardId,
     outlet: Arc<Outlet>,
     /// What they count for in the metrics.
@@ -42,12 +43,13 @@ struct Users<'a> {
 }
 
 impl<'a> Users<'a> {
-    fn new(core: &'a Core, shard: ShardId, edge: PeerId) -> Self {
-        core.metrics().presence_lanes.inc();
+    fn new(cluster: &'a Cluster, presence: &'a Presence, shard: ShardId, edge: PeerId) -> Self {
+        cluster.counters().presence_lanes.inc();
         Self {
-            core,
+            cluster,
+            presence,
             shard,
-            outlet: core.presence().open(shard, edge),
+            outlet: presence.open(shard, edge),
             counted: 0,
         }
     }
@@ -55,22 +57,23 @@ impl<'a> Users<'a> {
 
 impl Drop for Users<'_> {
     fn drop(&mut self) {
-        self.core.presence().close(self.shard, &self.outlet);
-        self.core.metrics().online.dec_by(self.counted);
-        self.core.metrics().presence_lanes.dec();
+        self.presence.close(self.shard, &self.outlet);
+        self.cluster.counters().online.dec_by(self.counted);
+        self.cluster.counters().presence_lanes.dec();
     }
 }
 
 /// Serves a lane until its edge finishes it, or until this node leads its shard no more.
 pub(crate) async fn serve(
-    core: &Core,
+    cluster: &Cluster,
+    presence: &Presence,
     edge: PeerId,
     mut writer: LaneWriter,
     mut reader: LaneReader,
 ) -> Result<(), PresenceError> {
     let replica = match reader.next().await? {
         Some(request) => match cluster::decode(&request)? {
-            PresenceRequest::Open { shard } => core.replica_of(shard, Plane::Session),
+            PresenceRequest::Open { shard } => cluster.replica_of(shard, Plane::Session),
             _ => return Err(PresenceError::Unopened),
         },
         None => return Ok(()),
@@ -80,7 +83,7 @@ pub(crate) async fn serve(
         return Ok(());
     }
     writer.write_one(cluster::encode(&PresenceEvent::Opened)).await?;
-    let mut users = Users::new(core, replica.shard(), edge);
+    let mut users = Users::new(cluster, presence, replica.shard(), edge);
     let outlet = Arc::clone(&users.outlet);
     let mut leadership = replica.handle().watch_leadership();
     let mut beat_at = Instant::now() + PRESENCE_BEAT;
@@ -126,7 +129,7 @@ impl Users<'_> {
                 }
             }
             PresenceRequest::Offline { users } => self.outlet.leave(&users),
-            PresenceRequest::Read(reads) => self.core.presence().has_read(self.shard, &self.outlet, &reads),
+            PresenceRequest::Read(reads) => self.presence.has_read(self.shard, &self.outlet, &reads),
             PresenceRequest::At(place) => {
                 if place.address.as_ref().map_or(0, String::len) > ADDRESS_BYTES_MAX {
                     return Err(PresenceError::Place);
@@ -135,7 +138,7 @@ impl Users<'_> {
             }
         }
         let count = i64::try_from(self.outlet.count()).unwrap_or(i64::MAX);
-        self.core.metrics().online.inc_by(count - self.counted);
+        self.cluster.counters().online.inc_by(count - self.counted);
         self.counted = count;
         Ok(())
     }
@@ -152,7 +155,7 @@ impl Users<'_> {
         }
         loop {
             let (waiting, late) = self.outlet.take(Instant::now());
-            self.core.metrics().signals_dropped.inc_by(late);
+            self.cluster.counters().signals_dropped.inc_by(late);
             let Some(waiting) = waiting else { return Ok(()) };
             let (group, users) = waiting.to;
             let event = PresenceEvent::Signal {

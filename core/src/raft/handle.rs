@@ -23,9 +23,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::group_commit::Proposals;
 use super::liveness::Service;
+use super::network::NetworkFactory;
 use super::pre_vote::Rivals;
 use super::ticks::Ticks;
-use super::{NetworkFactory, Raft};
+use super::{Raft, Transport};
 use crate::limits::{
     LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, LOW_PROPOSALS_IN_FLIGHT_MAX,
     PROPOSAL_KIB_IN_FLIGHT_MAX, PROPOSAL_KIB_KEPT_FROM_LOW, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
@@ -120,7 +121,7 @@ pub(super) struct Group {
 /// What a Raft group is started with.
 pub(crate) struct Parts {
     pub timing: ShardTiming,
-    pub network: NetworkFactory,
+
     pub log: LogStore,
     pub state: StateMachine,
     /// Whoever follows the leadership hears of the end of the group by that of this.
@@ -142,7 +143,7 @@ impl ShardHandle {
         shard: ShardId,
         me: NodeId,
         timing: ShardTiming,
-        network: NetworkFactory,
+
         log: LogStore,
         state: StateMachine,
     ) -> (Self, Parts) {
@@ -166,7 +167,6 @@ impl ShardHandle {
         };
         let parts = Parts {
             timing,
-            network,
             log,
             state,
             leadership: sender,
@@ -175,14 +175,14 @@ impl ShardHandle {
     }
 
     /// Starts the Raft group, as this member of it.
-    pub async fn begin(&self, member: Member, parts: Parts) -> Result<(), String> {
+    pub async fn begin(&self, member: Member, parts: Parts, transport: impl Transport) -> Result<(), String> {
         let Parts {
             timing,
-            network,
             log,
             state,
             leadership,
         } = parts;
+        let network = NetworkFactory::new(self.shard, self.me, timing, transport);
         let began_with_entries = log.holds_entries();
         let rivals = Arc::clone(&network.rivals);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;

@@ -21,7 +21,7 @@ use throng_transport::RpcError;
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, SNAPSHOT_LANE, VOTE_LANE};
 use super::pacing::{self, Committed};
 use super::pre_vote::Rivals;
-use crate::cluster::peers::{PeerError, Peers};
+use super::transport::{SendError, Transport};
 use crate::limits::{APPEND_TIMEOUT, SNAPSHOT_CHUNK_TIMEOUT, SNAPSHOT_INSTALL_TIMEOUT};
 
 /// What a follower answers to requests for entries, one after the other.
@@ -30,26 +30,26 @@ type Answers<'s> =
 
 /// Makes the networks of one shard.
 #[derive(Debug, Clone)]
-pub(crate) struct NetworkFactory {
+pub(super) struct NetworkFactory<T> {
     shard: ShardId,
     me: NodeId,
-    peers: Arc<Peers>,
+    transport: T,
     committed: Committed,
     pub(super) rivals: Arc<Rivals>,
 }
 
-impl NetworkFactory {
-    pub fn new(shard: ShardId, me: NodeId, timing: ShardTiming, peers: Arc<Peers>) -> Self {
+impl<T: Transport> NetworkFactory<T> {
+    pub fn new(shard: ShardId, me: NodeId, timing: ShardTiming, transport: T) -> Self {
         Self {
             shard,
             me,
-            peers,
+            transport,
             committed: Committed::default(),
             rivals: Arc::new(Rivals::new(timing.tick())),
         }
     }
 
-    fn to(&self, target: u64, append_lane: u8) -> Network {
+    fn to(&self, target: u64, append_lane: u8) -> Network<T> {
         Network {
             from: self.clone(),
             target: Member::of(target),
@@ -58,27 +58,27 @@ impl NetworkFactory {
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
-    type Network = Network;
+impl<T: Transport> RaftNetworkFactory<TypeConfig> for NetworkFactory<T> {
+    type Network = Network<T>;
 
-    async fn new_client(&mut self, target: u64, _: &EmptyNode) -> Network {
+    async fn new_client(&mut self, target: u64, _: &EmptyNode) -> Network<T> {
         self.to(target, APPEND_LANE)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, _: &EmptyNode) -> Network {
+    async fn new_heartbeat_client(&mut self, target: u64, _: &EmptyNode) -> Network<T> {
         self.to(target, HEARTBEAT_LANE)
     }
 }
 
 /// The way to one replica.
 #[derive(Debug)]
-pub(crate) struct Network {
-    from: NetworkFactory,
+pub(super) struct Network<T> {
+    from: NetworkFactory<T>,
     target: Member,
     append_lane: u8,
 }
 
-impl Network {
+impl<T: Transport> Network<T> {
     async fn call(
         &self,
         lane: u8,
@@ -89,12 +89,12 @@ impl Network {
         let shard = self.from.shard;
         let (node, life) = (self.target.node, self.target.life);
         let request = RaftRequest { shard, life, body }.encode();
-        let answer = self.from.peers.call(node, lane, request, timeout).await;
+        let answer = self.from.transport.send(node, lane, request, timeout).await;
         let answer = answer.map_err(|error| self.failed(error, action, timeout))?;
         match RaftAnswer::decode(&answer) {
             Ok(RaftAnswer::Failed(reason)) => Err(Unreachable::from_string(reason).into()),
             Ok(RaftAnswer::Draining) => {
-                self.from.peers.leaves(node);
+                self.from.transport.note_draining(node);
                 Err(Unreachable::from_string("the node is draining").into())
             }
             Ok(answer) => Ok(answer),
@@ -104,17 +104,17 @@ impl Network {
 
     /// What openraft should do about a failed call: try again at once when a connection was lost,
     /// after a pause when there is no way to the node.
-    fn failed(&self, error: PeerError, action: RPCTypes, timeout: Duration) -> RPCError<TypeConfig> {
+    fn failed(&self, error: SendError, action: RPCTypes, timeout: Duration) -> RPCError<TypeConfig> {
         match error {
-            PeerError::Rpc(RpcError::Timeout) => Timeout {
+            SendError::Timeout => Timeout {
                 action,
                 id: self.from.me.0,
                 target: self.target.id(),
                 timeout,
             }
             .into(),
-            PeerError::Rpc(RpcError::Lost) => NetworkError::new(&RpcError::Lost).into(),
-            error => Unreachable::new(&error).into(),
+            SendError::Lost => NetworkError::new(&RpcError::Lost).into(),
+            SendError::Unreachable(reason) => Unreachable::from_string(reason).into(),
         }
     }
 
@@ -156,7 +156,7 @@ impl Network {
     }
 }
 
-impl RaftNetworkV2<TypeConfig> for Network {
+impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use parking_lot::RwLock;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
@@ -15,19 +16,18 @@ use throng_raft_store::{ShardTiming, SnapshotReceiver, StateReader, TypeConfig};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::ShardHandle;
 use super::handle::Group as MemberGroup;
 use super::reconfiguration::Admitted;
-use crate::cluster::peers::Peers;
+use super::{ShardHandle, Transport};
+
+use crate::counters::Counters;
 use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
-use crate::node::metrics::Metrics;
 
 /// The groups of this node.
 pub(crate) struct RaftServer {
-    groups: HashMap<ShardId, Group>,
+    groups: RwLock<HashMap<ShardId, Arc<Group>>>,
     draining: CancellationToken,
-    peers: Arc<Peers>,
-    metrics: Metrics,
+    counters: Counters,
     /// How long an answer to a heartbeat is waited for.
     heartbeat_timeout: Duration,
 }
@@ -46,39 +46,48 @@ struct Incoming {
 
 impl RaftServer {
     /// No groups yet; leadership is not taken over once `draining`.
-    pub fn new(
-        draining: CancellationToken,
-        peers: Arc<Peers>,
-        metrics: Metrics,
-        timing: ShardTiming,
-    ) -> Self {
+    pub fn new(draining: CancellationToken, counters: Counters, timing: ShardTiming) -> Self {
         Self {
-            groups: HashMap::new(),
+            groups: RwLock::default(),
             draining,
-            peers,
-            metrics,
+            counters,
             heartbeat_timeout: HEARTBEAT_ANSWER_TIMEOUT.max(timing.heartbeat_timeout()),
         }
     }
 
-    /// Adds a group. All are added before the first message is taken.
-    pub fn add(&mut self, handle: &ShardHandle, reader: StateReader) {
+    /// Routes the messages of a shard to its group from now on.
+    pub fn add(&self, handle: &ShardHandle, reader: StateReader) {
         let group = Group {
             handle: handle.clone(),
             reader,
             incoming: Mutex::default(),
         };
-        self.groups.insert(handle.shard(), group);
+        self.groups.write().insert(handle.shard(), Arc::new(group));
+    }
+
+    /// Fails the messages of a shard from now on, and drops its partly received snapshots.
+    pub fn remove(&self, shard: ShardId) {
+        self.groups.write().remove(&shard);
+    }
+
+    fn group(&self, shard: ShardId) -> Option<Arc<Group>> {
+        self.groups.read().get(&shard).cloned()
     }
 
     /// Answers one message, on a connection of a version of the wire.
-    pub async fn answer(self: Arc<Self>, from: NodeId, version: u16, request: Bytes) -> Bytes {
+    pub async fn answer(
+        &self,
+        transport: &impl Transport,
+        from: NodeId,
+        version: u16,
+        request: Bytes,
+    ) -> Bytes {
         let answer = match RaftRequest::decode(&request) {
             Ok(RaftRequest {
                 body: RaftBody::Transfer(_),
                 ..
             }) if self.draining.is_cancelled() => RaftAnswer::Draining,
-            Ok(request) => match self.groups.get(&request.shard) {
+            Ok(request) => match self.group(request.shard) {
                 Some(group) => {
                     let answer = match request.body {
                         RaftBody::Append(append) => {
@@ -86,7 +95,7 @@ impl RaftServer {
                         }
                         // With memory of its own, which entries need not bring with them.
                         RaftBody::Join { life } => {
-                            Box::pin(group.admit(from, life, &self.peers.members())).await
+                            Box::pin(group.admit(from, life, &transport.cluster_nodes())).await
                         }
                         body => Box::pin(group.take(from, request.life, body)).await,
                     };
@@ -97,7 +106,7 @@ impl RaftServer {
             Err(error) => RaftAnswer::Failed(error.to_string()),
         };
         if matches!(answer, RaftAnswer::SnapshotInstalled { .. }) {
-            self.metrics.snapshots_installed.inc();
+            self.counters.snapshots_installed.inc();
         }
         answer.encode(version)
     }

@@ -1,39 +1,82 @@
-//! What a node does at once when its replicas have applied something: wake feeds and outboxes.
+//! Apply notifications: wakes feeds and the outbox sender as soon as a replica has applied entries or installed a snapshot.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId, ShardId};
 use throng_raft_store::{Notice, Observer};
 use tokio::sync::watch;
 
-use crate::feed::FeedRegistry;
-use crate::node::metrics::Metrics;
-use crate::shard::change_log::News;
-use crate::shard::outbox::OutboxSignals;
+use super::change_log::News;
+use super::outbox::OutboxSignals;
+use crate::counters::Counters;
 
-/// Wakes whoever waits for one shard. Never blocks.
+/// Notified of changes to channel logs. Called from the apply path, so it must not block.
+pub(crate) trait LogListener: Debug + Send + Sync {
+    /// A channel's log has changed.
+    fn channel_advanced(&self, shard: ShardId, channel: ChannelNumber);
+
+    /// A fence was applied to a group.
+    fn group_fenced(&self, shard: ShardId, app: AppId, group: GroupId);
+
+    /// The replica's whole state was replaced by a snapshot, or the replica has stopped.
+    fn shard_reset(&self, shard: ShardId);
+}
+
+/// The receiving side of a [`ShardObserver`].
 #[derive(Debug)]
-pub(crate) struct ShardObserver {
-    pub(crate) feeds: Arc<FeedRegistry>,
-    pub(crate) outbox: OutboxSignals,
-    pub(crate) news: Arc<News>,
-    pub(crate) applied: watch::Sender<u64>,
-    pub(crate) metrics: Metrics,
-    /// The last entry of the snapshot that was installed last; 0 if none was.
-    pub(crate) installed: Arc<AtomicU64>,
+pub(super) struct Observed {
+    pub outbox: OutboxSignals,
+    pub news: Arc<News>,
+    /// The applied index. The channel closes when the state machine is dropped.
+    pub applied: watch::Receiver<u64>,
+    /// The last index of the most recently installed snapshot; 0 if there was none.
+    pub installed: Arc<AtomicU64>,
+}
+
+/// Observes the state machine of one replica. Never blocks.
+#[derive(Debug)]
+pub(super) struct ShardObserver {
+    listener: Arc<dyn LogListener>,
+    outbox: OutboxSignals,
+    news: Arc<News>,
+    applied: watch::Sender<u64>,
+    installed: Arc<AtomicU64>,
+    counters: Counters,
+}
+
+impl ShardObserver {
+    pub fn new(listener: Arc<dyn LogListener>, counters: Counters) -> (Self, Observed) {
+        let (sender, applied) = watch::channel(0);
+        let observed = Observed {
+            outbox: OutboxSignals::default(),
+            news: Arc::default(),
+            applied,
+            installed: Arc::default(),
+        };
+        let observer = Self {
+            listener,
+            outbox: observed.outbox.clone(),
+            news: Arc::clone(&observed.news),
+            applied: sender,
+            installed: Arc::clone(&observed.installed),
+            counters,
+        };
+        (observer, observed)
+    }
 }
 
 impl Observer for ShardObserver {
     fn applied(&self, shard: ShardId, index: u64, notices: Vec<Notice>) {
-        self.metrics.applied.inc();
+        self.counters.applied.inc();
         self.news.applied(index, &notices);
         for notice in notices {
             match notice {
-                Notice::Advanced { channel, .. } => self.feeds.advanced((shard, channel)),
+                Notice::Advanced { channel, .. } => self.listener.channel_advanced(shard, channel),
                 Notice::Fenced { app, group } => {
-                    self.metrics.fences_applied.inc();
-                    self.feeds.fenced(&(shard, app, group));
+                    self.counters.fences_applied.inc();
+                    self.listener.group_fenced(shard, app, group);
                 }
                 Notice::Listed { .. } => {}
                 Notice::Outbox(_) => self.outbox.added(),
@@ -44,7 +87,7 @@ impl Observer for ShardObserver {
 
     fn installed(&self, shard: ShardId, index: u64) {
         self.installed.store(index, Ordering::Relaxed);
-        self.feeds.replaced(shard);
+        self.listener.shard_reset(shard);
         self.news.replaced(index);
         self.outbox.added();
         self.applied.send_replace(index);

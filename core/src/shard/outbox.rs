@@ -19,8 +19,8 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::core::Core;
-use crate::dispatch::forward;
+use super::leader_task::while_leading;
+use super::{ShardContext, ShardEnv};
 use crate::limits::{OUTBOX_BATCH, OUTBOX_RETRY_PAUSE, OUTBOX_TARGETS_MAX};
 use crate::shard::replica::Replica;
 
@@ -53,27 +53,16 @@ impl OutboxSignals {
 }
 
 /// Sends a shard's outboxes whenever this node leads it. Ends when the replica stops.
-pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>) {
-    let mut leadership = replica.handle().watch_leadership();
-    loop {
-        if leadership.wait_for(|now| now.leads).await.is_err() {
-            return;
-        }
-        let term = leadership.borrow().term;
-        tokio::select! {
-            () = lead(&core, &replica) => return,
-            lost = leadership.wait_for(|now| !now.leads || now.term != term) => {
-                if lost.is_err() {
-                    return;
-                }
-            }
-        }
-    }
+pub(super) async fn run(context: Arc<ShardContext>, env: Arc<impl ShardEnv>, replica: Arc<Replica>) {
+    while_leading(replica.handle().watch_leadership(), || {
+        lead(&context, &env, &replica)
+    })
+    .await;
 }
 
 /// Sends while this node leads; ends only when the replica has failed. One task per target, so that
 /// a shard without a leader holds up nobody else's records.
-async fn lead(core: &Arc<Core>, replica: &Arc<Replica>) {
+async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &Arc<Replica>) {
     let mut sending: HashSet<ShardId> = HashSet::new();
     let mut senders: JoinSet<ShardId> = JoinSet::new();
     if planted!("outbox_lost_by_new_leader")
@@ -89,9 +78,9 @@ async fn lead(core: &Arc<Core>, replica: &Arc<Replica>) {
         };
         for outbox in outboxes {
             if outbox.acked < outbox.last && sending.insert(outbox.target) {
-                let (core, replica) = (Arc::clone(core), Arc::clone(replica));
+                let (context, env, replica) = (Arc::clone(context), Arc::clone(env), Arc::clone(replica));
                 senders.spawn(async move {
-                    drain(&core, &replica, outbox.target).await;
+                    drain(&context, &*env, &replica, outbox.target).await;
                     outbox.target
                 });
             }
@@ -115,7 +104,7 @@ async fn lead(core: &Arc<Core>, replica: &Arc<Replica>) {
 }
 
 /// Sends the records for one shard until none is left.
-async fn drain(core: &Core, replica: &Replica, target: ShardId) {
+async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, target: ShardId) {
     loop {
         let pending = replica.read(|view| query::outbox_pending(view, target, 0, OUTBOX_BATCH));
         let pending = match pending {
@@ -123,10 +112,10 @@ async fn drain(core: &Core, replica: &Replica, target: ShardId) {
             Ok(pending) => pending,
             Err(_) => return,
         };
-        let through = send(core, replica, target, &pending).await;
+        let through = send(env, replica, target, &pending).await;
         if through > 0 && acknowledge(replica, target, through).await {
             replica.outbox().acked.send_replace(());
-            core.metrics().outbox_sent.inc_by(pending.len() as u64);
+            context.counters.outbox_sent.inc_by(pending.len() as u64);
         } else {
             sleep(OUTBOX_RETRY_PAUSE).await;
         }
@@ -134,7 +123,7 @@ async fn drain(core: &Core, replica: &Replica, target: ShardId) {
 }
 
 /// Sends records in order; returns the number of the last one the target has, 0 for none.
-async fn send(core: &Core, replica: &Replica, target: ShardId, pending: &[Pending]) -> u64 {
+async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: &[Pending]) -> u64 {
     let mut through = 0;
     let Ok(level) = replica.level() else { return 0 };
     let source = replica.shard();
@@ -145,7 +134,7 @@ async fn send(core: &Core, replica: &Replica, target: ShardId, pending: &[Pendin
             number: record.number,
             delivery: record.delivery.encode(level),
         });
-        match forward::call(core, target, &request).await {
+        match env.call_leader(target, &request).await {
             Ok(Reply::Done) => through = record.number,
             Ok(Reply::DeliverFrom { expected }) => {
                 tracing::error!(%source, %target, number = record.number, expected,

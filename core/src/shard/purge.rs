@@ -12,25 +12,27 @@ use throng_state::command::{Command, ManagementCommand, MessageCommand};
 use throng_state::query;
 use tokio::time::sleep;
 
-use crate::core::Core;
+use super::ShardContext;
+use super::leader_task::while_leading;
 use crate::limits::PURGE_PAUSE;
 use crate::shard::replica::Replica;
 
 /// Purges a shard whenever this node leads it. Ends when the replica stops.
-pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>) {
-    let mut leadership = replica.handle().watch_leadership();
+pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
+    while_leading(replica.handle().watch_leadership(), || lead(&context, &replica)).await;
+}
+
+/// Purges in steps, and polls for more work when none is left. Returns only if the replica has failed.
+async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
-        if leadership.wait_for(|now| now.leads).await.is_err() {
-            return;
-        }
         let Ok(doomed) = replica.read(|view| query::is_doomed(view, replica.plane())) else {
             return;
         };
-        if doomed && step(&replica).await {
-            core.metrics().purges.inc();
+        if doomed && step(replica).await {
+            context.counters.purges.inc();
             sleep(PURGE_PAUSE).await;
         } else {
-            sleep(core.sweep_every).await;
+            sleep(context.sweep_every).await;
         }
     }
 }

@@ -1,6 +1,6 @@
 //! One shard's replica on this node: its Raft group, its applied state, and why it has stopped.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -11,11 +11,12 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::{Plane, ShardInfo};
 use throng_raft_store::StateReader;
 use throng_state::{ApplyError, Command, Reply, View, query};
-use tokio::sync::{Mutex, MutexGuard, Notify};
+use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 
-use crate::dispatch::refused;
-use crate::node::metrics::{Metrics, ReplicaFigures};
+use super::observer::Observed;
+use crate::counters::Counters;
 use crate::raft::{ProposeError, ShardHandle};
+use crate::refusal::refused;
 use crate::shard::change_log::News;
 use crate::shard::outbox::OutboxSignals;
 
@@ -34,7 +35,16 @@ pub struct Progress {
     pub silences: u64,
 }
 
-/// A command as a shard's log holds it.
+/// The gauges of a replica, sampled at each scrape.
+pub(crate) struct ReplicaFigures {
+    pub shard: ShardId,
+    pub applied: u64,
+    pub purged: u64,
+    pub leads: bool,
+    pub failed: bool,
+}
+
+/// A command in its log encoding.
 pub(crate) struct Encoded {
     bytes: Bytes,
     /// Whether it gives way to others.
@@ -47,10 +57,8 @@ pub(crate) struct Replica {
     info: ShardInfo,
     handle: ShardHandle,
     reader: StateReader,
-    outbox: OutboxSignals,
-    news: Arc<News>,
-    installed: Arc<AtomicU64>,
-    metrics: Metrics,
+    observed: Observed,
+    counters: Counters,
     leasing: Mutex<()>,
     /// Whether the shard is known to have the newest level.
     newest: AtomicBool,
@@ -58,31 +66,30 @@ pub(crate) struct Replica {
     failed: OnceLock<String>,
     /// Told when `failed` is set.
     failing: Notify,
+    /// Whether the host stopped the replica on purpose.
+    retired: AtomicBool,
 }
 
 impl Replica {
-    pub fn new(
+    pub(super) fn new(
         info: ShardInfo,
         handle: ShardHandle,
         reader: StateReader,
-        outbox: OutboxSignals,
-        news: Arc<News>,
-        installed: Arc<AtomicU64>,
-        metrics: Metrics,
+        observed: Observed,
+        counters: Counters,
     ) -> Self {
         Self {
             info,
             handle,
             reader,
-            outbox,
-            news,
-            installed,
-            metrics,
+            observed,
+            counters,
             leasing: Mutex::new(()),
             newest: AtomicBool::new(false),
             only_gives_over: AtomicBool::new(false),
             failed: OnceLock::new(),
             failing: Notify::new(),
+            retired: AtomicBool::new(false),
         }
     }
 
@@ -96,7 +103,7 @@ impl Replica {
         self.info.plane
     }
 
-    /// The nodes that had the shard when this one started; [`Core::voters_of`](crate::core::Core::voters_of) has those of now.
+    /// The shard's voters when this replica started; the cluster map has the current ones.
     pub fn voters(&self) -> &[NodeId] {
         &self.info.voters
     }
@@ -108,7 +115,7 @@ impl Replica {
 
     /// What wakes and follows the sender of this shard's outboxes.
     pub fn outbox(&self) -> &OutboxSignals {
-        &self.outbox
+        &self.observed.outbox
     }
 
     /// Reads the applied state of one moment.
@@ -155,7 +162,7 @@ impl Replica {
 
     /// Commits and applies a command that was encoded for this replica.
     pub async fn commit(&self, command: Encoded) -> Result<Reply, Refusal> {
-        self.metrics.proposals.inc();
+        self.counters.proposals.inc();
         let reply = self.handle.propose(command.bytes, command.is_low).await;
         let reply = reply.map_err(|error| self.refusal(error))?;
         match Reply::decode(&reply) {
@@ -213,6 +220,17 @@ impl Replica {
         self.fail(reason);
     }
 
+    /// Stops serving because the host is stopping the replica. Requests that still hold it get a retryable refusal.
+    pub(super) fn retire(&self) {
+        self.retired.store(true, Ordering::Relaxed);
+        self.failed.get_or_init(|| "it is being stopped".to_owned());
+    }
+
+    /// Watches the applied index. The channel closes when the state machine is dropped.
+    pub fn watch_applied(&self) -> watch::Receiver<u64> {
+        self.observed.applied.clone()
+    }
+
     /// Waits for the end of the Raft group and stops serving then.
     async fn stopped(&self) {
         let mut leadership = self.handle.watch_leadership();
@@ -260,7 +278,7 @@ impl Replica {
 
     /// What has changed lately.
     pub fn news(&self) -> &News {
-        &self.news
+        &self.observed.news
     }
 
     /// The last log entry that is in what [`Self::read`] shows, or a later one is.
@@ -275,7 +293,7 @@ impl Replica {
             shard: self.shard(),
             leads: leadership.leads.then_some(leadership.term),
             purged: self.handle.status().purged,
-            installed: self.installed.load(Ordering::Relaxed),
+            installed: self.observed.installed.load(Ordering::Relaxed),
             silences: self.handle.silences(),
         }
     }
@@ -305,8 +323,12 @@ impl Replica {
             self.failing.notify_one();
             reason.to_owned()
         });
+        let code = match self.retired.load(Ordering::Relaxed) {
+            true => Code::Unavailable,
+            false => Code::StoreFailed,
+        };
         refused(
-            Code::StoreFailed,
+            code,
             format!(
                 "this node's replica of shard {} has stopped: {reason}",
                 self.shard()

@@ -13,41 +13,28 @@ use throng_state::limits::SWEPT_CHANNELS_MAX;
 use throng_state::query;
 use tokio::time::{Instant, sleep};
 
-use crate::core::Core;
+use super::ShardContext;
+use super::leader_task::while_leading;
 use crate::limits::{CLOCK_SET_MS, SWEEP_LOOKED_AT, SWEEP_ROUND_MAX};
 use crate::shard::replica::Replica;
 
 /// Sweeps a shard's channels whenever this node leads it. Ends when the replica stops.
-pub(crate) async fn run(core: Arc<Core>, replica: Arc<Replica>) {
-    let mut leadership = replica.handle().watch_leadership();
-    loop {
-        if leadership.wait_for(|now| now.leads).await.is_err() {
-            return;
-        }
-        let term = leadership.borrow().term;
-        tokio::select! {
-            () = lead(&core, &replica) => {}
-            lost = leadership.wait_for(|now| !now.leads || now.term != term) => {
-                if lost.is_err() {
-                    return;
-                }
-            }
-        }
-    }
+pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
+    while_leading(replica.handle().watch_leadership(), || lead(&context, &replica)).await;
 }
 
 /// Sweeps while this node leads, always by the time of an interval ago.
-async fn lead(core: &Core, replica: &Replica) {
+async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
         let began = Began {
-            unix_ms: core.now_ms(),
+            unix_ms: context.clock.now_ms(),
             at: Instant::now(),
         };
-        sleep(core.sweep_every).await;
+        sleep(context.sweep_every).await;
         // One time for the whole round: what comes of age meanwhile waits for the next, so that each comes to an end.
         let now_ms = began.unix_ms;
         // Each turn takes a part of what there is to do in each channel, so that none waits for a large one.
-        while began.is_recent(core) && sweep(core, replica, now_ms).await {}
+        while began.is_recent(context) && sweep(context, replica, now_ms).await {}
     }
 }
 
@@ -59,16 +46,20 @@ struct Began {
 
 impl Began {
     /// Whether its time is good still: it is not long ago, and the clock was not set since.
-    fn is_recent(&self, core: &Core) -> bool {
+    fn is_recent(&self, context: &ShardContext) -> bool {
         let passed = self.at.elapsed();
         let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
-        let was_set = core.now_ms().abs_diff(self.unix_ms.saturating_add(passed_ms)) > CLOCK_SET_MS;
-        passed < core.sweep_every + SWEEP_ROUND_MAX && !was_set
+        let was_set = context
+            .clock
+            .now_ms()
+            .abs_diff(self.unix_ms.saturating_add(passed_ms))
+            > CLOCK_SET_MS;
+        passed < context.sweep_every + SWEEP_ROUND_MAX && !was_set
     }
 }
 
 /// Goes through the channels once; whether there may be more to do.
-async fn sweep(core: &Core, replica: &Replica, proposed_ms: u64) -> bool {
+async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> bool {
     let (mut after, mut more) = (ChannelNumber(0), false);
     loop {
         let found = replica.read(|view| query::sweeps_due(view, after, proposed_ms, SWEEP_LOOKED_AT));
@@ -86,7 +77,7 @@ async fn sweep(core: &Core, replica: &Replica, proposed_ms: u64) -> bool {
             };
             match replica.propose(Command::Message(command)).await {
                 Ok(Reply::Done) => {
-                    core.metrics().sweeps.inc();
+                    context.counters.sweeps.inc();
                 }
                 other => {
                     tracing::debug!(shard = %replica.shard(), ?other, "a sweep was not committed");

@@ -20,6 +20,7 @@ mod overload;
 mod presence;
 mod readiness;
 mod recover;
+mod replicas;
 mod retention;
 mod signals;
 mod starting;

@@ -13,10 +13,10 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::META_SHARD;
 
 use super::raise;
+use crate::cluster::Cluster;
 use crate::cluster::peers::PeerError;
-use crate::core::Core;
-use crate::dispatch::refused;
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
+use crate::refusal::refused;
 
 /// What a core node has said, or why it has not.
 #[derive(Debug)]
@@ -28,31 +28,32 @@ enum SurveyAnswer {
 }
 
 /// Asks all core nodes what they run and know. Edges in `without` keep nothing from rising while they are away.
-pub(crate) async fn survey(core: &Core, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
-    let cluster = core.cluster()?;
-    let nodes = cluster.map.nodes.iter().map(|node| node.id);
+pub(crate) async fn survey(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
+    let state = cluster.state()?;
+    let nodes = state.map.nodes.iter().map(|node| node.id);
     let asked = nodes.map(|node| async move {
-        let told = match node == core.id() {
-            true => SurveyAnswer::Versions(core.versions()),
-            false => look(core, node).await,
+        let told = match node == cluster.id() {
+            true => SurveyAnswer::Versions(cluster.versions()),
+            false => look(cluster, node).await,
         };
         (node, told)
     });
     let told = join_all(asked).await;
-    Ok(judge(core.level(), told, without))
+    Ok(judge(cluster.level(), told, without))
 }
 
-async fn look(core: &Core, node: NodeId) -> SurveyAnswer {
-    match ask(core, node, UpgradeRequest::Look).await {
+async fn look(cluster: &Cluster, node: NodeId) -> SurveyAnswer {
+    match ask(cluster, node, UpgradeRequest::Look).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Node(versions)))) => SurveyAnswer::Versions(versions),
         Err(PeerError::Older(_)) => SurveyAnswer::Older,
         _ => SurveyAnswer::Nothing,
     }
 }
 
-async fn ask(core: &Core, node: NodeId, request: UpgradeRequest) -> Result<Answer, PeerError> {
-    let patience = core.peers().within_reach(node, CALL_ATTEMPT_TIMEOUT);
-    core.peers()
+async fn ask(cluster: &Cluster, node: NodeId, request: UpgradeRequest) -> Result<Answer, PeerError> {
+    let patience = cluster.peers.within_reach(node, CALL_ATTEMPT_TIMEOUT);
+    cluster
+        .peers
         .ask(node, &Request::Node(NodeRequest::Upgrade(request)), patience)
         .await
 }
@@ -136,10 +137,10 @@ fn core_node(node: NodeId, told: SurveyAnswer) -> KnownNode {
 }
 
 /// Raises the level of the cluster if nobody keeps it from that; for the leader of the meta shard. Tells what all nodes run then.
-pub(crate) async fn finish(core: &Core, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
-    let meta = core.replica(META_SHARD)?;
+pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
+    let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    let seen = survey(core, without).await?;
+    let seen = survey(cluster, without).await?;
     let level = meta.level()?;
     if level >= Level::NEWEST || seen.holding_back().next().is_some() {
         // What this node has told itself of the cluster may be a moment older.
@@ -148,14 +149,14 @@ pub(crate) async fn finish(core: &Core, without: &[EdgeId]) -> Result<ClusterVer
             ..seen
         });
     }
-    let nodes = core
-        .cluster()?
+    let nodes = cluster
+        .state()?
         .map
         .nodes
         .iter()
         .map(|node| node.id)
         .collect::<Vec<_>>();
-    let held = join_all(nodes.into_iter().map(|node| hold(core, node))).await;
+    let held = join_all(nodes.into_iter().map(|node| hold(cluster, node))).await;
     if let Some(failure) = held.into_iter().find_map(Result::err) {
         return Err(refused(Code::Unavailable, failure));
     }
@@ -168,15 +169,15 @@ pub(crate) async fn finish(core: &Core, without: &[EdgeId]) -> Result<ClusterVer
 }
 
 /// Has a core node hold the level, this one or another.
-async fn hold(core: &Core, node: NodeId) -> Result<(), String> {
-    if node == core.id() {
-        let held = core.levels.hold(Level::NEWEST).await;
+async fn hold(cluster: &Cluster, node: NodeId) -> Result<(), String> {
+    if node == cluster.id() {
+        let held = cluster.levels.hold(Level::NEWEST).await;
         return held.map_err(|error| {
             format!("core node {node} cannot store what belongs to the new level: {error}")
         });
     }
     let level = Level::NEWEST.number();
-    match ask(core, node, UpgradeRequest::Hold { level }).await {
+    match ask(cluster, node, UpgradeRequest::Hold { level }).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Held))) => Ok(()),
         Ok(Err(Refusal::Code { text, .. })) => Err(format!("core node {node}: {text}")),
         Ok(other) => Err(format!("core node {node} answered something else: {other:?}")),
@@ -214,7 +215,7 @@ mod tests {
 
     #[test]
     fn nodes_that_are_older_or_away_hold_the_level_back() {
-        let (core, edge) = (|id| PeerId::Core(NodeId(id)), |id| PeerId::Edge(EdgeId(id)));
+        let (cluster, edge) = (|id| PeerId::Core(NodeId(id)), |id| PeerId::Edge(EdgeId(id)));
         let all_new = [
             versions(1, &[(1, 9, true)]),
             versions(2, &[(1, 9, true)]),
@@ -229,8 +230,8 @@ mod tests {
         assert_eq!(
             holding_back(some, &[]),
             [
-                (core(2), HoldsBack::Older),
-                (core(3), HoldsBack::Away),
+                (cluster(2), HoldsBack::Older),
+                (cluster(3), HoldsBack::Away),
                 (edge(1), HoldsBack::Older),
             ],
             "edge 2 may be at node 2"

@@ -9,7 +9,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_raft_store::NODE_MAX;
 
-use crate::node::readiness::{NAMED_MAX, list};
+use crate::text::{NAMED_MAX, list};
 
 /// The map, and what nodes say of their groups; `None` for those that do not answer.
 #[derive(Debug, Clone)]

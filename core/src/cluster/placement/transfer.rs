@@ -1,33 +1,35 @@
 //! Handing a shard to a voter that is there and has all of its log: one that is not costs the shard an election.
 
+use futures_util::future::join_all;
 use throng_protocol::ids::NodeId;
+
 use tokio::time::timeout;
 
-use crate::core::Core;
-use crate::limits::{CATCH_UP_TIMEOUT, TAKE_OVER_TIMEOUT};
+use crate::cluster::Cluster;
+use crate::limits::{CATCH_UP_TIMEOUT, HAND_OVER_ROUNDS, HAND_OVER_TIMEOUT, TAKE_OVER_TIMEOUT};
 use crate::shard::replica::Replica;
 
 /// Hands a shard that this node leads to another node, and waits until this one has let go. Says why it did not, for people.
-pub(crate) async fn hand_over(core: &Core, replica: &Replica, to: NodeId) -> Result<(), String> {
+pub(crate) async fn hand_over(cluster: &Cluster, replica: &Replica, to: NodeId) -> Result<(), String> {
     let handle = replica.handle();
     let mut leadership = handle.watch_leadership();
     if !leadership.borrow_and_update().leads {
         return Err("this node does not lead it".to_owned());
     }
-    if !core.voters_of(replica).contains(&to) {
+    if !cluster.voters_of(replica).contains(&to) {
         return Err(format!("core node {to} has no replica of it"));
     }
-    if let Some(reason) = hindrance(core, to) {
+    if let Some(reason) = hindrance(cluster, to) {
         return Err(reason);
     }
-    let patience = core.peers().within_reach(to, CATCH_UP_TIMEOUT);
+    let patience = cluster.peers.within_reach(to, CATCH_UP_TIMEOUT);
     if timeout(patience, handle.catch_up(to)).await.is_err() {
         return Err(format!(
             "core node {to} does not have all of its log yet, or cannot store it"
         ));
     }
     handle.transfer_leader(to).await?;
-    let patience = core.peers().within_reach(to, TAKE_OVER_TIMEOUT);
+    let patience = cluster.peers.within_reach(to, TAKE_OVER_TIMEOUT);
     match timeout(patience, leadership.wait_for(|now| !now.leads)).await {
         Ok(_) => Ok(()),
         Err(_) => Err(format!("core node {to} did not take it over in time")),
@@ -35,16 +37,59 @@ pub(crate) async fn hand_over(core: &Core, replica: &Replica, to: NodeId) -> Res
 }
 
 /// Why a node can be given no shard at the moment.
-pub(super) fn hindrance(core: &Core, node: NodeId) -> Option<String> {
-    if node == core.id() {
+pub(super) fn hindrance(cluster: &Cluster, node: NodeId) -> Option<String> {
+    if node == cluster.id() {
         return Some("this node leads it already".to_owned());
     }
-    if !core.peers().heard(node, core.silence_max) {
+    if !cluster.peers.heard(node, cluster.peer_timeout) {
         return Some(format!("core node {node} does not answer"));
     }
-    if core.peers().watch_leaving().borrow().contains(&node) {
+    if cluster.peers.watch_leaving().borrow().contains(&node) {
         return Some(format!("core node {node} is stopping or gone"));
     }
-    let is_clock_off = core.other_clocks_wrong.lock().contains(&node);
+    let is_clock_off = cluster.skew.differs_from(node);
     is_clock_off.then(|| format!("the clock of core node {node} is not that of this node"))
+}
+
+/// Offers a shard to its other voters in turn, until this node no longer leads it or the rounds are used up. Returns the number of offers.
+///
+/// Voters that are draining or unresponsive are skipped, so that stopping a whole cluster, or its last live node, does not wait.
+pub(crate) async fn evacuate(cluster: &Cluster, replica: &Replica) -> usize {
+    let mut leaving = cluster.peers.watch_leaving();
+    let heard = |node: &NodeId| cluster.peers.heard(*node, cluster.peer_timeout);
+    let others = cluster.voters_of(replica).into_iter();
+    let others: Vec<NodeId> = others
+        .filter(|node| *node != cluster.id() && heard(node))
+        .collect();
+    let mut leadership = replica.handle().watch_leadership();
+    let mut offers = 0;
+    for to in others.iter().cycle().take(others.len() * HAND_OVER_ROUNDS) {
+        if !leadership.borrow_and_update().leads {
+            break;
+        }
+        if leaving.borrow_and_update().contains(to) {
+            continue;
+        }
+        if replica.handle().transfer_leader(*to).await.is_err() {
+            break;
+        }
+        offers += 1;
+        // A follower that is late or away does not take over; another may.
+        let over = async {
+            tokio::select! {
+                _ = leadership.wait_for(|now| !now.leads) => {}
+                _ = leaving.wait_for(|nodes| nodes.contains(to)) => {}
+            }
+        };
+        let _ = timeout(cluster.peers.within_reach(*to, HAND_OVER_TIMEOUT), over).await;
+    }
+    offers
+}
+
+/// Evacuates all shards concurrently. Returns the total number of offers.
+pub(crate) async fn evacuate_all(cluster: &Cluster) -> usize {
+    let evacuations = cluster
+        .replicas()
+        .map(|replica| async move { evacuate(cluster, &replica).await });
+    join_all(evacuations).await.into_iter().sum()
 }

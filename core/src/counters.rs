@@ -1,0 +1,110 @@
+//! The counters and gauges that the layers of a node update as they work. `node::metrics` names and exports them.
+
+use std::sync::atomic::AtomicU64;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use throng_protocol::cluster::{Answer, Entry, Page, Refusal};
+
+/// The labels of one time series.
+pub(crate) type Labels = Vec<(String, String)>;
+
+/// The counters of a node. Clones share their values.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Counters {
+    /// Commands handed to Raft.
+    pub proposals: Counter,
+    /// Messages appended through this node as the leader; repeats not counted.
+    pub appended: Counter,
+    /// Bytes of bodies appended.
+    pub appended_bytes: Counter,
+    /// Changes to messages appended through this node as the leader; repeats not counted.
+    pub changed: Counter,
+    /// Commands applied by this node's replicas.
+    pub applied: Counter,
+    /// Fences applied by this node's replicas of message shards.
+    pub fences_applied: Counter,
+    /// Kicks and mutes answered before all shards had taken the fence.
+    pub fences_pending: Counter,
+    /// Outbox records delivered.
+    pub outbox_sent: Counter,
+    /// Pages and stretches of logs read for edges and back ends.
+    pub pages_read: Counter,
+    /// Bytes of their entries.
+    pub page_bytes: Counter,
+    /// Readers whose right to a page, and whose page's place, edges asked about without its entries.
+    pub pages_confirmed: Counter,
+    /// Sweeps committed for retention.
+    pub sweeps: Counter,
+    /// Snapshots installed from other nodes.
+    pub snapshots_installed: Counter,
+    /// Requests refused, by code.
+    pub refusals: Family<Labels, Counter>,
+    /// Requests of app back ends by what they came to: `ok` or a code.
+    pub back_end_requests: Family<Labels, Counter>,
+    /// Channels followed over feed lanes.
+    pub feed_followers: Gauge,
+    /// Open feed lanes.
+    pub feed_lanes: Gauge,
+    /// Users whom edges say to be online, counted at each edge they are at.
+    pub online: Gauge,
+    /// Open lanes over which edges say so.
+    pub presence_lanes: Gauge,
+    /// Bytes sent on feeds.
+    pub feed_bytes: Counter,
+    /// Entries sent on feeds.
+    pub feed_entries: Counter,
+    /// Fences sent on feeds at their places.
+    pub feed_fences: Counter,
+    /// Signals let through by this node as the leader.
+    pub signals: Counter,
+    /// Signals dropped before they reached an edge: too many waited for its lane, or for too long.
+    pub signals_dropped: Counter,
+    /// Steps that removed what was deleted.
+    pub purges: Counter,
+    /// This node's clock minus the majority's, in seconds.
+    pub clock_ahead: Gauge<f64, AtomicU64>,
+    /// The same in milliseconds, for the deprecated metric name.
+    pub clock_ahead_ms: Gauge,
+}
+
+/// What a request came to.
+fn code(answer: &Answer) -> Labels {
+    let code = match answer {
+        Ok(_) => "ok",
+        Err(Refusal::NotLeader { .. }) => "not_leader",
+        Err(Refusal::Code { code, .. }) => code.name(),
+        Err(Refusal::GrantStale) => "grant_stale",
+        Err(Refusal::NoAccess) => "no_access",
+    };
+    vec![("code".to_owned(), code.to_owned())]
+}
+
+impl Counters {
+    /// Counts a refused request.
+    pub fn answered(&self, answer: &Answer) {
+        if answer.is_err() {
+            self.refusals.get_or_create(&code(answer)).inc();
+        }
+    }
+
+    /// Counts a page that was read.
+    pub fn read_page(&self, page: &Page) {
+        self.pages_read.inc();
+        let bytes: usize = page.entries.iter().map(Entry::size).sum();
+        self.page_bytes.inc_by(bytes as u64);
+    }
+
+    /// Counts a request of an app's back end.
+    pub fn answered_back_end(&self, answer: &Answer) {
+        self.back_end_requests.get_or_create(&code(answer)).inc();
+    }
+
+    /// Sets how far this node's clock is ahead of the majority's.
+    pub fn clock_ahead(&self, ms: i64) {
+        self.clock_ahead_ms.set(ms);
+        // Exact up to some hundred thousand years.
+        self.clock_ahead.set(ms as f64 / 1_000.0);
+    }
+}

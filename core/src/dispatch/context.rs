@@ -1,0 +1,51 @@
+//! The context of request handlers, which also serves the replicas' calls into the layers above them.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use futures_util::future::BoxFuture;
+use parking_lot::RwLock;
+use throng_protocol::cluster::{Answer, GroupLimits, Request};
+use throng_protocol::ids::ShardId;
+use tokio_util::task::TaskTracker;
+
+use super::forward;
+use super::list_notifier::Listed;
+use crate::cluster::Cluster;
+use crate::feed::FeedRegistry;
+use crate::presence::Presence;
+use crate::raft::Parts;
+use crate::shard::ShardEnv;
+use crate::shard::replica::Replica;
+
+/// The state that request handlers share.
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub cluster: Arc<Cluster>,
+    pub feeds: Arc<FeedRegistry>,
+    pub presence: Presence,
+    pub listed: Listed,
+    /// The limits of groups that have none of their own. Reloadable.
+    pub limits: RwLock<GroupLimits>,
+    /// Whether clients may create groups. Reloadable.
+    pub clients_create_groups: AtomicBool,
+    /// The requests in flight, which a graceful shutdown waits for.
+    pub requests: TaskTracker,
+}
+
+impl Context {
+    /// The currently configured default limits of groups.
+    pub fn group_limits(&self) -> GroupLimits {
+        *self.limits.read()
+    }
+}
+
+impl ShardEnv for Context {
+    fn call_leader(&self, shard: ShardId, request: &Request) -> impl Future<Output = Answer> + Send {
+        forward::call(self, shard, request)
+    }
+
+    fn replica_tasks(&self, replica: &Arc<Replica>, unstarted: Option<Parts>) -> Vec<BoxFuture<'static, ()>> {
+        self.cluster.replica_tasks(replica, unstarted)
+    }
+}

@@ -1,0 +1,37 @@
+//! The interface through which Raft groups reach other nodes. `cluster::peers` implements it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use throng_protocol::ids::NodeId;
+
+/// Why a Raft RPC got no response.
+#[derive(Debug)]
+pub(crate) enum SendError {
+    /// The deadline passed.
+    Timeout,
+    /// The connection was lost; a retry may succeed at once.
+    Lost,
+    /// The node cannot be reached, for this reason.
+    Unreachable(String),
+}
+
+/// RPCs to other core nodes. Used as a type parameter, so replication pays for no dynamic dispatch.
+pub(crate) trait Transport: Clone + Send + Sync + 'static {
+    /// Sends a request on a lane and waits for the response.
+    fn send(
+        &self,
+        node: NodeId,
+        lane: u8,
+        request: Bytes,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Bytes, SendError>> + Send;
+
+    /// Records that a node refused leadership because it is draining.
+    fn note_draining(&self, node: NodeId);
+
+    /// The core nodes of the newest known map; only these may join a group.
+    fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>>;
+}
