@@ -30,6 +30,7 @@ pub use limits::FAR_BEHIND;
 pub use node::config::{CoreConfig, GroupLimitsTable, InitialShards, PeerConfig, Storage, Timings, TlsFiles};
 pub use node::error::CoreError;
 pub use node::recover::{LeftOver, left_over, recover};
+pub use node::repair::{DiscardBlocker, PeerReport, discard_blocker};
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
 pub use shard::replica::Progress;
 pub use throng_raft_store::{

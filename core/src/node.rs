@@ -10,6 +10,7 @@ mod metrics;
 mod readiness;
 pub(crate) mod recover;
 mod reload;
+pub(crate) mod repair;
 mod start;
 mod status_log;
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use throng_protocol::cluster::{NodeGroups, NodeRequest, NodesReply, NodesRequest, PeerId, Reply, Request};
+use throng_core::PeerReport;
+use throng_protocol::cluster::{NodeRequest, NodesReply, NodesRequest, PeerId, Reply, Request};
 use throng_protocol::ids::NodeId;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
@@ -14,19 +15,6 @@ use crate::cli::tls;
 
 /// How long another node may take to answer.
 const ANSWER: Duration = Duration::from_secs(3);
-
-/// What another core node has.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
-    /// It does not answer.
-    Silent,
-    /// It answers, and its release cannot say more.
-    Older,
-    /// It answers something else, as it does while it stops.
-    Unclear,
-    /// It takes part in these groups.
-    Groups(NodeGroups),
-}
 
 /// The way to other core nodes.
 #[derive(Debug)]
@@ -49,14 +37,14 @@ impl Others {
     }
 
     /// Asks a node what it takes part in.
-    pub async fn look(&self, node: NodeId, address: &str) -> Found {
+    pub async fn look(&self, node: NodeId, address: &str) -> PeerReport {
         let request = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
         let address = self.pool.look_up(address);
         match ask_node(&self.pool, node, address, &request, ANSWER).await {
-            Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Found::Groups(groups),
-            Ok(_) => Found::Unclear,
-            Err(Silence::Older) => Found::Older,
-            Err(_) => Found::Silent,
+            Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => PeerReport::Groups(groups),
+            Ok(_) => PeerReport::Unclear,
+            Err(Silence::Older) => PeerReport::OlderRelease,
+            Err(_) => PeerReport::Unreachable,
         }
     }
 }

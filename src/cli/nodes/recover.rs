@@ -5,12 +5,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use throng_core::{LeftOver, STORE_FOLDER, left_over, recover};
+use throng_core::{LeftOver, PeerReport, STORE_FOLDER, left_over, recover};
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::NodeInfo;
 
 use super::data_folder::{self, Owner};
-use super::others::{Found, Others};
+use super::others::Others;
 use super::{NodeArgs, Ports, core_failure, own};
 use crate::cli::config::CoreFile;
 use crate::cli::ctl::{Counts, whole_store};
@@ -181,10 +181,10 @@ async fn silent_ones(file: &CoreFile, nodes: &BTreeMap<u64, String>) -> Result<V
     let (mut silent, others) = (Vec::new(), Others::of(file)?);
     for (&id, address) in nodes.iter().filter(|(id, _)| **id != file.id) {
         match others.look(NodeId(id), address).await {
-            Found::Groups(groups) if !groups.holds => {}
-            Found::Silent => silent.push(format!("core-{id}")),
+            PeerReport::Groups(groups) if !groups.holds => {}
+            PeerReport::Unreachable => silent.push(format!("core-{id}")),
             // One that answers has data most likely.
-            Found::Groups(_) | Found::Older | Found::Unclear => {
+            _ => {
                 return Err(Failure::usage(
                     format!("core-{id} runs and has data: two clusters would go on beside each other"),
                     address.clone(),

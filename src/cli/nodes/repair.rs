@@ -10,12 +10,14 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use throng_core::{ClosedStore, CoreError, CoreNode, Damage, OpenError, STORE_FOLDER};
-use throng_protocol::cluster::NodeGroups;
+use throng_core::{
+    ClosedStore, CoreError, CoreNode, Damage, DiscardBlocker, OpenError, STORE_FOLDER, discard_blocker,
+};
+
 use throng_protocol::ids::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::others::{Found, Others};
+use super::others::Others;
 use super::{Ports, TAKE_OVER_PAUSE, core_failure};
 use crate::cli::config::CoreFile;
 use crate::cli::failure::Failure;
@@ -28,15 +30,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Reading a store of this size takes seconds, which is told.
 const LARGE: u64 = 1_000_000_000;
-
-/// Why a damaged store cannot be put aside.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Lack {
-    /// These nodes are missing for a majority.
-    Nodes(String),
-    /// The others run a release that cannot give this node its data.
-    Release,
-}
 
 /// Looks through the store before the node starts. If it is damaged, puts it aside as soon as the others can do without this node. Where
 /// only records are damaged, the node starts with them if it is needed, and what is wrong is returned. Until `until`, waits for another
@@ -80,23 +73,25 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
     let mut said = None;
     while let Some(lack) = missing(file, &others).await {
         match (&lack, &damage) {
-            (Lack::Release, _) => {
+            (DiscardBlocker::OlderRelease, _) => {
                 tracing::error!(
                     "the other core nodes run an older release, so this one goes on with the damage until they are upgraded"
                 );
                 return Ok(Some(damage.to_string()));
             }
-            (Lack::Nodes(nodes), Damage::Records(_)) => {
+            (DiscardBlocker::NoMajority(nodes), Damage::Records(_)) => {
                 tracing::error!(
                     "this node goes on with the damage, as it is needed until {nodes}, and refuses the records that it cannot read"
                 );
                 return Ok(Some(damage.to_string()));
             }
-            (Lack::Nodes(nodes), Damage::Pages(_)) if said.as_ref() != Some(&lack) => tracing::warn!(
-                "waits until {nodes}, to get its data from the others. If that cannot be, stop this process, and start the node as it is \
+            (DiscardBlocker::NoMajority(nodes), Damage::Pages(_)) if said.as_ref() != Some(&lack) => {
+                tracing::warn!(
+                    "waits until {nodes}, to get its data from the others. If that cannot be, stop this process, and start the node as it is \
                  with --set storage.check=false"
-            ),
-            (Lack::Nodes(_), Damage::Pages(_)) => {}
+                )
+            }
+            _ => {}
         }
         said = Some(lack);
         sleep(PAUSE).await;
@@ -162,85 +157,11 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
 }
 
 /// What keeps the others from doing without this node; `None` if nothing does.
-async fn missing(file: &CoreFile, others: &Others) -> Option<Lack> {
+async fn missing(file: &CoreFile, others: &Others) -> Option<DiscardBlocker> {
     let mut found = BTreeMap::new();
     for node in file.nodes.iter().filter(|node| node.id != file.id) {
         let id = NodeId(node.id);
         found.insert(id, others.look(id, &node.address()).await);
     }
-    lack(&found)
-}
-
-fn lack(found: &BTreeMap<NodeId, Found>) -> Option<Lack> {
-    if found.values().any(|found| *found == Found::Older) {
-        return Some(Lack::Release);
-    }
-    let works = |node: &NodeId| matches!(found.get(node), Some(Found::Groups(groups)) if groups.takes_part);
-    let groups = found.values().filter_map(|found| match found {
-        Found::Groups(NodeGroups { groups, .. }) => Some(groups),
-        _ => None,
-    });
-    let mut groups = groups.flatten().peekable();
-    let is_served = groups.peek().is_some()
-        && groups
-            .all(|group| group.voters.iter().filter(|node| works(node)).count() * 2 > group.voters.len());
-    if is_served {
-        return None;
-    }
-    let names = found
-        .keys()
-        .filter(|node| !works(node))
-        .map(|node| format!("core-{node}"));
-    let names: Vec<String> = names.collect();
-    Some(Lack::Nodes(match names.is_empty() {
-        true => "the others have a majority without it".to_owned(),
-        false => format!("{} runs and has all data", names.join(" and ")),
-    }))
-}
-
-#[cfg(test)]
-mod tests {
-    use throng_protocol::cluster::GroupMembers;
-    use throng_protocol::ids::ShardId;
-
-    use super::*;
-
-    fn node(takes_part: bool, voters: &[u64]) -> Found {
-        Found::Groups(NodeGroups {
-            holds: true,
-            takes_part,
-            groups: vec![GroupMembers {
-                shard: ShardId(1),
-                term: 1,
-                leads: false,
-                voters: voters.iter().copied().map(NodeId).collect(),
-                is_changing: false,
-            }],
-        })
-    }
-
-    #[test]
-    fn a_store_is_put_aside_only_while_the_others_are_a_majority() {
-        let of = |found: &[(u64, Found)]| {
-            let found = found.iter().cloned().map(|(id, found)| (NodeId(id), found));
-            lack(&found.collect())
-        };
-        let three = &[1, 2, 3];
-        assert_eq!(of(&[(2, node(true, three)), (3, node(true, three))]), None);
-        for other in [Found::Silent, Found::Unclear, node(false, three)] {
-            let lack = of(&[(2, node(true, three)), (3, other)]);
-            let nodes = "core-3 runs and has all data".to_owned();
-            assert_eq!(lack, Some(Lack::Nodes(nodes)));
-        }
-        let older = of(&[(2, node(true, three)), (3, Found::Older)]);
-        assert_eq!(older, Some(Lack::Release));
-        assert!(of(&[(2, Found::Silent), (3, Found::Silent)]).is_some());
-        // Of five, three are enough.
-        let five = &[1, 2, 3, 4, 5];
-        let [two, three, four] = [2, 3, 4].map(|id| (id, node(true, five)));
-        assert_eq!(of(&[two.clone(), three.clone(), four, (5, Found::Silent)]), None);
-        assert!(of(&[two, three, (4, Found::Silent), (5, Found::Silent)]).is_some());
-        // A group of two bears no loss.
-        assert!(of(&[(2, node(true, &[1, 2]))]).is_some());
-    }
+    discard_blocker(&found)
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_core::{
-    CoreConfig, CoreNode, CoreParts, InitialShards, PeerConfig, Progress, Storage, Timings, TlsFiles,
+    CoreConfig, CoreNode, CoreParts, InitialShards, PeerConfig, PeerReport, Progress, Storage, Timings,
+    TlsFiles,
 };
 use throng_gateway::{
     ClientSide, ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayLimits,
@@ -182,6 +183,14 @@ impl Core {
                 shards.map(|shard| (shard.shard, shard.applied)).collect()
             }
             Slot::Starting | Slot::Failed(_) => Vec::new(),
+        }
+    }
+
+    /// Its response to a peer that wants to discard its store.
+    pub fn report(&self) -> PeerReport {
+        match &*self.node.lock() {
+            Slot::Running(node) => self.host.ask(|| node.report()),
+            Slot::Starting | Slot::Failed(_) => PeerReport::Unreachable,
         }
     }
 

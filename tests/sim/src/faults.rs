@@ -53,7 +53,7 @@ pub struct Faults {
     random: StdRng,
     next: Us,
     ends: Vec<(Us, End)>,
-    /// A disk is to be emptied as soon as the system can lose one.
+    /// A disk is to be emptied as soon as the rule for discarding a store allows it.
     empties: bool,
 }
 
@@ -207,11 +207,9 @@ impl Faults {
     }
 
     fn empty_disk(&mut self, simulation: &mut Simulation) {
-        if !simulation.can_lose_disk() {
-            return;
-        }
-        self.empties = false;
-        if let Some(place) = self.one_core(simulation) {
+        let candidates = simulation.may_discard_store();
+        if let Some(&place) = candidates.choose(&mut self.random) {
+            self.empties = false;
             let seed: u64 = self.random.random();
             if seed.is_multiple_of(EXCHANGED_ONE_IN) {
                 // Its operator starts it when it is out of the cluster.

@@ -343,9 +343,23 @@ impl Simulation {
         self.record(Where::Core(id), What::Crash);
     }
 
-    /// Whether the system can lose a disk: each core node serves, and its replicas have their votes.
-    pub fn can_lose_disk(&self) -> bool {
-        self.has_risen && self.exchange.is_none() && self.cores.iter().all(|core| core.unready().is_none())
+    /// The places of the running core nodes that may discard their store now, by the product's rule for a damaged store.
+    ///
+    /// None may before the cluster is upgraded, since it admits no emptied node until then, or while an operator replaces a node.
+    pub fn may_discard_store(&self) -> Vec<usize> {
+        if !self.has_risen || self.exchange.is_some() {
+            return Vec::new();
+        }
+        let id = |core: &Core| NodeId(core.id.into());
+        let reports: BTreeMap<_, _> = self.cores.iter().map(|core| (id(core), core.report())).collect();
+        let may = |core: &Core| {
+            let mut peers = reports.clone();
+            peers.remove(&id(core));
+            core.host.is_up() && throng_core::discard_blocker(&peers).is_none()
+        };
+        (0..self.cores.len())
+            .filter(|place| may(&self.cores[*place]))
+            .collect()
     }
 
     /// Kills a core node and takes all data from it.

@@ -1,0 +1,117 @@
+//! The rule for discarding a damaged store, so that the node can fetch its data from its peers again.
+//!
+//! Discarding a store loses a disk on purpose. That is safe only while a majority of every shard's voters works without this node:
+//! every acknowledged write is then on one of them. The rule is pure. `throng core` applies it to its peers' responses, and the
+//! simulation applies it before it empties a disk.
+
+use std::collections::BTreeMap;
+
+use throng_protocol::cluster::{GroupMembers, NodeGroups};
+use throng_protocol::ids::NodeId;
+
+use super::CoreNode;
+use crate::cluster::membership;
+
+/// The result of querying another core node for its Raft groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PeerReport {
+    /// It did not respond.
+    Unreachable,
+    /// It runs a release that does not support the query.
+    OlderRelease,
+    /// It returned something else, as it does while it shuts down.
+    Unclear,
+    /// Its Raft groups.
+    Groups(NodeGroups),
+}
+
+/// Why a damaged store must not be discarded yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DiscardBlocker {
+    /// Some shard has no working majority without this node. Holds the condition to wait for, worded to follow "until".
+    NoMajority(String),
+    /// A peer runs a release that cannot send this node its data.
+    OlderRelease,
+}
+
+impl CoreNode {
+    /// This node's response to a peer that wants to discard its store.
+    pub fn report(&self) -> PeerReport {
+        PeerReport::Groups(membership::groups(&self.cluster))
+    }
+}
+
+/// Decides whether a node may discard its store, given the reports of all other core nodes. `None` means that it may.
+pub fn discard_blocker(peers: &BTreeMap<NodeId, PeerReport>) -> Option<DiscardBlocker> {
+    if peers.values().any(|report| *report == PeerReport::OlderRelease) {
+        return Some(DiscardBlocker::OlderRelease);
+    }
+    let works =
+        |node: &NodeId| matches!(peers.get(node), Some(PeerReport::Groups(groups)) if groups.takes_part);
+    let has_majority = |group: &GroupMembers| {
+        group.voters.iter().filter(|node| works(node)).count() * 2 > group.voters.len()
+    };
+    let groups = peers.values().filter_map(|report| match report {
+        PeerReport::Groups(NodeGroups { groups, .. }) => Some(groups),
+        _ => None,
+    });
+    let mut groups = groups.flatten().peekable();
+    if groups.peek().is_some() && groups.all(has_majority) {
+        return None;
+    }
+    let missing = peers.keys().filter(|node| !works(node));
+    let missing: Vec<String> = missing.map(|node| format!("core-{node}")).collect();
+    Some(DiscardBlocker::NoMajority(match missing.is_empty() {
+        true => "the others have a majority without it".to_owned(),
+        false => format!("{} runs and has all data", missing.join(" and ")),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::ShardId;
+
+    use super::PeerReport::{OlderRelease, Unclear, Unreachable};
+    use super::*;
+
+    fn node(takes_part: bool, voters: &[u64]) -> PeerReport {
+        PeerReport::Groups(NodeGroups {
+            holds: true,
+            takes_part,
+            groups: vec![GroupMembers {
+                shard: ShardId(1),
+                term: 1,
+                leads: false,
+                voters: voters.iter().copied().map(NodeId).collect(),
+                is_changing: false,
+            }],
+        })
+    }
+
+    #[test]
+    fn a_store_is_discarded_only_while_the_peers_are_a_majority() {
+        let of = |peers: &[(u64, PeerReport)]| {
+            let peers = peers.iter().cloned().map(|(id, report)| (NodeId(id), report));
+            discard_blocker(&peers.collect())
+        };
+        let three = &[1, 2, 3];
+        assert_eq!(of(&[(2, node(true, three)), (3, node(true, three))]), None);
+        for other in [Unreachable, Unclear, node(false, three)] {
+            let blocker = of(&[(2, node(true, three)), (3, other)]);
+            let until = "core-3 runs and has all data".to_owned();
+            assert_eq!(blocker, Some(DiscardBlocker::NoMajority(until)));
+        }
+        let older = of(&[(2, node(true, three)), (3, OlderRelease)]);
+        assert_eq!(older, Some(DiscardBlocker::OlderRelease));
+        assert!(of(&[(2, Unreachable), (3, Unreachable)]).is_some());
+        // Of five, three are enough.
+        let five = &[1, 2, 3, 4, 5];
+        let [two, three, four] = [2, 3, 4].map(|id| (id, node(true, five)));
+        assert_eq!(of(&[two.clone(), three.clone(), four, (5, Unreachable)]), None);
+        assert!(of(&[two, three, (4, Unreachable), (5, Unreachable)]).is_some());
+        // A group of two tolerates no loss.
+        assert!(of(&[(2, node(true, &[1, 2]))]).is_some());
+    }
+}
