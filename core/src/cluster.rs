@@ -27,17 +27,17 @@ use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
 use tokio_util::sync::CancellationToken;
 
 use crate::counters::Counters;
-use crate::raft::Parts;
+use crate::raft::GroupParts;
 use crate::refusal::refused;
 use crate::shard::ShardHost;
 use crate::shard::replica::Replica;
 use clock_skew::ClockSkew;
-use heartbeats::Beats;
+use heartbeats::Heartbeats;
 use levels::Levels;
 use map::{ClusterState, ClusterWatch};
 use peers::Peers;
 use placement::Leaders;
-use rtt::Distances;
+use rtt::RttMonitor;
 
 /// This node's replicas and its view of the other nodes.
 #[derive(Debug)]
@@ -48,16 +48,16 @@ pub(crate) struct Cluster {
     pub peers: Arc<Peers>,
     /// How long a peer may miss heartbeats before it counts as unresponsive.
     pub peer_timeout: Duration,
-    pub heartbeats: Beats,
+    pub heartbeats: Heartbeats,
     pub skew: ClockSkew,
-    pub rtt: Distances,
+    pub rtt: RttMonitor,
     /// The operator's leader preferences.
     pub placement: Leaders,
     pub levels: Levels,
     /// Cancelled when the node begins a graceful shutdown.
     pub draining: CancellationToken,
     /// Cancelled when the node gives up leadership until its next restart.
-    pub resting: CancellationToken,
+    pub abdicated: CancellationToken,
 }
 
 impl Cluster {
@@ -84,10 +84,10 @@ impl Cluster {
     pub fn replica_tasks(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
-        unstarted: Option<Parts>,
+        unstarted: Option<GroupParts>,
     ) -> Vec<BoxFuture<'static, ()>> {
         // A replica that starts late inherits the node's restrictions.
-        if self.resting.is_cancelled() || self.skew.offset_ms() != 0 {
+        if self.abdicated.is_cancelled() || self.skew.offset_ms() != 0 {
             replica.handle().stand_for_election(false);
         }
         let mut tasks = vec![
@@ -131,8 +131,8 @@ impl Cluster {
     }
 
     /// Stops this node from standing for election until it restarts. The caller transfers the shards that it leads.
-    pub fn rest(&self) {
-        self.resting.cancel();
+    pub fn abdicate(&self) {
+        self.abdicated.cancel();
         for replica in self.replicas() {
             replica.handle().stand_for_election(false);
         }
@@ -144,10 +144,10 @@ impl Cluster {
     }
 
     /// Extends a timeout for a quorum by the round trips to the farthest peer.
-    pub fn within_reach_of_all(&self, time: Duration) -> Duration {
+    pub fn quorum_timeout(&self, time: Duration) -> Duration {
         let others = self.others().into_iter();
-        let patiences = others.map(|node| self.peers.within_reach(node, time));
-        patiences.max().unwrap_or(time)
+        let timeouts = others.map(|node| self.peers.timeout_for(node, time));
+        timeouts.max().unwrap_or(time)
     }
 
     /// The status of this node's replicas, ascending by shard, including those that could not be opened.

@@ -83,21 +83,21 @@ fn code(answer: &Answer) -> Labels {
 
 impl Counters {
     /// Counts a refused request.
-    pub fn answered(&self, answer: &Answer) {
+    pub fn count_refusal(&self, answer: &Answer) {
         if answer.is_err() {
             self.refusals.get_or_create(&code(answer)).inc();
         }
     }
 
     /// Counts a page that was read.
-    pub fn read_page(&self, page: &Page) {
+    pub fn count_page_read(&self, page: &Page) {
         self.pages_read.inc();
         let bytes: usize = page.entries.iter().map(Entry::size).sum();
         self.page_bytes.inc_by(bytes as u64);
     }
 
     /// Counts a request of an app's back end.
-    pub fn answered_back_end(&self, answer: &Answer) {
+    pub fn count_back_end_request(&self, answer: &Answer) {
         self.back_end_requests.get_or_create(&code(answer)).inc();
     }
 

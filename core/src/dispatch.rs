@@ -147,38 +147,38 @@ pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Futu
         let text = "groups are created by the back end of the app";
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     } else if permitted(peer, &request) {
-        Either::Right(carry_out(ctx, request))
+        Either::Right(execute(ctx, request))
     } else {
         let text = format!("{peer} may not ask this");
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     };
-    answer.inspect(|answer| ctx.cluster.counters().answered(answer))
+    answer.inspect(|answer| ctx.cluster.counters().count_refusal(answer))
 }
 
-fn carry_out(ctx: &Context, request: Request) -> impl Future<Output = Answer> {
+fn execute(ctx: &Context, request: Request) -> impl Future<Output = Answer> {
     match request {
         Request::Shard {
             shard,
             request: ShardRequest::Append(append),
         } => Either::Left(message::append(ctx, shard, append)),
         // With memory of its own: else a message would bring the room for the largest of these with it.
-        request => Either::Right(carry_out_other(ctx, request).boxed()),
+        request => Either::Right(execute_other(ctx, request).boxed()),
     }
 }
 
-async fn carry_out_other(ctx: &Context, request: Request) -> Answer {
+async fn execute_other(ctx: &Context, request: Request) -> Answer {
     match request {
-        Request::Meta(request) => meta::carry_out(ctx, request).await,
-        Request::Group { app, group, request } => group::carry_out(ctx, app, group, request).await,
-        Request::Fence { app, group, request } => fences::take(ctx, app, group, request).await,
+        Request::Meta(request) => meta::execute(ctx, request).await,
+        Request::Group { app, group, request } => group::execute(ctx, app, group, request).await,
+        Request::Fence { app, group, request } => fences::execute(ctx, app, group, request).await,
         Request::Channel {
             shard,
             channel,
             request,
         } => channel::read(ctx, ShardChannel { shard, channel }, request).await,
         Request::Shard { shard, request } => by_shard(ctx, shard, request).await,
-        Request::User(request) => user::carry_out(ctx, request).await,
-        Request::Node(request) => node::carry_out(ctx, request).await,
+        Request::User(request) => user::execute(ctx, request).await,
+        Request::Node(request) => node::execute(ctx, request).await,
     }
 }
 
@@ -186,7 +186,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
     match request {
         ShardRequest::Append(append) => message::append(ctx, shard, append).await,
         ShardRequest::Change(change) => changes::append(ctx, shard, change).await,
-        ShardRequest::Signal(signal) => signal::pass(ctx, shard, signal).await,
+        ShardRequest::Signal(signal) => signal::forward(ctx, shard, signal).await,
         ShardRequest::Groups { app, after, limit } => {
             management::groups(ctx, shard, &app, after.as_ref(), limit).await
         }
@@ -206,12 +206,12 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
             };
             memberships::of_shard(ctx, shard, wanted).await
         }
-        ShardRequest::Read { reads } => unread::take(ctx, shard, reads).await,
+        ShardRequest::Read { reads } => unread::mark_read(ctx, shard, reads).await,
         ShardRequest::Unread { groups } => unread::count(ctx, shard, groups).await,
         ShardRequest::News { since } => list_updates::since(ctx, shard, since).await,
         ShardRequest::GroupNews { since, groups } => list_updates::of_groups(ctx, shard, since, groups).await,
-        ShardRequest::Listed { users } => list_updates::tell(ctx, shard, users).await,
-        ShardRequest::Pages { questions } => history_cache::places(ctx, shard, questions).await,
+        ShardRequest::Listed { users } => list_updates::notify(ctx, shard, users).await,
+        ShardRequest::Pages { questions } => history_cache::revalidate(ctx, shard, questions).await,
         ShardRequest::Mentions {
             after,
             before,
@@ -234,12 +234,12 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
     match request {
         Request::Node(
             request @ (NodeRequest::Deliver { .. } | NodeRequest::LeaseNumbers { .. } | NodeRequest::Clock),
-        ) => node::carry_out(ctx, request).await,
+        ) => node::execute(ctx, request).await,
         Request::Group {
             app,
             group,
             request: request @ (GroupRequest::Grant { .. } | GroupRequest::Channel { .. }),
-        } => group::carry_out(ctx, app, group, request).await,
+        } => group::execute(ctx, app, group, request).await,
         Request::Shard {
             shard,
             request: request @ ShardRequest::Listed { .. },

@@ -9,7 +9,7 @@ pub const PROPOSAL_KIB_IN_FLIGHT_MAX: u32 = 16 * 1024;
 
 /// Of these, what messages of low priority leave free: half, so that others still find room when a flood of them has
 /// filled the rest.
-pub const PROPOSAL_KIB_KEPT_FROM_LOW: u32 = PROPOSAL_KIB_IN_FLIGHT_MAX / 2;
+pub const PROPOSAL_KIB_RESERVED: u32 = PROPOSAL_KIB_IN_FLIGHT_MAX / 2;
 
 /// Messages of low priority that may wait for one shard's commit, whatever their size: an eighth of the requests of a lane,
 /// so that likes leave it to others. With a commit in 5 ms they are 25,000 a second.
@@ -23,14 +23,14 @@ pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = 1_024;
 pub const RAFT_REQUESTS_IN_FLIGHT_PER_LANE: usize = 256;
 
 /// Beats of one node that are answered at once: the one that is due, and some that were held up.
-pub const BEATS_IN_FLIGHT_PER_LANE: usize = 4;
+pub const HEARTBEATS_IN_FLIGHT_PER_LANE: usize = 4;
 
 /// Beats that may be on their way to one node: as many as it answers at once. Where the next is due before the answer to these can
 /// have come, it is left out.
-pub const BEATS_UNDER_WAY_MAX: usize = BEATS_IN_FLIGHT_PER_LANE;
+pub const HEARTBEATS_PENDING_MAX: usize = HEARTBEATS_IN_FLIGHT_PER_LANE;
 
 /// How long a follower may wait to hear of a commit while entries come one after the other: until the next ones, if those come soon.
-pub const COMMIT_WAITS_MAX: Duration = Duration::from_millis(10);
+pub const COMMIT_NOTICE_DELAY_MAX: Duration = Duration::from_millis(10);
 
 /// Time between two requests to a follower that the quorum does without, while entries come one after the other. Its log, and a feed from
 /// it, are later by that much.
@@ -45,10 +45,10 @@ pub const QUORUM_STALLS_AFTER: Duration = Duration::from_millis(4);
 pub const PACED_BYTES_MAX: usize = 32 * 1024;
 
 /// How long a proposal waits at most for an append of others, whose followers may be far away.
-pub const GATHER_MAX: Duration = Duration::from_millis(10);
+pub const GROUP_COMMIT_DELAY_MAX: Duration = Duration::from_millis(10);
 
 /// Bytes of commands after which those that wait begin another append: a write of the log that others wait for stays short.
-pub const GATHER_BYTES_MAX: usize = 1024 * 1024;
+pub const GROUP_COMMIT_BYTES_MAX: usize = 1024 * 1024;
 
 /// How long a proposal may wait for its commit. Past it the leader has lost its quorum or is about
 /// to; its fate is unknown and the asker retries with the same key.
@@ -87,7 +87,7 @@ pub const SWEEP_ROUND_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// Milliseconds by which a node's clock may differ from what has passed since it was looked at last: by more it was set, and is
 /// no drift.
-pub const CLOCK_SET_MS: u64 = 60 * 1_000;
+pub const CLOCK_STEP_MS: u64 = 60 * 1_000;
 
 /// Milliseconds by which a grant may come from the future of the node that checks it: clocks of
 /// nodes differ, a leader's from the majority's by at most half a second ahead and five behind.
@@ -110,7 +110,7 @@ pub const BACK_END_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a node waits for what other shards say of the places that a user is about to open, beside the way there and back:
 /// many times what an answer takes. An edge asks for the rest itself.
-pub const ARRIVAL_WAIT: Duration = Duration::from_millis(200);
+pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Pause between attempts to find a leader: a tenth of a short election.
 pub const CALL_RETRY_PAUSE: Duration = Duration::from_millis(40);
@@ -150,10 +150,10 @@ pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Changes that a replica remembers for lists of channels, some 16 bytes each: those of a busy minute. Whoever asks later is told that anything
 /// may have changed.
-pub const NEWS_KEPT_MAX: usize = 65_536;
+pub const CHANGE_LOG_MAX: usize = 65_536;
 
 /// Users who wait to be told that they are in other groups; further ones find it out when they ask.
-pub const LISTED_WAITING_MAX: usize = 100_000;
+pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
 /// Users that one edge may say are online in one session shard: five times what an edge takes of connections unless it is
 /// told otherwise. Each costs about 16 bytes here; signals to users beyond are not passed on until
@@ -171,7 +171,7 @@ pub const CONNECTIONS_MAX: usize = 16 * 1_024;
 
 /// Edges and core nodes that the metrics of a node tell apart, three series for each: some times as many as a cluster has. Further
 /// ones are counted together.
-pub const WAYS_MAX: usize = 512;
+pub const TRAFFIC_PEERS_MAX: usize = 512;
 
 /// Edges that a node remembers to know who is of which release: some times as many as a cluster has. Beyond that, those that are
 /// away are forgotten.
@@ -204,17 +204,17 @@ pub const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_millis(1_000);
 
 /// What half a round trip is longer than this counts for the clock that is compared: the answer may have come that much earlier
 /// or later than the middle.
-pub const CLOCK_DOUBT_MAX: Duration = Duration::from_millis(125);
+pub const CLOCK_UNCERTAINTY_MAX: Duration = Duration::from_millis(125);
 
 /// Leases of a leader, of 600 ms, in which nobody may be known to lead a shard before a node says that it is not ready: three
 /// seconds. An election takes 1.2, and twice as long when its first votes are split.
 pub const LEASES_WITHOUT_LEADER: u32 = 5;
 
 /// How long a drain waits for one voter to take a shard over; it takes a few milliseconds, and the way there and back.
-pub const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(250);
+pub const EVACUATE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How often a drain offers a shard to each other voter: one that is late in its log takes the next offer.
-pub const HAND_OVER_ROUNDS: usize = 4;
+pub const EVACUATE_ROUNDS: usize = 4;
 
 /// For how long a shard and another node must have been quiet before the shard goes there for a wish alone: a node that does not
 /// last after its start is gone again by then, and what a deployment does to all nodes in turn moves nothing to and fro.
@@ -239,11 +239,11 @@ pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 pub const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Channels looked at in one read: each takes a few lookups.
-pub const SWEEP_LOOKED_AT: usize = 256;
+pub const SWEEP_SCAN_MAX: usize = 256;
 
 /// How many entries the replica of an emptied disk may lack when it gets its vote back: what a busy shard writes in a moment. It has
 /// them before it could acknowledge later ones.
-pub const LEVEL_WITHIN: u64 = 1_000;
+pub const PROMOTION_LAG_MAX: u64 = 1_000;
 
 /// Entries that a replica may lack until its node is not ready any more: with so many it cannot take the place of one that fails, as
 /// nothing is committed before it has them. More than a busy follower ever lacks, and a second or two of catching up.
@@ -253,15 +253,15 @@ pub const FAR_BEHIND: u64 = 5_000;
 pub const SUPERSEDED_AFTER: Duration = Duration::from_secs(5);
 
 /// Between two questions of a replica that is no voter of its group yet.
-pub const NEWCOMER_PAUSE: Duration = Duration::from_millis(200);
+pub const JOIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Between two steps to take a node out of a group.
-pub const MEMBERS_PAUSE: Duration = Duration::from_millis(500);
+pub const RECONCILE_PAUSE: Duration = Duration::from_millis(500);
 
 /// How often a node whose meta shard has no leader asks the others whether it was removed: whoever starts it looks at its log. A node that
 /// its own map lacks waits as long before it says that it was removed, and between two requests for a vote.
-pub const REMOVED_PAUSE: Duration = Duration::from_secs(5);
+pub const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a node without data that knows no other one waits for whoever looks for it, before it begins a cluster: nodes that have lost
 /// another one try to reach it more than once a second.
-pub const ALONE_AFTER: Duration = Duration::from_millis(1_500);
+pub const SOLO_BOOTSTRAP_DELAY: Duration = Duration::from_millis(1_500);

@@ -36,7 +36,7 @@ use crate::refusal::refused;
 use crate::shard::replica::Progress;
 use config::CoreConfig;
 use error::CoreError;
-use readiness::Sight;
+use readiness::Readiness;
 
 /// The folder of the store inside a node's data folder.
 pub const STORE_FOLDER: &str = "store";
@@ -48,7 +48,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long peers may take to hear of the end of this node.
-const GOODBYE: Duration = Duration::from_millis(500);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A running core node. Dropping it stops it without handing anything over, like a crash that
 /// leaves the disk in order; [`Self::drain`] is the kind way.
@@ -159,12 +159,12 @@ impl CoreNode {
 
     /// How many beats of other nodes this one has heard.
     pub fn beats_heard(&self) -> u64 {
-        self.cluster.heartbeats.heard()
+        self.cluster.heartbeats.received()
     }
 
     /// Why the node is not ready to serve, a line for each reason; empty if it is.
     pub fn unready(&self) -> Vec<String> {
-        Sight::of(&self.cluster).missing()
+        Readiness::of(&self.cluster).missing()
     }
 
     /// Waits until the cluster has a map and every shard of this node has a leader that a quorum follows. Replicas that have
@@ -173,7 +173,7 @@ impl CoreNode {
         let mut metadata = self.cluster.metadata.subscribe();
         // Fails only if the node is gone, which `self` rules out.
         let _ = metadata.wait_for(Option::is_some).await;
-        while !Sight::of(&self.cluster).is_led() {
+        while !Readiness::of(&self.cluster).has_leader() {
             tokio::time::sleep(READY_PAUSE).await;
         }
     }
@@ -237,7 +237,7 @@ impl CoreNode {
         // its replicas.
         self.stop.cancel();
         self.endpoint.close(code, reason);
-        let _ = tokio::time::timeout(GOODBYE, self.endpoint.wait_idle()).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.endpoint.wait_idle()).await;
         self.tasks.close();
         self.tasks.wait().await;
         self.cluster.shards.shutdown().await;
@@ -256,13 +256,13 @@ impl BackEnds {
     /// Carries a request out. It may be carried out more than once: all that can be asked is idempotent, a
     /// kick as long as the user does not come back.
     pub async fn ask(&self, request: &Request) -> Answer {
-        let under_way = self.ctx.requests.token();
+        let in_flight = self.ctx.requests.token();
         if self.ctx.cluster.draining.is_cancelled() {
             return Err(refused(Code::Draining, "the node is draining"));
         }
-        let answer = forward::ask(&self.ctx, request).await;
-        self.ctx.cluster.counters().answered_back_end(&answer);
-        drop(under_way);
+        let answer = forward::for_back_end(&self.ctx, request).await;
+        self.ctx.cluster.counters().count_back_end_request(&answer);
+        drop(in_flight);
         answer
     }
 }

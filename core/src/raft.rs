@@ -23,9 +23,9 @@ mod server;
 mod ticks;
 mod transport;
 
-pub(crate) use handle::{Leadership, Parts, ProposeError, ShardHandle};
-pub(crate) use lanes::{BEAT_LANE, VOTE_LANE, is_raft_lane};
-pub(crate) use liveness::patience;
+pub(crate) use handle::{GroupParts, Leadership, ProposeError, ShardHandle};
+pub(crate) use lanes::{NODE_HEARTBEAT_LANE, VOTE_LANE, is_raft_lane};
+pub(crate) use liveness::leaderless_timeout;
 pub(crate) use server::RaftServer;
 pub(crate) use transport::{SendError, Transport};
 

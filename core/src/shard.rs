@@ -22,7 +22,7 @@ use throng_raft_store::ShardTiming;
 
 use crate::clock::SharedClock;
 use crate::counters::Counters;
-use crate::raft::Parts;
+use crate::raft::GroupParts;
 pub(crate) use host::{Loaded, Opened, ShardHost, StartError, until_cancelled};
 pub(crate) use observer::LogListener;
 use replica::Replica;
@@ -45,5 +45,9 @@ pub(crate) trait ShardEnv: Send + Sync + 'static {
 
     /// Further tasks that start and stop with a replica. `unstarted` is present if the replica's store is new: one of the tasks must
     /// then determine its member id and start its Raft group.
-    fn replica_tasks(&self, replica: &Arc<Replica>, unstarted: Option<Parts>) -> Vec<BoxFuture<'static, ()>>;
+    fn replica_tasks(
+        &self,
+        replica: &Arc<Replica>,
+        unstarted: Option<GroupParts>,
+    ) -> Vec<BoxFuture<'static, ()>>;
 }

@@ -24,8 +24,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::cluster::Cluster;
 use crate::limits::{
-    CATCH_UP_TIMEOUT, CLOCK_AHEAD_MS_MAX, CLOCK_BEHIND_MS_MAX, CLOCK_DOUBT_MAX, CLOCK_INTERVAL,
-    CLOCK_LEADERLESS_MAX, CLOCK_ROUND_TRIP_MAX,
+    CATCH_UP_TIMEOUT, CLOCK_AHEAD_MS_MAX, CLOCK_BEHIND_MS_MAX, CLOCK_INTERVAL, CLOCK_LEADERLESS_MAX,
+    CLOCK_ROUND_TRIP_MAX, CLOCK_UNCERTAINTY_MAX,
 };
 use crate::shard::replica::Replica;
 
@@ -60,32 +60,32 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         // Together: one that does not answer holds up no other.
         let asked = others.iter().map(|node| ahead_of(&cluster, *node));
         let ahead: Vec<(NodeId, i64)> = join_all(asked).await.into_iter().flatten().collect();
-        let apart = ahead.iter().filter(|(_, ms)| is_wrong(ms.saturating_neg()));
-        note_distances(&cluster, &others);
+        let apart = ahead.iter().filter(|(_, ms)| is_skewed(ms.saturating_neg()));
+        record_round_trips(&cluster, &others);
         *cluster.skew.differing.lock() = apart.map(|(node, _)| *node).collect();
         let by = ahead_of_majority(others.len() + 1, &ahead);
         cluster.counters().clock_ahead(by);
-        let bar = is_wrong(by);
+        let barred = is_skewed(by);
         cluster
             .skew
             .offset_ms
-            .store(if bar { by } else { 0 }, Ordering::Relaxed);
+            .store(if barred { by } else { 0 }, Ordering::Relaxed);
         // A node that rests leads nothing either, unless a shard finds no other leader.
-        let rests = cluster.resting.is_cancelled();
-        if !bar && !rests {
+        let abdicated = cluster.abdicated.is_cancelled();
+        if !barred && !abdicated {
             leaderless.clear();
         }
         for replica in cluster.replicas() {
-            let nobody_leads = (bar || rests) && nobody_leads(&replica, &mut leaderless);
-            let still_leads = replica.only_gives_over() && replica.handle().leadership().leads;
-            replica.only_give_over(bar && (nobody_leads || still_leads));
+            let is_leaderless = (barred || abdicated) && is_leaderless(&replica, &mut leaderless);
+            let still_leads = replica.is_transfer_only() && replica.handle().leadership().leads;
+            replica.set_transfer_only(barred && (is_leaderless || still_leads));
             // A node that stops has given its place up already.
             if !cluster.draining.is_cancelled() {
-                let may = !(bar || rests) || nobody_leads;
+                let may = !(barred || abdicated) || is_leaderless;
                 replica.handle().stand_for_election(may && !cluster.is_removed());
             }
         }
-        if bar {
+        if barred {
             tracing::error!(
                 ahead_ms = by,
                 "this clock is not the majority's: leading no shard until it is right"
@@ -96,8 +96,8 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
 }
 
 /// Whether a shard has had no leader for so long that no other replica can be elected.
-fn nobody_leads(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) -> bool {
-    if replica.handle().is_led() {
+fn is_leaderless(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) -> bool {
+    if replica.handle().has_leader() {
         leaderless.remove(&replica.shard());
         return false;
     }
@@ -106,13 +106,13 @@ fn nobody_leads(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) 
 }
 
 /// Notes how long the ways to the others are, which these questions keep in use.
-fn note_distances(cluster: &Cluster, others: &[NodeId]) {
-    let heard = |node: &&NodeId| cluster.peers.heard(**node, cluster.peer_timeout);
+fn record_round_trips(cluster: &Cluster, others: &[NodeId]) {
+    let heard = |node: &&NodeId| cluster.peers.is_alive(**node, cluster.peer_timeout);
     let round_trips = others.iter().filter(heard).filter_map(|node| {
         let path = cluster.peers.path(*node)?;
         Some((*node, path.round_trip?))
     });
-    cluster.rtt.note(round_trips);
+    cluster.rtt.record(round_trips);
 }
 
 /// How far this clock is ahead of another node's, `None` if it cannot be told.
@@ -120,7 +120,7 @@ async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
     let (asked_ms, asked) = (cluster.now_ms(), Instant::now());
     let answer = cluster
         .peers
-        .ask(node, &Request::Node(NodeRequest::Clock), CLOCK_ROUND_TRIP_MAX)
+        .request(node, &Request::Node(NodeRequest::Clock), CLOCK_ROUND_TRIP_MAX)
         .await;
     let Ok(Ok(Reply::Clock(theirs))) = answer else {
         return None;
@@ -133,8 +133,9 @@ async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
 fn ahead_by(asked_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let ahead = steady::ahead_by(asked_ms, ms(round_trip), theirs_ms);
-    let doubt = i64::try_from(ms((round_trip / 2).saturating_sub(CLOCK_DOUBT_MAX))).unwrap_or(i64::MAX);
-    ahead - ahead.clamp(-doubt, doubt)
+    let uncertainty =
+        i64::try_from(ms((round_trip / 2).saturating_sub(CLOCK_UNCERTAINTY_MAX))).unwrap_or(i64::MAX);
+    ahead - ahead.clamp(-uncertainty, uncertainty)
 }
 
 /// How far this clock is ahead of the slowest majority of `nodes` clocks, this one among them; negative if it is behind
@@ -150,7 +151,7 @@ fn ahead_of_majority(nodes: usize, ahead: &[(NodeId, i64)]) -> i64 {
 }
 
 /// Whether a node whose clock is so far ahead of others may not lead.
-fn is_wrong(ahead_ms: i64) -> bool {
+fn is_skewed(ahead_ms: i64) -> bool {
     !(-CLOCK_BEHIND_MS_MAX..=CLOCK_AHEAD_MS_MAX).contains(&ahead_ms)
 }
 
@@ -159,14 +160,14 @@ async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
     let right = |node: &NodeId| {
         ahead
             .iter()
-            .any(|(other, ms)| other == node && ms.signum() == by.signum() && is_wrong(*ms))
+            .any(|(other, ms)| other == node && ms.signum() == by.signum() && is_skewed(*ms))
     };
     let led = cluster
         .replicas()
         .filter(|replica| replica.handle().leadership().leads);
     let handed = led.map(|replica| async move {
         let voters: Vec<NodeId> = cluster.voters_of(&replica).into_iter().filter(right).collect();
-        if let Err(error) = give_over(cluster, &replica, &voters).await {
+        if let Err(error) = transfer_to_first(cluster, &replica, &voters).await {
             tracing::warn!(shard = %replica.shard(), error, "leadership was not handed over");
         }
     });
@@ -174,14 +175,14 @@ async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
 }
 
 /// Hands a shard to the first of some voters that has all of its log.
-async fn give_over(cluster: &Cluster, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
+async fn transfer_to_first(cluster: &Cluster, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
     if voters.is_empty() {
         return Err("no node with a right clock has a replica of it".to_owned());
     }
     let caught_up = voters.iter().map(|&node| {
         Box::pin(async move {
-            let patience = cluster.peers.within_reach(node, CATCH_UP_TIMEOUT);
-            let caught_up = timeout(patience, replica.handle().catch_up(node)).await;
+            let time_limit = cluster.peers.timeout_for(node, CATCH_UP_TIMEOUT);
+            let caught_up = timeout(time_limit, replica.handle().catch_up(node)).await;
             caught_up.map(|()| node)
         })
     });
@@ -226,7 +227,7 @@ mod tests {
         assert_eq!(ahead_of_majority(2, &of(&[-900])), 0);
         assert_eq!(ahead_of_majority(1, &of(&[])), 0);
         assert_eq!(
-            [-5_001, -5_000, 0, 500, 501].map(is_wrong),
+            [-5_001, -5_000, 0, 500, 501].map(is_skewed),
             [true, false, false, false, true]
         );
     }

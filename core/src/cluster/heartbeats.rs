@@ -27,36 +27,36 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::cluster::Cluster;
-use crate::limits::BEATS_UNDER_WAY_MAX;
+use crate::limits::HEARTBEATS_PENDING_MAX;
 
-use crate::raft::BEAT_LANE;
+use crate::raft::NODE_HEARTBEAT_LANE;
 
 /// What a node says of itself.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Beat {
+struct Heartbeat {
     /// The shards it leads with a quorum, and the term of each.
     leads: Vec<(ShardId, u64)>,
 }
 
 /// What a node has heard of others.
 #[derive(Debug, Default)]
-pub(crate) struct Beats {
+pub(crate) struct Heartbeats {
     /// When each of them asked last.
-    asked: Mutex<BTreeMap<NodeId, Instant>>,
+    last_request: Mutex<BTreeMap<NodeId, Instant>>,
     /// Beats of others, asked for or not.
-    heard: AtomicU64,
+    received: AtomicU64,
     /// Told after each round of heartbeats.
     round: Notify,
 }
 
-impl Beats {
-    fn asked_by(&self, other: NodeId) {
-        self.asked.lock().insert(other, Instant::now());
+impl Heartbeats {
+    fn record_request(&self, other: NodeId) {
+        self.last_request.lock().insert(other, Instant::now());
     }
 
     /// How many beats of other nodes have been heard.
-    pub fn heard(&self) -> u64 {
-        self.heard.load(Ordering::Relaxed)
+    pub fn received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
     }
 
     /// Waits for the next round of heartbeats, or for one that was missed. For one task.
@@ -66,8 +66,8 @@ impl Beats {
 
     /// Whether it is this node that asks. One of two does, and its answer is the other's beat; but the
     /// other does not wait for it for longer than a beat and a half.
-    fn asks(&self, me: NodeId, other: NodeId, period: Duration) -> bool {
-        let silence = self.asked.lock().get(&other).map(Instant::elapsed);
+    fn initiates(&self, me: NodeId, other: NodeId, period: Duration) -> bool {
+        let silence = self.last_request.lock().get(&other).map(Instant::elapsed);
         me < other || silence.is_none_or(|silence| silence > period * 3 / 2)
     }
 }
@@ -81,18 +81,18 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
     let mut beats = interval(period);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-    let room = || Arc::new(Semaphore::new(BEATS_UNDER_WAY_MAX));
-    let mut rooms: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
-    let mut under_way = FuturesUnordered::new();
+    let new_slots = || Arc::new(Semaphore::new(HEARTBEATS_PENDING_MAX));
+    let mut slots: BTreeMap<NodeId, Arc<Semaphore>> = BTreeMap::new();
+    let mut in_flight = FuturesUnordered::new();
     let mut turn = 0_u32;
     loop {
         tokio::select! {
             _ = beats.tick() => {}
-            Some(()) = under_way.next() => continue,
+            Some(()) = in_flight.next() => continue,
         }
         cluster
             .replicas()
-            .for_each(|replica| replica.handle().listen_for_leader());
+            .for_each(|replica| replica.handle().update_ticking());
         let due = turn.is_multiple_of(timing.beats_per_heartbeat());
         let led: Vec<_> = cluster
             .replicas()
@@ -107,15 +107,15 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
                 .map(|replica| async move { replica.handle().heartbeat().await }),
         );
         // One whose queue is full holds up no other.
-        under_way.push(timeout(period, heartbeats).map(drop).boxed());
+        in_flight.push(timeout(period, heartbeats).map(drop).boxed());
         let others = cluster.others();
-        rooms.retain(|node, _| others.contains(node));
+        slots.retain(|node, _| others.contains(node));
         for other in others {
-            let room = rooms.entry(other).or_insert_with(room);
-            if cluster.heartbeats.asks(cluster.id(), other, period)
-                && let Ok(place) = Arc::clone(room).try_acquire_owned()
+            let peer_slots = slots.entry(other).or_insert_with(new_slots);
+            if cluster.heartbeats.initiates(cluster.id(), other, period)
+                && let Ok(permit) = Arc::clone(peer_slots).try_acquire_owned()
             {
-                under_way.push(ask(&cluster, other, timing.election_max, place).boxed());
+                in_flight.push(exchange(&cluster, other, timing.election_max, permit).boxed());
             }
         }
         if due {
@@ -125,47 +125,51 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
     }
 }
 
-async fn ask(cluster: &Cluster, other: NodeId, patience: Duration, _place: OwnedSemaphorePermit) {
-    let beat = cluster::encode(&beat(cluster));
+async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration, _permit: OwnedSemaphorePermit) {
+    let beat = cluster::encode(&local_heartbeat(cluster));
     // A node that does not answer is silent, which is all there is to know.
-    if let Ok(answer) = cluster.peers.call(other, BEAT_LANE, beat, patience).await {
-        hear(cluster, other, &answer);
+    if let Ok(answer) = cluster
+        .peers
+        .call(other, NODE_HEARTBEAT_LANE, beat, time_limit)
+        .await
+    {
+        receive(cluster, other, &answer);
     }
 }
 
 /// Takes another node's beat, and answers with this one's.
-pub(crate) fn answer(cluster: &Cluster, from: NodeId, request: &Bytes) -> Bytes {
+pub(crate) fn respond(cluster: &Cluster, from: NodeId, request: &Bytes) -> Bytes {
     // One that was removed while it did not run finds out by hearing of no leader.
     if !cluster.peers.members().contains(&from) {
-        return cluster::encode(&Beat { leads: Vec::new() });
+        return cluster::encode(&Heartbeat { leads: Vec::new() });
     }
-    cluster.heartbeats.asked_by(from);
-    hear(cluster, from, request);
-    cluster::encode(&beat(cluster))
+    cluster.heartbeats.record_request(from);
+    receive(cluster, from, request);
+    cluster::encode(&local_heartbeat(cluster))
 }
 
-fn beat(cluster: &Cluster) -> Beat {
+fn local_heartbeat(cluster: &Cluster) -> Heartbeat {
     let led = cluster.replicas().filter_map(|replica| {
         let leadership = replica.handle().leadership();
         // Followers cannot know how many others follow.
-        let leads = leadership.leads && replica.handle().is_led();
+        let leads = leadership.leads && replica.handle().has_leader();
         leads.then_some((replica.shard(), leadership.term))
     });
-    Beat { leads: led.collect() }
+    Heartbeat { leads: led.collect() }
 }
 
-fn hear(cluster: &Cluster, from: NodeId, beat: &Bytes) {
-    cluster.peers.hear(from);
-    let Ok(beat) = cluster::decode::<Beat>(beat) else {
+fn receive(cluster: &Cluster, from: NodeId, beat: &Bytes) {
+    cluster.peers.record_heartbeat(from);
+    let Ok(beat) = cluster::decode::<Heartbeat>(beat) else {
         tracing::warn!(%from, "a node's beat makes no sense");
         return;
     };
-    cluster.heartbeats.heard.fetch_add(1, Ordering::Relaxed);
+    cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);
     let leads: BTreeMap<ShardId, u64> = beat.leads.into_iter().collect();
     for replica in cluster.replicas() {
         match leads.get(&replica.shard()) {
-            Some(term) => replica.handle().heard_node(from, *term),
-            None => replica.handle().missed_node(from),
+            Some(term) => replica.handle().on_node_heartbeat(from, *term),
+            None => replica.handle().on_leadership_unclaimed(from),
         }
     }
 }
@@ -178,16 +182,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn of_two_nodes_one_asks_and_the_other_only_when_it_is_not_asked() {
-        let (beats, low, high) = (Beats::default(), NodeId(1), NodeId(2));
-        assert!(beats.asks(low, high, PERIOD));
-        assert!(beats.asks(high, low, PERIOD), "nobody has asked yet");
-        beats.asked_by(low);
-        beats.asked_by(high);
-        assert!(beats.asks(low, high, PERIOD));
-        assert!(!beats.asks(high, low, PERIOD));
+        let (beats, low, high) = (Heartbeats::default(), NodeId(1), NodeId(2));
+        assert!(beats.initiates(low, high, PERIOD));
+        assert!(beats.initiates(high, low, PERIOD), "nobody has asked yet");
+        beats.record_request(low);
+        beats.record_request(high);
+        assert!(beats.initiates(low, high, PERIOD));
+        assert!(!beats.initiates(high, low, PERIOD));
         tokio::time::advance(PERIOD * 3 / 2).await;
-        assert!(!beats.asks(high, low, PERIOD));
+        assert!(!beats.initiates(high, low, PERIOD));
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert!(beats.asks(high, low, PERIOD));
+        assert!(beats.initiates(high, low, PERIOD));
     }
 }

@@ -20,58 +20,60 @@ use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::limits::{ALONE_AFTER, CALL_ATTEMPT_TIMEOUT, NEWCOMER_PAUSE, PROPOSE_TIMEOUT, REMOVED_PAUSE};
-use crate::raft::{Parts, VOTE_LANE};
+use crate::limits::{
+    CALL_ATTEMPT_TIMEOUT, JOIN_RETRY_PAUSE, PROPOSE_TIMEOUT, REMOVAL_CHECK_INTERVAL, SOLO_BOOTSTRAP_DELAY,
+};
+use crate::raft::{GroupParts, VOTE_LANE};
 use crate::shard::replica::Replica;
 use crate::text::{NAMED_MAX, list};
 
 /// What the others of a shard say of themselves.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Others {
+struct PeerStates {
     new: Vec<NodeId>,
     found: Vec<NodeId>,
     hold: Vec<NodeId>,
     /// Of the first release, which does not say it: as before, such nodes count as new where nobody else has data.
     older: Vec<NodeId>,
-    silent: Vec<NodeId>,
+    unreachable: Vec<NodeId>,
 }
 
 /// Has a replica take part in its shard's group. `parts` are there as long as it is in none.
-pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<Parts>) {
+pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<GroupParts>) {
     if let Some(parts) = parts {
-        let member = settle(&cluster, &replica).await;
+        let member = resolve_member(&cluster, &replica).await;
         let begun = match parts.log.become_member(member).await {
             Ok(()) => {
                 replica
                     .handle()
-                    .begin(member, parts, Arc::clone(&cluster.peers))
+                    .start(member, parts, Arc::clone(&cluster.peers))
                     .await
             }
             Err(error) => Err(error.to_string()),
         };
         if let Err(error) = begun {
-            replica.give_up(&error);
+            replica.abort(&error);
             return;
         }
     }
     match replica.handle().member() {
         Some(member) if member.life > 0 => join(&cluster, &replica, member).await,
-        _ => form(&cluster, &replica).await,
+        _ => initialize_group(&cluster, &replica).await,
     }
-    replica.handle().wait_for(None);
+    replica.handle().set_wait_reason(None);
 }
 
 /// Finds out which member of its group a replica is.
-async fn settle(cluster: &Cluster, replica: &Replica) -> Member {
+async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
     let (me, began) = (cluster.id(), Instant::now());
     loop {
-        let others = look(cluster, replica).await;
+        let others = query_peers(cluster, replica).await;
         if planted!("emptied_disk_votes") {
             return Member::first(me);
         }
         if !others.hold.is_empty() {
-            match ask_to_join(cluster, replica, &others.hold, None).await {
-                Ok((0, _)) => match added(cluster, replica, &others.hold).await {
+            match request_join(cluster, replica, &others.hold, None).await {
+                Ok((0, _)) => match added_member(cluster, replica, &others.hold).await {
                     Ok(member) => return member,
                     Err(reason) => wait(replica, reason).await,
                 },
@@ -89,10 +91,11 @@ async fn settle(cluster: &Cluster, replica: &Replica) -> Member {
                     wait(replica, others.lost(me, &reason)).await;
                 }
             }
-        } else if others.silent.is_empty() && others.is_nobody() && began.elapsed() < ALONE_AFTER {
+        } else if others.unreachable.is_empty() && others.is_empty() && began.elapsed() < SOLO_BOOTSTRAP_DELAY
+        {
             // A node that was alone when its cluster began may not be alone any more, and the others look for it.
             wait(replica, "looks whether others have its data".to_owned()).await;
-        } else if others.silent.is_empty() {
+        } else if others.unreachable.is_empty() {
             return Member::first(me);
         } else {
             wait(replica, others.missing()).await;
@@ -102,7 +105,7 @@ async fn settle(cluster: &Cluster, replica: &Replica) -> Member {
 
 /// Takes over which nodes there are from others that have the map.
 async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap> {
-    let map = ask_others(
+    let map = first_reply(
         cluster,
         others,
         Request::Meta(MetaRequest::Map),
@@ -117,7 +120,7 @@ async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap>
 }
 
 /// Who the replica of a node is that was added to the cluster.
-async fn added(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
+async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
     let map = learn_nodes(cluster, others)
         .await
         .ok_or("no other node tells the cluster's map")?;
@@ -134,7 +137,7 @@ async fn added(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Resul
         ));
     }
     let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
-    let version = ask_others(cluster, others, request, |reply| match reply {
+    let version = first_reply(cluster, others, request, |reply| match reply {
         Reply::Nodes(NodesReply::MapVersion(version)) => Some(version),
         _ => None,
     });
@@ -147,15 +150,15 @@ async fn added(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Resul
 }
 
 /// The first answer of some nodes that is one to a question.
-async fn ask_others<T>(
+async fn first_reply<T>(
     cluster: &Cluster,
     nodes: &[NodeId],
     request: Request,
     take: impl Fn(Reply) -> Option<T>,
 ) -> Option<T> {
     for node in nodes {
-        let patience = cluster.peers.within_reach(*node, CALL_ATTEMPT_TIMEOUT);
-        if let Ok(Ok(reply)) = cluster.peers.ask(*node, &request, patience).await
+        let time_limit = cluster.peers.timeout_for(*node, CALL_ATTEMPT_TIMEOUT);
+        if let Ok(Ok(reply)) = cluster.peers.request(*node, &request, time_limit).await
             && let Some(answer) = take(reply)
         {
             return Some(answer);
@@ -167,8 +170,8 @@ async fn ask_others<T>(
 /// Asks the leader until this replica has a vote, and the one before it has none any more.
 async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
     loop {
-        let voters = others_of(cluster, replica);
-        let reason = match ask_to_join(cluster, replica, &voters, Some(member.life)).await {
+        let voters = peers_of(cluster, replica);
+        let reason = match request_join(cluster, replica, &voters, Some(member.life)).await {
             Ok((_, true)) => return,
             Ok(_) => "the others have it, and this node does not have all of it yet".to_owned(),
             // This replica may lead itself.
@@ -184,23 +187,23 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
         .await;
         if cluster.is_removed() {
             // Its own map says so, which may be old. If it is right, the others say no for as long as this node runs.
-            let _ = timeout(REMOVED_PAUSE, cluster.metadata.subscribe().changed()).await;
+            let _ = timeout(REMOVAL_CHECK_INTERVAL, cluster.metadata.subscribe().changed()).await;
         }
     }
 }
 
 /// Forms a shard's group if this node is the one to do it: the first voter of the map, which differs from shard to shard, so that
 /// leadership begins spread over the nodes.
-async fn form(cluster: &Cluster, replica: &Replica) {
+async fn initialize_group(cluster: &Cluster, replica: &Replica) {
     if replica.voters().first() != Some(&cluster.id()) {
         return;
     }
     while replica.handle().stand() == Stand::Founds {
-        let others = look(cluster, replica).await;
+        let others = query_peers(cluster, replica).await;
         if !others.hold.is_empty() {
             return;
         }
-        if others.silent.is_empty() && others.new.is_empty() {
+        if others.unreachable.is_empty() && others.new.is_empty() {
             // Fails only when the group has stopped, and then for good.
             if let Err(error) = replica.handle().initialize(replica.voters()).await {
                 tracing::error!(shard = %replica.shard(), error, "the shard's group was not formed");
@@ -211,9 +214,9 @@ async fn form(cluster: &Cluster, replica: &Replica) {
     }
 }
 
-impl Others {
+impl PeerStates {
     /// Whether this node knows no other one.
-    fn is_nobody(&self) -> bool {
+    fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
@@ -222,19 +225,19 @@ impl Others {
             Some(Stand::New) => self.new.push(node),
             Some(Stand::Founds) => self.found.push(node),
             Some(Stand::Holds) => self.hold.push(node),
-            None => self.silent.push(node),
+            None => self.unreachable.push(node),
         }
     }
 
     /// Who is waited for while nobody who answers holds anything.
     fn missing(&self) -> String {
-        if self.silent.is_empty() {
+        if self.unreachable.is_empty() {
             return "core nodes are about to begin the cluster".to_owned();
         }
         format!(
             "the store of this node is new, and a cluster begins only when all core nodes are there, as one may have data: start \
              {}",
-            list(&self.silent, NAMED_MAX)
+            list(&self.unreachable, NAMED_MAX)
         )
     }
 
@@ -243,7 +246,8 @@ impl Others {
         let mut empty = self.new.clone();
         empty.push(me);
         empty.sort();
-        let all = empty.len() + self.found.len() + self.hold.len() + self.older.len() + self.silent.len();
+        let all =
+            empty.len() + self.found.len() + self.hold.len() + self.older.len() + self.unreachable.len();
         let (empty_list, hold) = (list(&empty, NAMED_MAX), list(&self.hold, NAMED_MAX));
         if empty.len() > all / 2 {
             return format!(
@@ -255,7 +259,7 @@ impl Others {
     }
 }
 
-fn others_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
+fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
     let nodes: BTreeSet<NodeId> = match cluster.state() {
         Ok(_) => cluster.others(),
         // The configuration may be older than the cluster: whoever connects is asked too.
@@ -269,12 +273,12 @@ fn others_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
     nodes.into_iter().filter(|node| *node != cluster.id()).collect()
 }
 
-async fn look(cluster: &Cluster, replica: &Replica) -> Others {
-    let nodes = others_of(cluster, replica);
+async fn query_peers(cluster: &Cluster, replica: &Replica) -> PeerStates {
+    let nodes = peers_of(cluster, replica);
     let asked = nodes
         .iter()
-        .map(|node| ask(cluster, replica, *node, RaftBody::Look));
-    let mut others = Others::default();
+        .map(|node| call(cluster, replica, *node, RaftBody::Look));
+    let mut others = PeerStates::default();
     for (node, answer) in nodes.iter().zip(join_all(asked).await) {
         match answer {
             Ok(Some(RaftAnswer::Stands(stand))) => others.add(*node, Some(stand)),
@@ -286,7 +290,7 @@ async fn look(cluster: &Cluster, replica: &Replica) -> Others {
 }
 
 /// Asks nodes for a place in the group, until one of them leads it.
-async fn ask_to_join(
+async fn request_join(
     cluster: &Cluster,
     replica: &Replica,
     nodes: &[NodeId],
@@ -294,7 +298,7 @@ async fn ask_to_join(
 ) -> Result<(u16, bool), String> {
     let mut last = "none of them answers".to_owned();
     for node in nodes {
-        match ask(cluster, replica, *node, RaftBody::Join { life }).await {
+        match call(cluster, replica, *node, RaftBody::Join { life }).await {
             Ok(Some(RaftAnswer::Joins { life, votes })) => return Ok((life, votes)),
             Ok(Some(RaftAnswer::Failed(reason))) | Err(reason) => last = reason,
             Ok(None) => {
@@ -307,7 +311,7 @@ async fn ask_to_join(
 }
 
 /// What a node's replica answers; `None` if the node is of the first release.
-async fn ask(
+async fn call(
     cluster: &Cluster,
     replica: &Replica,
     node: NodeId,
@@ -318,7 +322,7 @@ async fn ask(
     if client.version() < NEWEST_VERSION {
         return Ok(None);
     }
-    let patience = match &body {
+    let time_limit = match &body {
         RaftBody::Join { .. } => PROPOSE_TIMEOUT,
         _ => CALL_ATTEMPT_TIMEOUT,
     };
@@ -327,8 +331,8 @@ async fn ask(
         life: 0,
         body,
     };
-    let patience = cluster.peers.within_reach(node, patience);
-    let answer = client.call(request.encode(), patience).await;
+    let time_limit = cluster.peers.timeout_for(node, time_limit);
+    let answer = client.call(request.encode(), time_limit).await;
     let answer = answer.map_err(|error| error.to_string())?;
     RaftAnswer::decode(&answer)
         .map(Some)
@@ -337,11 +341,11 @@ async fn ask(
 
 /// Says what a replica waits for, and waits before the others are asked again.
 async fn wait(replica: &Replica, what: String) {
-    if replica.handle().waits().as_ref() != Some(&what) {
+    if replica.handle().wait_reason().as_ref() != Some(&what) {
         tracing::info!(shard = %replica.shard(), "waits: {what}");
-        replica.handle().wait_for(Some(what));
+        replica.handle().set_wait_reason(Some(what));
     }
-    sleep(NEWCOMER_PAUSE).await;
+    sleep(JOIN_RETRY_PAUSE).await;
 }
 
 #[cfg(test)]
@@ -351,25 +355,25 @@ mod tests {
     #[test]
     fn who_waits_says_for_whom_and_what_to_do() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
-        let one_away = Others {
+        let one_away = PeerStates {
             new: nodes(&[2]),
-            silent: nodes(&[3]),
-            ..Others::default()
+            unreachable: nodes(&[3]),
+            ..PeerStates::default()
         };
         assert!(one_away.missing().ends_with("start 3"), "{}", one_away.missing());
-        let two_lost = Others {
+        let two_lost = PeerStates {
             new: nodes(&[2]),
             hold: nodes(&[3]),
-            ..Others::default()
+            ..PeerStates::default()
         };
         let text = two_lost.lost(NodeId(1), "nobody leads");
         assert!(
             text.contains("majority") && text.contains("(1, 2)") && text.contains("(3)"),
             "{text}"
         );
-        let one_lost = Others {
+        let one_lost = PeerStates {
             hold: nodes(&[2, 3]),
-            ..Others::default()
+            ..PeerStates::default()
         };
         let text = one_lost.lost(NodeId(1), "nobody leads");
         assert!(text.ends_with("others have data (2, 3): nobody leads"), "{text}");

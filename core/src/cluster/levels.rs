@@ -64,7 +64,7 @@ impl Levels {
     }
 
     /// Notes a node that is not taken, as it is of another release. Returns whether that is new.
-    pub fn refuses(&self, peer: PeerId) -> bool {
+    pub fn note_refused(&self, peer: PeerId) -> bool {
         let mut refused = self.refused.lock();
         refused.len() < EDGES_KNOWN_MAX && refused.insert(peer)
     }
@@ -104,7 +104,7 @@ impl Cluster {
 }
 
 /// Holds the level of the cluster whenever that has risen, also where this node was not asked for it.
-pub(crate) async fn keep(cluster: Arc<Cluster>) {
+pub(crate) async fn follow_format(cluster: Arc<Cluster>) {
     let mut metadata = cluster.metadata.subscribe();
     loop {
         metadata.mark_unchanged();

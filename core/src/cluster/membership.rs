@@ -31,7 +31,7 @@ use crate::shard::replica::Replica;
 
 pub(crate) use reconcile::{follow, watch};
 
-use plan::{Newcomer, Seen};
+use plan::{Candidate, Survey};
 
 /// Answers what is asked of the nodes of the cluster.
 pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
@@ -47,7 +47,7 @@ pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
             change,
             dry_run,
             force,
-        } => alter(cluster, &change, dry_run, force).await?,
+        } => change_members(cluster, &change, dry_run, force).await?,
     };
     Ok(Reply::Nodes(reply))
 }
@@ -67,8 +67,8 @@ async fn newest_version(cluster: &Cluster) -> Option<u64> {
         return confirmed_map(cluster).await.ok().map(|map| map.version);
     }
     let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
-    let patience = cluster.peers.within_reach(leader, CALL_ATTEMPT_TIMEOUT);
-    match cluster.peers.ask(leader, &request, patience).await {
+    let time_limit = cluster.peers.timeout_for(leader, CALL_ATTEMPT_TIMEOUT);
+    match cluster.peers.request(leader, &request, time_limit).await {
         Ok(Ok(Reply::Nodes(NodesReply::MapVersion(version)))) => Some(version),
         _ => None,
     }
@@ -78,7 +78,7 @@ async fn newest_version(cluster: &Cluster) -> Option<u64> {
 pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     let holds = |stand| stand == Stand::Holds;
     let takes_part =
-        |replica: Arc<Replica>| replica.handle().waits().is_none() && replica.failure().is_none();
+        |replica: Arc<Replica>| replica.handle().wait_reason().is_none() && replica.failure().is_none();
     NodeGroups {
         takes_part: cluster.replicas().all(takes_part),
         holds: cluster.replicas().any(|replica| holds(replica.handle().stand())),
@@ -90,18 +90,18 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
 }
 
 /// Looks at all nodes of a map, and at those that have votes without being in it.
-async fn survey(cluster: &Cluster, map: ClusterMap) -> Seen {
-    let mut nodes = look_at(cluster, map.nodes.iter().map(|node| node.id)).await;
-    let seen = Seen { map, nodes };
+async fn survey(cluster: &Cluster, map: ClusterMap) -> Survey {
+    let mut nodes = query_nodes(cluster, map.nodes.iter().map(|node| node.id)).await;
+    let seen = Survey { map, nodes };
     let others: Vec<NodeId> = seen.voters().filter(|node| !seen.map.has(*node)).collect();
-    nodes = look_at(cluster, others).await;
-    Seen {
+    nodes = query_nodes(cluster, others).await;
+    Survey {
         nodes: seen.nodes.into_iter().chain(nodes).collect(),
         ..seen
     }
 }
 
-async fn look_at(
+async fn query_nodes(
     cluster: &Cluster,
     nodes: impl IntoIterator<Item = NodeId>,
 ) -> BTreeMap<NodeId, Option<NodeGroups>> {
@@ -109,18 +109,18 @@ async fn look_at(
         if node == cluster.id() {
             return (node, Some(groups(cluster)));
         }
-        let patience = cluster.peers.within_reach(node, CALL_ATTEMPT_TIMEOUT);
-        let answer = cluster.peers.ask(node, &look(), patience).await;
-        (node, answer.ok().and_then(told))
+        let time_limit = cluster.peers.timeout_for(node, CALL_ATTEMPT_TIMEOUT);
+        let answer = cluster.peers.request(node, &groups_request(), time_limit).await;
+        (node, answer.ok().and_then(reported))
     });
     join_all(asked).await.into_iter().collect()
 }
 
-fn look() -> Request {
+fn groups_request() -> Request {
     Request::Node(NodeRequest::Nodes(NodesRequest::Look))
 }
 
-fn told(answer: Answer) -> Option<NodeGroups> {
+fn reported(answer: Answer) -> Option<NodeGroups> {
     match answer {
         Ok(Reply::Nodes(NodesReply::Node(groups))) => Some(groups),
         _ => None,
@@ -128,24 +128,24 @@ fn told(answer: Answer) -> Option<NodeGroups> {
 }
 
 /// Commits another map, unless something is in the way.
-async fn alter(
+async fn change_members(
     cluster: &Cluster,
     change: &NodesChange,
     dry_run: bool,
     force: bool,
 ) -> Result<NodesReply, Refusal> {
     let map = confirmed_map(cluster).await?;
-    let newcomer = match change {
+    let candidate = match change {
         NodesChange::Add(new) | NodesChange::Replace { new, .. } if !map.has(new.node) => {
-            look_at_newcomer(cluster, new).await
+            query_candidate(cluster, new).await
         }
-        _ => Newcomer::Silent("nobody has asked it".to_owned()),
+        _ => Candidate::Unreachable("nobody has asked it".to_owned()),
     };
     let seen = survey(cluster, map).await;
     if cluster.replica(META_SHARD)?.level()? == Level::FIRST {
-        return Ok(NodesReply::Hindered(plan::older()));
+        return Ok(NodesReply::Hindered(plan::upgrade_unfinished()));
     }
-    let map = match seen.judge(change, &newcomer, force) {
+    let map = match seen.plan(change, &candidate, force) {
         Ok(Some(map)) => map,
         Ok(None) => return Ok(NodesReply::Cluster(seen.report())),
         Err(hindrance) => return Ok(NodesReply::Hindered(hindrance)),
@@ -161,7 +161,7 @@ async fn alter(
         Err(Refusal::Code {
             code: Code::InvalidField,
             ..
-        }) => return Ok(NodesReply::Hindered(plan::overtaken())),
+        }) => return Ok(NodesReply::Hindered(plan::concurrent_change())),
         Err(refusal) => return Err(refusal),
     }
     tracing::info!(
@@ -169,25 +169,30 @@ async fn alter(
         version = map.version,
         "an operator has changed which core nodes there are"
     );
-    Ok(NodesReply::Cluster(Seen { map, ..seen }.report()))
+    Ok(NodesReply::Cluster(Survey { map, ..seen }.report()))
 }
 
 /// Looks at a node that is in no map, where an operator says that it is.
-async fn look_at_newcomer(cluster: &Cluster, new: &NewNode) -> Newcomer {
+async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
     let answer = cluster
         .peers
-        .ask_at(new.node, &new.address, &look(), CALL_ATTEMPT_TIMEOUT * 2)
+        .request_at(
+            new.node,
+            &new.address,
+            &groups_request(),
+            CALL_ATTEMPT_TIMEOUT * 2,
+        )
         .await;
     match answer {
-        Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Newcomer::Answers(groups),
-        Ok(other) => Newcomer::Silent(format!("it answers something else: {other:?}")),
-        Err(error) => Newcomer::Silent(error.to_string()),
+        Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Candidate::Answers(groups),
+        Ok(other) => Candidate::Unreachable(format!("it answers something else: {other:?}")),
+        Err(error) => Candidate::Unreachable(error.to_string()),
     }
 }
 
 /// Has this node lead nothing until it is started again. Returns the shards that nobody has taken.
 async fn drain(cluster: &Cluster) -> Vec<ShardId> {
-    cluster.rest();
+    cluster.abdicate();
     let offers = evacuate_all(cluster).await;
     tracing::info!(
         offers,

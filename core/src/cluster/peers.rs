@@ -49,18 +49,18 @@ pub(crate) enum PeerError {
 #[derive(Debug)]
 pub(crate) struct Peers {
     pool: ClusterPool,
-    places: RwLock<HashMap<NodeId, NodeAddress>>,
+    addresses: RwLock<HashMap<NodeId, NodeAddress>>,
     /// The nodes of the newest map that was seen, and its version.
     members: RwLock<(u64, Arc<BTreeSet<NodeId>>)>,
     /// When a beat of each of them came last.
-    heard: Mutex<HashMap<NodeId, Instant>>,
+    last_heartbeat: Mutex<HashMap<NodeId, Instant>>,
     /// Those that take no leadership over, as they are stopping or gone; looked at by a node that stops itself.
     leaving: watch::Sender<BTreeSet<NodeId>>,
 }
 
 /// How lately a node must have been heard to be alive at another address: several beats. Connections of one that was killed
 /// count for longer.
-const ALIVE: Duration = Duration::from_secs(1);
+const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
 /// Where a node is.
 #[derive(Debug, Default)]
@@ -72,7 +72,7 @@ struct NodeAddress {
     /// Where the stored map had it last.
     stored: Option<String>,
     /// Where the connections come from that the node has open to this one, the newest last.
-    heard: Vec<SocketAddr>,
+    sources: Vec<SocketAddr>,
     /// The node was not reached at its address, but is heard: it has moved, and is asked where it connects
     /// from. Nodes connect from where they listen.
     moved: bool,
@@ -80,12 +80,12 @@ struct NodeAddress {
 
 impl NodeAddress {
     fn moved_to(&self) -> Option<SocketAddr> {
-        self.heard.last().copied().filter(|_| self.moved)
+        self.sources.last().copied().filter(|_| self.moved)
     }
 
     /// The node was not reached at its address. If it is alive at another one, it is asked there: answers where, if that is new.
-    fn missed(&mut self, tried: Option<SocketAddr>, alive: bool) -> Option<SocketAddr> {
-        let elsewhere = self.heard.last().copied().filter(|heard| tried != Some(*heard));
+    fn on_unreachable(&mut self, tried: Option<SocketAddr>, alive: bool) -> Option<SocketAddr> {
+        let elsewhere = self.sources.last().copied().filter(|heard| tried != Some(*heard));
         let found = elsewhere.filter(|_| alive && !self.moved)?;
         self.moved = true;
         Some(found)
@@ -101,40 +101,40 @@ impl NodeAddress {
 
     /// A connection of the node has ended. Whether it was the last one, after which nothing says any more that it has moved.
     fn disconnected(&mut self, from: SocketAddr) -> bool {
-        let Some(ended) = self.heard.iter().position(|heard| *heard == from) else {
+        let Some(ended) = self.sources.iter().position(|heard| *heard == from) else {
             return false;
         };
-        self.heard.remove(ended);
-        self.moved &= !self.heard.is_empty();
-        self.heard.is_empty()
+        self.sources.remove(ended);
+        self.moved &= !self.sources.is_empty();
+        self.sources.is_empty()
     }
 }
 
 impl Peers {
     /// Nodes reached through a pool, at the addresses of this node's configuration.
     pub fn new(pool: ClusterPool, configured: &ClusterMap) -> Self {
-        let place = |node: &NodeInfo| NodeAddress {
+        let entry = |node: &NodeInfo| NodeAddress {
             address: node.address.clone(),
             configured: true,
             ..NodeAddress::default()
         };
-        let places = configured.nodes.iter().map(|node| (node.id, place(node)));
+        let addresses = configured.nodes.iter().map(|node| (node.id, entry(node)));
         Self {
             pool,
-            places: RwLock::new(places.collect()),
+            addresses: RwLock::new(addresses.collect()),
             members: RwLock::default(),
-            heard: Mutex::default(),
+            last_heartbeat: Mutex::default(),
             leaving: watch::Sender::default(),
         }
     }
 
     /// Takes over where another configuration has the nodes that this one knows. One that it does not know takes no part.
     pub fn configure<'a>(&self, nodes: impl Iterator<Item = (NodeId, &'a String)>) {
-        let mut places = self.places.write();
+        let mut addresses = self.addresses.write();
         for (node, address) in nodes {
-            if let Some(place) = places.get_mut(&node) {
-                place.address.clone_from(address);
-                (place.configured, place.moved) = (true, false);
+            if let Some(entry) = addresses.get_mut(&node) {
+                entry.address.clone_from(address);
+                (entry.configured, entry.moved) = (true, false);
             }
         }
     }
@@ -146,11 +146,11 @@ impl Peers {
 
     /// Takes over the map that the meta shard has stored.
     pub fn follow(&self, stored: &ClusterMap) {
-        let mut places = self.places.write();
+        let mut addresses = self.addresses.write();
         for node in &stored.nodes {
-            places.entry(node.id).or_default().stored_at(&node.address);
+            addresses.entry(node.id).or_default().stored_at(&node.address);
         }
-        drop(places);
+        drop(addresses);
         self.update(stored);
     }
 
@@ -166,76 +166,76 @@ impl Peers {
                 );
             }
         }
-        let mut places = self.places.write();
+        let mut addresses = self.addresses.write();
         for node in &map.nodes {
-            let place = places.entry(node.id).or_default();
-            if !place.configured {
-                place.address.clone_from(&node.address);
+            let entry = addresses.entry(node.id).or_default();
+            if !entry.configured {
+                entry.address.clone_from(&node.address);
             }
         }
     }
 
     /// A map with the addresses at which this node reaches the others.
-    pub fn located(&self, map: &ClusterMap) -> ClusterMap {
-        let (places, mut map) = (self.places.read(), map.clone());
+    pub fn with_current_addresses(&self, map: &ClusterMap) -> ClusterMap {
+        let (addresses, mut map) = (self.addresses.read(), map.clone());
         for node in &mut map.nodes {
-            if let Some(place) = places.get(&node.id) {
-                let moved = place.moved_to().map(|address| address.to_string());
-                node.address = moved.unwrap_or_else(|| place.address.clone());
+            if let Some(entry) = addresses.get(&node.id) {
+                let moved = entry.moved_to().map(|address| address.to_string());
+                node.address = moved.unwrap_or_else(|| entry.address.clone());
             }
         }
         map
     }
 
     /// Puts the addresses into a map where the nodes are to be, also of those that are found elsewhere for now.
-    pub fn settle(&self, map: &mut ClusterMap) {
-        let places = self.places.read();
+    pub fn use_configured_addresses(&self, map: &mut ClusterMap) {
+        let addresses = self.addresses.read();
         for node in &mut map.nodes {
-            if let Some(place) = places.get(&node.id) {
-                node.address.clone_from(&place.address);
+            if let Some(entry) = addresses.get(&node.id) {
+                node.address.clone_from(&entry.address);
             }
         }
     }
 
     /// A node has connected to this one, from where it listens: it runs, whatever it said before.
     pub fn connected(&self, node: NodeId, from: SocketAddr) {
-        let mut places = self.places.write();
+        let mut addresses = self.addresses.write();
         // One that this node does not know yet may know more than this node, which then asks it.
-        let place = places.entry(node).or_default();
-        if place.address.is_empty() {
-            place.address = from.to_string();
+        let entry = addresses.entry(node).or_default();
+        if entry.address.is_empty() {
+            entry.address = from.to_string();
         }
-        place.heard.push(from);
+        entry.sources.push(from);
         self.leaving.send_if_modified(|nodes| nodes.remove(&node));
     }
 
     /// All nodes that are known or have connected.
     pub fn known(&self) -> BTreeSet<NodeId> {
-        self.places.read().keys().copied().collect()
+        self.addresses.read().keys().copied().collect()
     }
 
     /// Such a connection has ended; without another one the node is gone.
     pub fn disconnected(&self, node: NodeId, from: SocketAddr) {
-        if let Some(place) = self.places.write().get_mut(&node)
-            && place.disconnected(from)
+        if let Some(entry) = self.addresses.write().get_mut(&node)
+            && entry.disconnected(from)
         {
-            self.leaves(node);
+            self.mark_leaving(node);
         }
     }
 
     /// A beat of a node has come. Nothing else is noted, as Raft's messages are many and wait for no lock.
-    pub fn hear(&self, node: NodeId) {
-        self.heard.lock().insert(node, Instant::now());
+    pub fn record_heartbeat(&self, node: NodeId) {
+        self.last_heartbeat.lock().insert(node, Instant::now());
     }
 
     /// Whether a beat of a node has come within this time.
-    pub fn heard(&self, node: NodeId, within: Duration) -> bool {
-        let heard = self.heard.lock();
+    pub fn is_alive(&self, node: NodeId, within: Duration) -> bool {
+        let heard = self.last_heartbeat.lock();
         heard.get(&node).is_some_and(|at| at.elapsed() <= within)
     }
 
     /// A node takes no leadership over, as it is stopping.
-    pub fn leaves(&self, node: NodeId) {
+    pub fn mark_leaving(&self, node: NodeId) {
         self.leaving.send_if_modified(|nodes| nodes.insert(node));
     }
 
@@ -251,7 +251,7 @@ impl Peers {
 
     /// How long to wait for something that takes a node so long by itself: that, and the way there and back twice, since a packet
     /// may be late or lost.
-    pub fn within_reach(&self, node: NodeId, time: Duration) -> Duration {
+    pub fn timeout_for(&self, node: NodeId, time: Duration) -> Duration {
         let round_trip = self.path(node).and_then(|path| path.round_trip);
         time + 2 * round_trip.unwrap_or_default().min(ROUND_TRIP_MAX)
     }
@@ -259,21 +259,21 @@ impl Peers {
     /// A client for a lane of a kind to a node.
     pub async fn rpc(&self, node: NodeId, lane: u8) -> Result<RpcClient, PeerError> {
         let (moved_to, address) = {
-            let places = self.places.read();
-            let place = places.get(&node).ok_or(PeerError::Unknown(node))?;
-            (place.moved_to(), place.address.clone())
+            let addresses = self.addresses.read();
+            let entry = addresses.get(&node).ok_or(PeerError::Unknown(node))?;
+            (entry.moved_to(), entry.address.clone())
         };
         if let Some(address) = moved_to {
             let client = self.pool.rpc(PeerId::Core(node), address, lane).await;
             if let Err(PoolError::Connect(_)) = &client {
-                self.missed_elsewhere(node);
+                self.forget_move(node);
             }
             return Ok(client?);
         }
         let resolved = match self.pool.look_up(&address).await {
             Ok(resolved) => resolved,
             Err(reason) => {
-                self.missed(node, None);
+                self.on_unreachable(node, None);
                 return Err(PeerError::Address {
                     node,
                     address,
@@ -283,19 +283,19 @@ impl Peers {
         };
         let client = self.pool.rpc(PeerId::Core(node), resolved, lane).await;
         if let Err(PoolError::Connect(_)) = &client {
-            self.missed(node, Some(resolved));
+            self.on_unreachable(node, Some(resolved));
         }
         Ok(client?)
     }
 
-    fn missed(&self, node: NodeId, tried: Option<SocketAddr>) {
-        let alive = self.heard(node, ALIVE);
-        let mut places = self.places.write();
-        let Some(place) = places.get_mut(&node) else {
+    fn on_unreachable(&self, node: NodeId, tried: Option<SocketAddr>) {
+        let alive = self.is_alive(node, LIVENESS_WINDOW);
+        let mut addresses = self.addresses.write();
+        let Some(entry) = addresses.get_mut(&node) else {
             return;
         };
-        if let Some(heard) = place.missed(tried, alive) {
-            let configured = &place.address;
+        if let Some(heard) = entry.on_unreachable(tried, alive) {
+            let configured = &entry.address;
             tracing::warn!(
                 %node, configured, %heard,
                 "a node does not answer where `nodes` has it, and is asked where it connects from; if it has moved, correct its entry"
@@ -303,9 +303,9 @@ impl Peers {
         }
     }
 
-    fn missed_elsewhere(&self, node: NodeId) {
-        if let Some(place) = self.places.write().get_mut(&node) {
-            place.moved = false;
+    fn forget_move(&self, node: NodeId) {
+        if let Some(entry) = self.addresses.write().get_mut(&node) {
+            entry.moved = false;
         }
     }
 
@@ -323,7 +323,7 @@ impl Peers {
     }
 
     /// Asks a node that may be in no map yet, where somebody says that it is.
-    pub async fn ask_at(
+    pub async fn request_at(
         &self,
         node: NodeId,
         address: &str,
@@ -338,20 +338,25 @@ impl Peers {
                 reason,
             })?;
             let client = self.pool.rpc(PeerId::Core(node), resolved, REQUEST_LANE).await?;
-            put(&client, node, request, timeout).await
+            send_request(&client, node, request, timeout).await
         };
         let answered = tokio::time::timeout(timeout, asked).await;
         answered.unwrap_or(Err(PeerError::Rpc(RpcError::Timeout)))
     }
 
     /// Asks a node.
-    pub async fn ask(&self, node: NodeId, request: &Request, timeout: Duration) -> Result<Answer, PeerError> {
+    pub async fn request(
+        &self,
+        node: NodeId,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Answer, PeerError> {
         let (began, asked) = (
             Instant::now(),
             tokio::time::timeout(timeout, self.rpc(node, REQUEST_LANE)),
         );
         let client = asked.await.map_err(|_| PeerError::Rpc(RpcError::Timeout))??;
-        put(&client, node, request, timeout.saturating_sub(began.elapsed())).await
+        send_request(&client, node, request, timeout.saturating_sub(began.elapsed())).await
     }
 }
 
@@ -372,7 +377,7 @@ impl Transport for Arc<Peers> {
     }
 
     fn note_draining(&self, node: NodeId) {
-        self.leaves(node);
+        self.mark_leaving(node);
     }
 
     fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>> {
@@ -381,7 +386,7 @@ impl Transport for Arc<Peers> {
 }
 
 /// Puts a request to a node over a lane, in the version that both speak.
-async fn put(
+async fn send_request(
     client: &RpcClient,
     node: NodeId,
     request: &Request,
@@ -403,38 +408,46 @@ mod tests {
 
     #[test]
     fn the_configuration_says_where_a_node_is_until_it_is_added_again_elsewhere() {
-        let mut place = NodeAddress {
+        let mut entry = NodeAddress {
             configured: true,
             ..NodeAddress::default()
         };
         // The map has it where the node that began the cluster reaches it.
         for _ in 0..2 {
-            place.stored_at("10.0.0.1:7101");
-            assert!(place.configured);
+            entry.stored_at("10.0.0.1:7101");
+            assert!(entry.configured);
         }
-        place.stored_at("10.0.0.9:7101");
-        assert!(!place.configured);
+        entry.stored_at("10.0.0.9:7101");
+        assert!(!entry.configured);
     }
 
     #[test]
     fn a_node_has_moved_if_it_is_alive_elsewhere_and_for_as_long_as_it_is_connected() {
-        let mut place = NodeAddress::default();
-        assert_eq!(place.missed(Some(at(1)), true), None, "it has no connection");
-        place.heard = vec![at(2)];
+        let mut entry = NodeAddress::default();
         assert_eq!(
-            place.missed(Some(at(1)), false),
+            entry.on_unreachable(Some(at(1)), true),
+            None,
+            "it has no connection"
+        );
+        entry.sources = vec![at(2)];
+        assert_eq!(
+            entry.on_unreachable(Some(at(1)), false),
             None,
             "it was killed a moment ago"
         );
-        assert_eq!(place.missed(Some(at(2)), true), None, "it is there, and busy");
-        assert_eq!(place.moved_to(), None);
-        assert_eq!(place.missed(Some(at(1)), true), Some(at(2)));
-        assert_eq!(place.missed(Some(at(1)), true), None, "told once");
-        place.heard.push(at(3));
-        assert!(!place.disconnected(at(2)));
-        assert_eq!(place.moved_to(), Some(at(3)));
-        assert!(place.disconnected(at(3)));
-        place.heard.push(at(1));
-        assert_eq!(place.moved_to(), None, "it is looked for at its address again");
+        assert_eq!(
+            entry.on_unreachable(Some(at(2)), true),
+            None,
+            "it is there, and busy"
+        );
+        assert_eq!(entry.moved_to(), None);
+        assert_eq!(entry.on_unreachable(Some(at(1)), true), Some(at(2)));
+        assert_eq!(entry.on_unreachable(Some(at(1)), true), None, "told once");
+        entry.sources.push(at(3));
+        assert!(!entry.disconnected(at(2)));
+        assert_eq!(entry.moved_to(), Some(at(3)));
+        assert!(entry.disconnected(at(3)));
+        entry.sources.push(at(1));
+        assert_eq!(entry.moved_to(), None, "it is looked for at its address again");
     }
 }

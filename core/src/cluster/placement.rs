@@ -17,7 +17,7 @@ use throng_protocol::ids::{NodeId, Region};
 use crate::limits::LEADER_QUIET;
 
 pub(crate) use balancer::run;
-pub(crate) use transfer::{evacuate, evacuate_all, hand_over};
+pub(crate) use transfer::{evacuate, evacuate_all, transfer_leadership};
 
 /// Which nodes are to lead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

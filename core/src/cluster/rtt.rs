@@ -15,59 +15,61 @@ use throng_raft_store::ShardTiming;
 use crate::node::config::Timings;
 
 /// Round trips that are kept of each node: five minutes of one whenever clocks are compared.
-const KEPT_MAX: usize = 150;
+const SAMPLES_MAX: usize = 150;
 
 /// Fewer than these, three minutes, say nothing yet: a node that catches up keeps the ways to it busy.
-const KEPT_MIN: usize = 90;
+const SAMPLES_MIN: usize = 90;
 
 /// The round trips to the other nodes in the last minutes.
 #[derive(Debug)]
-pub(crate) struct Distances {
+pub(crate) struct RttMonitor {
     timing: ShardTiming,
-    seen: Mutex<Seen>,
+    samples: Mutex<Samples>,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct Samples {
     round_trips: BTreeMap<NodeId, VecDeque<Duration>>,
     too_far: Option<TooFar>,
 }
 
-impl Distances {
+impl RttMonitor {
     pub fn new(timing: ShardTiming) -> Self {
         Self {
             timing,
-            seen: Mutex::default(),
+            samples: Mutex::default(),
         }
     }
 
     /// Takes the round trips of a moment, and writes down when the timings do not fit them any more, or do again.
-    pub fn note(&self, round_trips: impl Iterator<Item = (NodeId, Duration)>) {
-        let mut seen = self.seen.lock();
+    pub fn record(&self, round_trips: impl Iterator<Item = (NodeId, Duration)>) {
+        let mut samples = self.samples.lock();
         for (node, round_trip) in round_trips {
-            let kept = seen.round_trips.entry(node).or_default();
-            kept.push_back(round_trip);
-            if kept.len() > KEPT_MAX {
-                kept.pop_front();
+            let window = samples.round_trips.entry(node).or_default();
+            window.push_back(round_trip);
+            if window.len() > SAMPLES_MAX {
+                window.pop_front();
             }
         }
-        let too_far = self.judge(&seen.round_trips);
-        match (seen.too_far, too_far) {
+        let too_far = self.evaluate(&samples.round_trips);
+        match (samples.too_far, too_far) {
             (None, Some(too_far)) => tracing::warn!("{too_far}"),
             (Some(_), None) => tracing::info!("the timings of elections fit the ways to all core nodes"),
             _ => {}
         }
-        seen.too_far = too_far;
+        samples.too_far = too_far;
     }
 
     /// The node that is too far away for the timings, if one is.
     pub fn too_far(&self) -> Option<TooFar> {
-        self.seen.lock().too_far
+        self.samples.lock().too_far
     }
 
-    fn judge(&self, round_trips: &BTreeMap<NodeId, VecDeque<Duration>>) -> Option<TooFar> {
-        let most = round_trips.iter().filter(|(_, kept)| kept.len() >= KEPT_MIN);
-        let most = most.map(|(node, kept)| (nine_of_ten(kept), *node));
+    fn evaluate(&self, round_trips: &BTreeMap<NodeId, VecDeque<Duration>>) -> Option<TooFar> {
+        let most = round_trips
+            .iter()
+            .filter(|(_, window)| window.len() >= SAMPLES_MIN);
+        let most = most.map(|(node, window)| (p90(window), *node));
         let (round_trip, node) = most.max()?;
         let round_trip_max = self.timing.round_trip_max();
         if round_trip <= round_trip_max {
@@ -92,7 +94,7 @@ pub(crate) fn millis(time: Duration) -> u32 {
 }
 
 /// How long nine of ten took at most.
-fn nine_of_ten(round_trips: &VecDeque<Duration>) -> Duration {
+fn p90(round_trips: &VecDeque<Duration>) -> Duration {
     let mut sorted: Vec<Duration> = round_trips.iter().copied().collect();
     sorted.sort_unstable();
     sorted.get(sorted.len() * 9 / 10).copied().unwrap_or_default()
@@ -116,9 +118,9 @@ mod tests {
     }
 
     /// What a node says whose round trips to two others take so many milliseconds, and one in `late_every` a second.
-    fn told(timings: Timings, [near, far]: [u64; 2], late_every: usize) -> Option<TooFar> {
-        let distances = Distances::new(timing(timings));
-        for turn in 1..=KEPT_MIN {
+    fn verdict(timings: Timings, [near, far]: [u64; 2], late_every: usize) -> Option<TooFar> {
+        let monitor = RttMonitor::new(timing(timings));
+        for turn in 1..=SAMPLES_MIN {
             let late = |ms| {
                 Duration::from_millis(if turn.is_multiple_of(late_every) {
                     1_000
@@ -126,18 +128,18 @@ mod tests {
                     ms
                 })
             };
-            assert_eq!(distances.too_far(), None, "a moment says nothing");
-            distances.note([(NEAR, late(near)), (FAR, late(far))].into_iter());
+            assert_eq!(monitor.too_far(), None, "a moment says nothing");
+            monitor.record([(NEAR, late(near)), (FAR, late(far))].into_iter());
         }
-        distances.too_far()
+        monitor.too_far()
     }
 
     #[test]
     fn the_default_timings_bear_a_continent_and_no_ocean() {
         let defaults = Timings::default();
         assert_eq!(timing(defaults).round_trip_max(), Duration::from_millis(150));
-        assert_eq!(told(defaults, [1, 80], KEPT_MIN), None);
-        let too_far = told(defaults, [80, 250], KEPT_MIN).unwrap();
+        assert_eq!(verdict(defaults, [1, 80], SAMPLES_MIN), None);
+        let too_far = verdict(defaults, [80, 250], SAMPLES_MIN).unwrap();
         let text = too_far.to_string();
         assert_eq!(
             (too_far.node, too_far.round_trip_ms, too_far.round_trip_ms_max),
@@ -147,9 +149,9 @@ mod tests {
             text.contains("heartbeat_ms = 300, timings.election_min_ms = 800 and"),
             "{text}"
         );
-        assert_eq!(told(defaults, [80, 80], 20), None, "some packets are late");
+        assert_eq!(verdict(defaults, [80, 80], 20), None, "some packets are late");
         assert_eq!(
-            told(defaults, [80, 80], 5).map(|far| far.round_trip_ms),
+            verdict(defaults, [80, 80], 5).map(|far| far.round_trip_ms),
             Some(1_000)
         );
     }
@@ -169,12 +171,13 @@ mod tests {
 
     #[test]
     fn what_was_minutes_ago_is_forgotten() {
-        let distances = Distances::new(timing(Timings::default()));
-        let note =
-            |ms| (0..KEPT_MAX).for_each(|_| distances.note([(FAR, Duration::from_millis(ms))].into_iter()));
-        note(250);
-        assert!(distances.too_far().is_some());
-        note(20);
-        assert_eq!(distances.too_far(), None);
+        let monitor = RttMonitor::new(timing(Timings::default()));
+        let record = |ms| {
+            (0..SAMPLES_MAX).for_each(|_| monitor.record([(FAR, Duration::from_millis(ms))].into_iter()))
+        };
+        record(250);
+        assert!(monitor.too_far().is_some());
+        record(20);
+        assert_eq!(monitor.too_far(), None);
     }
 }

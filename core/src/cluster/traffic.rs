@@ -7,64 +7,64 @@ use throng_protocol::cluster::PeerId;
 use throng_transport::{ClusterConnection, PathStats};
 
 use crate::cluster::Cluster;
-use crate::limits::WAYS_MAX;
+use crate::limits::TRAFFIC_PEERS_MAX;
 
 /// The connections that others have open to this node, and what came and went over those that have ended.
 #[derive(Debug, Default)]
-pub(crate) struct Ways {
+pub(crate) struct PeerTraffic {
     /// `None` stands for whoever came when there was no room.
-    known: Mutex<BTreeMap<Option<PeerId>, Way>>,
+    known: Mutex<BTreeMap<Option<PeerId>, Connections>>,
 }
 
 #[derive(Debug, Default)]
-struct Way {
+struct Connections {
     /// The newest last.
     open: Vec<ClusterConnection>,
     /// Bytes of those that have ended.
     before: PathStats,
 }
 
-impl Way {
+impl Connections {
     /// All connections together, with the round trip of the newest one.
     fn path(&self) -> PathStats {
         let open = self.open.iter().map(ClusterConnection::path);
         open.fold(self.before, |sum, path| PathStats {
             round_trip: path.round_trip,
-            ..added(sum, path)
+            ..sum_bytes(sum, path)
         })
     }
 }
 
 /// A connection that counts until this is dropped.
-pub(crate) struct Counted<'a> {
-    ways: &'a Ways,
+pub(crate) struct TrafficGuard<'a> {
+    traffic: &'a PeerTraffic,
     peer: Option<PeerId>,
     connection: &'a ClusterConnection,
 }
 
-impl Drop for Counted<'_> {
+impl Drop for TrafficGuard<'_> {
     fn drop(&mut self) {
-        let mut known = self.ways.known.lock();
-        let Some(way) = known.get_mut(&self.peer) else {
+        let mut known = self.traffic.known.lock();
+        let Some(connections) = known.get_mut(&self.peer) else {
             return;
         };
         let same = |open: &ClusterConnection| open.is_same(self.connection);
-        if let Some(place) = way.open.iter().position(same) {
-            let ended = way.open.remove(place).path();
-            way.before = added(way.before, ended);
+        if let Some(place) = connections.open.iter().position(same) {
+            let ended = connections.open.remove(place).path();
+            connections.before = sum_bytes(connections.before, ended);
         }
     }
 }
 
-impl Ways {
+impl PeerTraffic {
     /// A peer has connected.
-    pub fn count<'a>(&'a self, connection: &'a ClusterConnection) -> Counted<'a> {
+    pub fn count<'a>(&'a self, connection: &'a ClusterConnection) -> TrafficGuard<'a> {
         let mut known = self.known.lock();
         let peer = Some(connection.peer());
-        let peer = peer.filter(|_| known.len() < WAYS_MAX || known.contains_key(&peer));
+        let peer = peer.filter(|_| known.len() < TRAFFIC_PEERS_MAX || known.contains_key(&peer));
         known.entry(peer).or_default().open.push(connection.clone());
-        Counted {
-            ways: self,
+        TrafficGuard {
+            traffic: self,
             peer,
             connection,
         }
@@ -73,17 +73,20 @@ impl Ways {
     /// What has gone between this node and each other one, whoever connected, and the round trip to those that are there.
     pub fn paths(&self, cluster: &Cluster) -> BTreeMap<Option<PeerId>, PathStats> {
         let known = self.known.lock();
-        let mut paths: BTreeMap<_, _> = known.iter().map(|(peer, way)| (*peer, way.path())).collect();
+        let mut paths: BTreeMap<_, _> = known
+            .iter()
+            .map(|(peer, connections)| (*peer, connections.path()))
+            .collect();
         drop(known);
         for node in cluster.others() {
             let Some(ours) = cluster.peers.path(node) else {
                 continue;
             };
             let path = paths.entry(Some(PeerId::Core(node))).or_default();
-            let is_there = cluster.peers.heard(node, cluster.peer_timeout);
+            let is_there = cluster.peers.is_alive(node, cluster.peer_timeout);
             *path = PathStats {
                 round_trip: ours.round_trip.filter(|_| is_there).or(path.round_trip),
-                ..added(*path, ours)
+                ..sum_bytes(*path, ours)
             };
         }
         paths
@@ -91,7 +94,7 @@ impl Ways {
 }
 
 /// The bytes of both, without a round trip.
-fn added(one: PathStats, other: PathStats) -> PathStats {
+fn sum_bytes(one: PathStats, other: PathStats) -> PathStats {
     PathStats {
         round_trip: None,
         bytes_sent: one.bytes_sent + other.bytes_sent,

@@ -16,7 +16,7 @@ pub(super) async fn read(ctx: &Context, app: &AppId, group: &GroupId, question: 
     replica.linearize().await?;
     let found = replica.read(|view| {
         Ok(match query::group_info(view, app, group)? {
-            Some(_) => Some(look(view, GroupRef { app, group }, &question)?),
+            Some(_) => Some(query_access(view, GroupRef { app, group }, &question)?),
             None => None,
         })
     })?;
@@ -96,7 +96,7 @@ pub(super) async fn member_channels(
 }
 
 /// The answer; `None` if what is asked about does not exist.
-fn look(
+fn query_access(
     view: &dyn View,
     of: GroupRef<'_>,
     question: &AccessQuestion,

@@ -47,7 +47,7 @@ pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantC
 }
 
 /// Why the user of a grant may not read a channel.
-pub(super) fn unentitled(
+pub(super) fn read_refusal(
     view: &dyn View,
     channel: ChannelNumber,
     claims: &GrantClaims,

@@ -8,7 +8,7 @@ use throng_state::command::{ChangeMessage, Command, MessageCommand};
 
 use super::Context;
 use super::authorization::writer;
-use super::message::{discreet, inboxes};
+use super::message::{inboxes, redact_refusal};
 use crate::refusal::{refused, unexpected};
 
 /// Appends a change and makes it. Its limits, and the seal and the age of the grant, are judged here;
@@ -42,7 +42,7 @@ pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) 
         change,
     });
     let changed = replica.propose(Command::Message(command)).await;
-    match changed.map_err(|refusal| discreet(&replica, refusal, channel, target, sender))? {
+    match changed.map_err(|refusal| redact_refusal(&replica, refusal, channel, target, sender))? {
         StateReply::Changed {
             epoch,
             seq,

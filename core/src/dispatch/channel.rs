@@ -90,7 +90,7 @@ async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option
     })
     .await?;
     let page = page.ok_or_else(|| channel_unknown(of.channel))?;
-    ctx.cluster.counters().read_page(&page);
+    ctx.cluster.counters().count_page_read(&page);
     Ok(Reply::Page(page))
 }
 

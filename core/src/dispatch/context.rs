@@ -10,11 +10,11 @@ use throng_protocol::ids::ShardId;
 use tokio_util::task::TaskTracker;
 
 use super::forward;
-use super::list_notifier::Listed;
+use super::list_notifier::ListNotifier;
 use crate::cluster::Cluster;
 use crate::feed::FeedRegistry;
 use crate::presence::Presence;
-use crate::raft::Parts;
+use crate::raft::GroupParts;
 use crate::shard::ShardEnv;
 use crate::shard::replica::Replica;
 
@@ -24,7 +24,7 @@ pub(crate) struct Context {
     pub cluster: Arc<Cluster>,
     pub feeds: Arc<FeedRegistry>,
     pub presence: Presence,
-    pub listed: Listed,
+    pub list_notifier: ListNotifier,
     /// The limits of groups that have none of their own. Reloadable.
     pub limits: RwLock<GroupLimits>,
     /// Whether clients may create groups. Reloadable.
@@ -45,7 +45,11 @@ impl ShardEnv for Context {
         forward::call(self, shard, request)
     }
 
-    fn replica_tasks(&self, replica: &Arc<Replica>, unstarted: Option<Parts>) -> Vec<BoxFuture<'static, ()>> {
+    fn replica_tasks(
+        &self,
+        replica: &Arc<Replica>,
+        unstarted: Option<GroupParts>,
+    ) -> Vec<BoxFuture<'static, ()>> {
         self.cluster.replica_tasks(replica, unstarted)
     }
 }

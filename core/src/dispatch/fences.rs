@@ -17,7 +17,7 @@ use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Carries a change out that message shards must hear of.
-pub(super) async fn take(ctx: &Context, app: AppId, group: GroupId, request: FenceRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: FenceRequest) -> Answer {
     // Members are not told the names of channels that they may not know of.
     let of_member = matches!(
         &request,
@@ -27,7 +27,7 @@ pub(super) async fn take(ctx: &Context, app: AppId, group: GroupId, request: Fen
             | FenceRequest::SetRetention { by: Some(_), .. }
             | FenceRequest::ChangeAccess { by: Some(_), .. }
     );
-    let touched = touched(&request);
+    let affected_users = affected_users(&request);
     let command = command(app.clone(), group.clone(), request, ctx.cluster.now_ms());
     let replica = ctx.cluster.group_replica(&app, &group)?;
     let (version, waits) = match replica.propose(Command::Management(command)).await? {
@@ -44,15 +44,15 @@ pub(super) async fn take(ctx: &Context, app: AppId, group: GroupId, request: Fen
         }
         other => return Err(unexpected(&other)),
     };
-    let late = taken_by_all(&replica, waits).await?;
-    if !touched.is_empty() {
-        ctx.listed.push(&app, touched);
+    let late = await_acks(&replica, waits).await?;
+    if !affected_users.is_empty() {
+        ctx.list_notifier.push(&app, affected_users);
     }
     answer(ctx, &replica, &app, &group, version, of_member, &late)
 }
 
 /// The users who may get into other channels after a change than before it.
-fn touched(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
+fn affected_users(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
     match request {
         FenceRequest::Kick { user, number, .. } | FenceRequest::AssignRoles { user, number, .. } => {
             vec![(user.clone(), *number)]
@@ -151,7 +151,7 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
 }
 
 /// Waits until the targets of outbox records have them; returns those that have not in time.
-async fn taken_by_all(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<ShardId>, Refusal> {
+async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<ShardId>, Refusal> {
     if planted!("kick_done_early") {
         return Ok(Vec::new());
     }
@@ -161,13 +161,13 @@ async fn taken_by_all(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec
     let wait = async {
         loop {
             acked.mark_unchanged();
-            waits = left(replica, &waits)?;
+            waits = unacked(replica, &waits)?;
             if waits.is_empty() {
                 return Ok(());
             }
             tokio::select! {
                 // The sender lives as long as the replica; without it nothing is ever delivered.
-                told = acked.changed() => if told.is_err() {
+                changed = acked.changed() => if changed.is_err() {
                     return Err(refused(Code::Unavailable, "the node is shutting down"));
                 },
                 // Another leader delivers now, or has in between; asked again, the leader answers for this
@@ -183,7 +183,7 @@ async fn taken_by_all(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec
     match tokio::time::timeout(FENCE_TIMEOUT, wait).await {
         Ok(done) => done?,
         Err(_) => {
-            waits = left(replica, &waits)?;
+            waits = unacked(replica, &waits)?;
             tracing::warn!(shard = %replica.shard(), ?waits, "shards have not taken a fence in time");
         }
     }
@@ -191,7 +191,7 @@ async fn taken_by_all(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec
 }
 
 /// Those of some outbox records that their targets have not taken.
-fn left(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refusal> {
+fn unacked(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refusal> {
     replica.read(|view| {
         let mut left = Vec::new();
         for wait in waits {

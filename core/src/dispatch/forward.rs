@@ -63,7 +63,7 @@ pub(crate) async fn call(ctx: &Context, shard: ShardId, request: &Request) -> Re
 }
 
 /// Carries a request of an app's back end out, at the leader of the shard it is for.
-pub(crate) async fn ask(ctx: &Context, request: &Request) -> Answer {
+pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
     let shard = shard_for(ctx, request)?;
     call_as(ctx, Caller::BackEnd, shard, request).await
 }
@@ -104,7 +104,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
         };
         turn += 1;
         let attempt = timeout_at(deadline, attempt(ctx, caller, node, request));
-        match attempt.await.unwrap_or_else(|_| Err(late(ctx, node))) {
+        match attempt.await.unwrap_or_else(|_| Err(timed_out(ctx, node))) {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
                 // A node that knows the leader is followed at once, but not in circles.
@@ -141,7 +141,7 @@ async fn attempt(ctx: &Context, caller: Caller, node: NodeId, request: &Request)
     match ctx
         .cluster
         .peers
-        .ask(node, request, caller.attempt_timeout())
+        .request(node, request, caller.attempt_timeout())
         .await
     {
         Ok(answer) => answer,
@@ -154,7 +154,7 @@ async fn attempt(ctx: &Context, caller: Caller, node: NodeId, request: &Request)
     }
 }
 
-fn late(ctx: &Context, node: NodeId) -> Refusal {
+fn timed_out(ctx: &Context, node: NodeId) -> Refusal {
     if node != ctx.cluster.id() {
         return unreachable(node, "no answer in time");
     }

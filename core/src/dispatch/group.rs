@@ -6,7 +6,7 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef};
 use super::Context;
 use super::{access, management, memberships, mentions};
 
-pub(super) async fn carry_out(ctx: &Context, app: AppId, group: GroupId, request: GroupRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: GroupRequest) -> Answer {
     match request {
         GroupRequest::CreateGroup { user, number } => {
             management::create_group(ctx, app, group, user, number).await

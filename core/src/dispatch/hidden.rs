@@ -40,7 +40,7 @@ pub(super) async fn hide(
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {
-            ctx.presence.listed(replica.shard(), &[number]);
+            ctx.presence.notify_list_changed(replica.shard(), &[number]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),

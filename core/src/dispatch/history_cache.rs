@@ -18,21 +18,21 @@ use throng_state::query::{self, PageWanted};
 use throng_state::{ApplyError, View, ViewError};
 
 use super::Context;
-use super::authorization::{claims, unentitled};
+use super::authorization::{claims, read_refusal};
 use super::channel::{ShardChannel, of_another_epoch};
 use super::message::{self, channel_unknown};
 use crate::refusal::refused;
 
 /// Longer records are read anew: those are messages, of which hardly any is looked at twice.
-const REMEMBERED_BYTES_MAX: usize = 4 * 1024;
+const MEMOIZED_BYTES_MAX: usize = 4 * 1024;
 
 /// Reads each record once, however many readers are judged by it.
-struct ReadOnce<'a> {
+struct MemoizedView<'a> {
     view: &'a dyn View,
     known: RefCell<HashMap<Vec<u8>, Option<Bytes>>>,
 }
 
-impl<'a> ReadOnce<'a> {
+impl<'a> MemoizedView<'a> {
     fn new(view: &'a dyn View) -> Self {
         Self {
             view,
@@ -41,7 +41,7 @@ impl<'a> ReadOnce<'a> {
     }
 }
 
-impl View for ReadOnce<'_> {
+impl View for MemoizedView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         if let Some(value) = self.known.borrow().get(key) {
             return Ok(value.clone());
@@ -49,7 +49,7 @@ impl View for ReadOnce<'_> {
         let value = self.view.get(key)?;
         if value
             .as_ref()
-            .is_none_or(|value| value.len() <= REMEMBERED_BYTES_MAX)
+            .is_none_or(|value| value.len() <= MEMOIZED_BYTES_MAX)
         {
             self.known.borrow_mut().insert(key.to_vec(), value.clone());
         }
@@ -66,7 +66,7 @@ impl View for ReadOnce<'_> {
 }
 
 /// Answers all questions by the state of one moment that lies after they came.
-pub(super) async fn places(ctx: &Context, shard: ShardId, questions: Vec<PageQuestion>) -> Answer {
+pub(super) async fn revalidate(ctx: &Context, shard: ShardId, questions: Vec<PageQuestion>) -> Answer {
     let readers: usize = questions
         .iter()
         .map(|question| question.readers.len().max(1))
@@ -91,7 +91,7 @@ pub(super) async fn places(ctx: &Context, shard: ShardId, questions: Vec<PageQue
     let readers_of = |question: &PageQuestion| question.readers.iter().map(verify).collect();
     let verified: Vec<Vec<Reader>> = questions.iter().map(readers_of).collect();
     let answers = replica.read(|view| {
-        let view = ReadOnce::new(view);
+        let view = MemoizedView::new(view);
         let answers = questions.iter().zip(&verified);
         answers
             .map(|(question, readers)| answer(&view, question, readers))
@@ -121,7 +121,7 @@ fn answer(
         return Ok(Err(channel_unknown(question.channel)));
     };
     let judge = |reader: &Reader| match reader {
-        Some(Ok(claims)) if !planted!("kept_page_for_all") => unentitled(view, question.channel, claims),
+        Some(Ok(claims)) if !planted!("kept_page_for_all") => read_refusal(view, question.channel, claims),
         Some(Err(refusal)) => Ok(Some(refusal.clone())),
         _ => Ok(None),
     };
@@ -135,6 +135,6 @@ pub(super) async fn stretch(ctx: &Context, of: ShardChannel, epoch: Epoch, range
         query::stretch(view, of.channel, epoch, range, STRETCH_BYTES_MAX)
     });
     let stretch = found.await?.ok_or_else(|| of_another_epoch(of.channel))?;
-    ctx.cluster.counters().read_page(&stretch.page);
+    ctx.cluster.counters().count_page_read(&stretch.page);
     Ok(Reply::Stretch(stretch))
 }

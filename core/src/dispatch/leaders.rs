@@ -7,13 +7,13 @@ use throng_protocol::cluster::{LeaderNode, LeadersStatus};
 use throng_protocol::ids::{NodeId, ShardId};
 
 use super::Context;
-use crate::cluster::placement::hand_over;
+use crate::cluster::placement::transfer_leadership;
 use crate::cluster::rtt::millis;
 
 /// Hands over what is asked for, and tells who leads then.
 pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>) -> LeadersStatus {
     let kept = match wanted {
-        Some((shards, to)) => hand_all(ctx, &shards.into_iter().collect(), to).await,
+        Some((shards, to)) => transfer_all(ctx, &shards.into_iter().collect(), to).await,
         None => Vec::new(),
     };
     let nodes: BTreeSet<NodeId> = ctx
@@ -35,13 +35,13 @@ pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>
 }
 
 /// All together, as in a drain: the others take them over side by side.
-async fn hand_all(ctx: &Context, shards: &BTreeSet<ShardId>, to: NodeId) -> Vec<(ShardId, String)> {
+async fn transfer_all(ctx: &Context, shards: &BTreeSet<ShardId>, to: NodeId) -> Vec<(ShardId, String)> {
     let replicas = ctx
         .cluster
         .replicas()
         .filter(|replica| shards.contains(&replica.shard()));
     let handed = replicas.map(|replica| async move {
-        let handed = hand_over(&ctx.cluster, &replica, to).await;
+        let handed = transfer_leadership(&ctx.cluster, &replica, to).await;
         handed.err().map(|reason| (replica.shard(), reason))
     });
     join_all(handed).await.into_iter().flatten().collect()

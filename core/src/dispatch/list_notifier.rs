@@ -12,54 +12,54 @@ use tokio::sync::Notify;
 
 use super::Context;
 use crate::dispatch::forward;
-use crate::limits::LISTED_WAITING_MAX;
+use crate::limits::LIST_NOTIFICATIONS_MAX;
 
 /// Users who are to be told, by their apps.
 #[derive(Debug, Default)]
-pub(crate) struct Listed {
-    waiting: Mutex<Waiting>,
-    came: Notify,
+pub(crate) struct ListNotifier {
+    pending: Mutex<Pending>,
+    added: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Pending {
     apps: BTreeMap<AppId, Vec<(UserId, UserNumber)>>,
     count: usize,
 }
 
-impl Listed {
+impl ListNotifier {
     /// Takes users over; those that there is no room for are not told.
     pub fn push(&self, app: &AppId, users: impl IntoIterator<Item = (UserId, UserNumber)>) {
-        let mut waiting = self.waiting.lock();
-        let room = LISTED_WAITING_MAX.saturating_sub(waiting.count);
+        let mut pending = self.pending.lock();
+        let room = LIST_NOTIFICATIONS_MAX.saturating_sub(pending.count);
         let users: Vec<_> = users.into_iter().take(room).collect();
         if users.is_empty() {
             return;
         }
-        waiting.count += users.len();
-        waiting.apps.entry(app.clone()).or_default().extend(users);
-        drop(waiting);
-        self.came.notify_one();
+        pending.count += users.len();
+        pending.apps.entry(app.clone()).or_default().extend(users);
+        drop(pending);
+        self.added.notify_one();
     }
 
     fn take(&self) -> BTreeMap<AppId, Vec<(UserId, UserNumber)>> {
-        std::mem::take(&mut *self.waiting.lock()).apps
+        std::mem::take(&mut *self.pending.lock()).apps
     }
 }
 
 /// Tells them, for ever.
 pub(crate) async fn run(ctx: Arc<Context>) {
     loop {
-        ctx.listed.came.notified().await;
+        ctx.list_notifier.added.notified().await;
         let Ok(state) = ctx.cluster.state() else { continue };
         let mut shards: BTreeMap<ShardId, Vec<UserNumber>> = BTreeMap::new();
-        for (app, users) in ctx.listed.take() {
+        for (app, users) in ctx.list_notifier.take() {
             let named = users.iter().map(|(user, number)| (user, *number));
             for (shard, numbers) in state.map.session_shards(&app, named) {
                 shards.entry(shard).or_default().extend(numbers);
             }
         }
-        let told = shards.into_iter().map(|(shard, users)| {
+        let calls = shards.into_iter().map(|(shard, users)| {
             let ctx = &ctx;
             async move {
                 let request = ShardRequest::Listed { users }.to(shard);
@@ -68,6 +68,6 @@ pub(crate) async fn run(ctx: Arc<Context>) {
                 }
             }
         });
-        join_all(told).await;
+        join_all(calls).await;
     }
 }

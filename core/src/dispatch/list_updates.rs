@@ -10,7 +10,7 @@ use throng_state::{ApplyError, View, query};
 use tokio::task::yield_now;
 
 use super::Context;
-use crate::shard::change_log::Place;
+use crate::shard::change_log::Scope;
 
 /// Channels that are looked up before others have a turn: a millisecond or so.
 const CHANNELS_AT_ONCE: usize = 500;
@@ -21,16 +21,16 @@ const CHANNELS_READ_AT_ONCE: usize = 50;
 /// Which groups have changed on a shard after a log index.
 pub(super) async fn since(ctx: &Context, shard: ShardId, index: u64) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
-    replica.leased().await?;
-    let (index, changes) = replica.news().since(index);
+    replica.check_lease().await?;
+    let (index, changes) = replica.changes().since(index);
     let Some(changes) = changes else {
         return Ok(Reply::News { index, groups: None });
     };
-    let (changes, mut marks): (Vec<Place>, _) = (changes.into_iter().collect(), BTreeSet::new());
+    let (changes, mut marks): (Vec<Scope>, _) = (changes.into_iter().collect(), BTreeSet::new());
     for some in changes.chunks(CHANNELS_AT_ONCE) {
         replica.read(|view| {
-            for place in some {
-                marks.extend(match place.group() {
+            for scope in some {
+                marks.extend(match scope.group() {
                     Ok((app, group)) => Some(group_mark(app, group)),
                     // One that was deleted has a place of its own.
                     Err(channel) => {
@@ -50,7 +50,7 @@ pub(super) async fn since(ctx: &Context, shard: ShardId, index: u64) -> Answer {
 }
 
 /// The news of a group while they are gathered.
-struct Gathered {
+struct GroupUpdate {
     app: AppId,
     group: GroupId,
     rows: BTreeMap<ChannelId, NewsRow>,
@@ -58,7 +58,7 @@ struct Gathered {
     all_ask: bool,
 }
 
-impl Gathered {
+impl GroupUpdate {
     /// Adds news of a channel. Of two with one name that of the later epoch is there still.
     fn add(&mut self, row: NewsRow) {
         let before = self.rows.get(&row.channel);
@@ -71,17 +71,17 @@ impl Gathered {
 /// What has come to channels of groups on a shard after a log index.
 pub(super) async fn of_groups(ctx: &Context, shard: ShardId, since: u64, groups: Vec<u64>) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
-    replica.leased().await?;
-    let (index, changes) = replica.news().since(since);
+    replica.check_lease().await?;
+    let (index, changes) = replica.changes().since(since);
     let Some(changes) = changes else {
         return Ok(Reply::GroupNews { index, groups: None });
     };
     let asked: BTreeSet<u64> = groups.into_iter().collect();
-    let (changes, mut gathered): (Vec<Place>, _) = (changes.into_iter().collect(), BTreeMap::new());
+    let (changes, mut gathered): (Vec<Scope>, _) = (changes.into_iter().collect(), BTreeMap::new());
     for some in changes.chunks(CHANNELS_READ_AT_ONCE) {
         replica.read(|view| {
-            for place in some {
-                gather(view, place, since, index, &asked, &mut gathered)?;
+            for scope in some {
+                gather(view, scope, since, index, &asked, &mut gathered)?;
             }
             Ok(())
         })?;
@@ -111,13 +111,13 @@ pub(super) async fn of_groups(ctx: &Context, shard: ShardId, since: u64, groups:
 /// Puts what has changed in a place to the news of its group, if that is asked about.
 fn gather(
     view: &dyn View,
-    place: &Place,
+    scope: &Scope,
     since: u64,
     until: u64,
     asked: &BTreeSet<u64>,
-    gathered: &mut BTreeMap<u64, Gathered>,
+    gathered: &mut BTreeMap<u64, GroupUpdate>,
 ) -> Result<(), ApplyError> {
-    let (app, group, channel) = match place.group() {
+    let (app, group, channel) = match scope.group() {
         Ok((app, group)) => (app.clone(), group.clone(), None),
         Err(channel) => match query::channel(view, channel)? {
             Some(info) => (info.app, info.group, Some(channel)),
@@ -129,18 +129,18 @@ fn gather(
     if !asked.contains(&mark) {
         return Ok(());
     }
-    let found = gathered.entry(mark).or_insert_with(|| Gathered {
+    let found = gathered.entry(mark).or_insert_with(|| GroupUpdate {
         app,
         group,
         rows: BTreeMap::new(),
         ask: BTreeSet::new(),
         all_ask: false,
     });
-    match place {
-        Place::Group(..) => found.all_ask = true,
-        Place::Marked(_, _, mark) => drop(found.ask.insert(*mark)),
-        Place::Gone(_, _, channel, epoch) => found.add(NewsRow::gone(channel.clone(), *epoch)),
-        Place::Channel(_) | Place::Member(..) => {}
+    match scope {
+        Scope::Group(..) => found.all_ask = true,
+        Scope::Marked(_, _, mark) => drop(found.ask.insert(*mark)),
+        Scope::Gone(_, _, channel, epoch) => found.add(NewsRow::gone(channel.clone(), *epoch)),
+        Scope::Channel(_) | Scope::Member(..) => {}
     }
     let news = match channel {
         Some(channel) => query::channel_news(view, channel, since, until)?,
@@ -157,9 +157,9 @@ fn gather(
 }
 
 /// Tells the devices of users that something in their lists has changed.
-pub(super) async fn tell(ctx: &Context, shard: ShardId, users: Vec<UserNumber>) -> Answer {
+pub(super) async fn notify(ctx: &Context, shard: ShardId, users: Vec<UserNumber>) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
-    replica.leased().await?;
-    ctx.presence.listed(shard, &users);
+    replica.check_lease().await?;
+    ctx.presence.notify_list_changed(shard, &users);
     Ok(Reply::Done)
 }

@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use super::Context;
 use super::user_numbers;
 use crate::dispatch::forward;
-use crate::limits::ARRIVAL_WAIT;
+use crate::limits::PREFETCH_TIMEOUT;
 
 /// Says who a user is, and what the shards say of the places that the user is about to open.
-pub(super) async fn tell(
+pub(super) async fn arrive(
     ctx: &Context,
     app: AppId,
     user: UserId,
@@ -36,10 +36,10 @@ pub(super) async fn tell(
     let Some(number) = number else {
         return Ok(Reply::Arrived(arrival));
     };
-    let requests = questions(&app, &user, number, &opens);
+    let requests = lookups(&app, &user, number, &opens);
     let asked = requests
         .iter()
-        .map(|(group, request)| ask(ctx, &app, group, request));
+        .map(|(group, request)| lookup(ctx, &app, group, request));
     for reply in join_all(asked).await.into_iter().flatten() {
         match reply {
             Reply::Grant(grant) => arrival.grants.push(grant),
@@ -51,7 +51,7 @@ pub(super) async fn tell(
 }
 
 /// What is asked of management: a grant for each group, and each channel, both once.
-fn questions<'a>(
+fn lookups<'a>(
     app: &AppId,
     user: &UserId,
     number: UserNumber,
@@ -83,14 +83,14 @@ fn questions<'a>(
 
 /// Asks the management shard of a group; `None` if the answer takes too long for the distance to its leader. The edge asks
 /// again if it matters.
-async fn ask(ctx: &Context, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
+async fn lookup(ctx: &Context, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
     let shard = ctx.cluster.shard_of(PlacementKey::Group(app, group)).ok()?;
     let asked = forward::call(ctx, shard, request);
-    let patience = match ctx.cluster.known_leader(shard) {
-        Some(leader) => ctx.cluster.peers.within_reach(leader, ARRIVAL_WAIT),
-        None => ARRIVAL_WAIT,
+    let time_limit = match ctx.cluster.known_leader(shard) {
+        Some(leader) => ctx.cluster.peers.timeout_for(leader, PREFETCH_TIMEOUT),
+        None => PREFETCH_TIMEOUT,
     };
-    timeout(patience, asked).await.ok()?.ok()
+    timeout(time_limit, asked).await.ok()?.ok()
 }
 
 #[cfg(test)]
@@ -108,7 +108,7 @@ mod tests {
             (town.clone(), Some(hall)),
             (town, None),
         ];
-        let asked = questions(&app, &user, UserNumber(7), &opens);
+        let asked = lookups(&app, &user, UserNumber(7), &opens);
         let kinds: Vec<bool> = asked
             .iter()
             .map(|(_, request)| {

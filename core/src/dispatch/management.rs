@@ -50,7 +50,7 @@ pub(super) async fn create_group(
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Group { .. } => {
-            ctx.listed.push(&app, [(user, number)]);
+            ctx.list_notifier.push(&app, [(user, number)]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -76,7 +76,7 @@ pub(super) async fn join(
     match replica.propose(Command::Management(command)).await? {
         StateReply::Membership { .. } => {
             // Also if this is a repetition: the node that was asked first may have told nobody.
-            ctx.listed.push(&app, [(user, number)]);
+            ctx.list_notifier.push(&app, [(user, number)]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -99,7 +99,7 @@ pub(super) async fn join_all(
     };
     match replica.propose(Command::Management(command)).await? {
         StateReply::Joined { joined } => {
-            ctx.listed.push(&app, members);
+            ctx.list_notifier.push(&app, members);
             Ok(Reply::Joined { joined })
         }
         other => Err(unexpected(&other)),
@@ -130,7 +130,7 @@ pub(super) async fn members_among(
     users.truncate(TARGETS_MAX);
     let replica = ctx.cluster.group_replica(app, group)?;
     // For signals alone, of which many come and none is written down.
-    replica.leased().await?;
+    replica.check_lease().await?;
     let found = replica.read(|view| query::members_among(view, app, group, &users))?;
     let (version, members) = found.ok_or_else(|| group_unknown(group))?;
     Ok(Reply::MembersAmong { version, members })
@@ -206,7 +206,7 @@ pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: Use
     match replica.propose(Command::Management(command)).await? {
         StateReply::Membership { .. } => {
             if let Standing::Member { name, .. } = standing {
-                ctx.listed.push(&app, [(name, number)]);
+                ctx.list_notifier.push(&app, [(name, number)]);
             }
             Ok(Reply::Done)
         }
@@ -238,7 +238,7 @@ pub(super) async fn create_channel(
         configured: ctx.group_limits(),
     };
     match replica.propose(Command::Management(command)).await? {
-        StateReply::Channel { info, .. } => opened(&replica, info).await,
+        StateReply::Channel { info, .. } => await_open(&replica, info).await,
         other => Err(unexpected(&other)),
     }
 }
@@ -254,7 +254,7 @@ pub(super) async fn channel_by_name(
     replica.linearize().await?;
     let found = replica.read(|view| query::channel_by_name(view, app, group, channel))?;
     match found {
-        Some(info) => opened(&replica, info).await,
+        Some(info) => await_open(&replica, info).await,
         None => {
             let number = UserNumber::default();
             let standing = replica.read(|view| query::standing(view, app, group, number))?;
@@ -270,12 +270,12 @@ pub(super) async fn channel_by_name(
 }
 
 /// Waits until the outbox record that opens a channel's log has been delivered.
-async fn opened(replica: &Replica, info: ChannelInfo) -> Answer {
+async fn await_open(replica: &Replica, info: ChannelInfo) -> Answer {
     let mut acked = replica.outbox().acked();
     let wait = async {
         loop {
             acked.mark_unchanged();
-            if !opening(replica, &info)? {
+            if !is_opening(replica, &info)? {
                 return Ok(());
             }
             // The sender lives as long as the replica; without it nothing is ever delivered.
@@ -304,7 +304,7 @@ async fn opened(replica: &Replica, info: ChannelInfo) -> Answer {
 }
 
 /// Whether the record that opens a channel's log still waits.
-fn opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
+fn is_opening(replica: &Replica, info: &ChannelInfo) -> Result<bool, Refusal> {
     let mut after = 0;
     loop {
         let pending = replica.read(|view| query::outbox_pending(view, info.shard, after, OUTBOX_BATCH))?;

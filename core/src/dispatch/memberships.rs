@@ -45,7 +45,7 @@ pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsW
             break;
         }
         let open = match wanted.open {
-            true => whole(ctx, &replica, GroupRef { app, group: &group }, *number).await?,
+            true => open_group(ctx, &replica, GroupRef { app, group: &group }, *number).await?,
             false => None,
         };
         channels += open.as_ref().map_or(0, |open| open.channels.len());
@@ -59,13 +59,13 @@ pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsW
 }
 
 /// What a member may read of a group; `None` for who is none any more.
-async fn whole(
+async fn open_group(
     ctx: &Context,
     replica: &Replica,
     of: GroupRef<'_>,
     number: UserNumber,
 ) -> Result<Option<OpenGroup>, Refusal> {
-    let Some(mut open) = begin(ctx, replica, of, number)? else {
+    let Some(mut open) = empty_open_group(ctx, replica, of, number)? else {
         return Ok(None);
     };
     let mut after = None;
@@ -84,7 +84,7 @@ async fn whole(
 }
 
 /// The right of a member in a group, without channels yet.
-fn begin(
+fn empty_open_group(
     ctx: &Context,
     replica: &Replica,
     of: GroupRef<'_>,
@@ -118,7 +118,7 @@ pub(super) async fn of_group(
         return Err(group_unknown(group));
     }
     let since_ms = replica.read(|view| query::member_since(view, app, group, number))?;
-    let (Some(since_ms), Some(mut open)) = (since_ms, begin(ctx, &replica, of, number)?) else {
+    let (Some(since_ms), Some(mut open)) = (since_ms, empty_open_group(ctx, &replica, of, number)?) else {
         let text = format!("only members of {group} are told its channels");
         return Err(refused(Code::NotMember, text));
     };

@@ -14,7 +14,7 @@ use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
 use super::Context;
-use super::authorization::{claims, unentitled, writer};
+use super::authorization::{claims, read_refusal, writer};
 use super::channel::ShardChannel;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::{Encoded, Replica};
@@ -22,7 +22,7 @@ use crate::shard::replica::{Encoded, Replica};
 /// Appends a message. The seal and the age of the grant are judged here, everything else when the
 /// command is applied.
 pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
-    let appending = begin(ctx, shard, append);
+    let appending = prepare(ctx, shard, append);
     async move {
         let Appending {
             replica,
@@ -34,7 +34,7 @@ pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Futu
         } = appending?;
         let stored = replica.commit(command).await;
         let stored = stored.map_err(|refusal| match quoted {
-            Some(seq) => discreet(&replica, refusal, channel, seq, sender),
+            Some(seq) => redact_refusal(&replica, refusal, channel, seq, sender),
             None => refusal,
         });
         match stored? {
@@ -72,7 +72,7 @@ struct Appending {
     quoted: Option<Seq>,
 }
 
-fn begin(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, Refusal> {
+fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;
     let bytes = append.body.len();
@@ -85,7 +85,7 @@ fn begin(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, Ref
     let now = ctx.cluster.now_ms();
     let claims = writer(ctx, append.by, now)?;
     if planted!("fence_not_judged_in_apply")
-        && let Some(refusal) = replica.read(|view| unentitled(view, append.channel, &claims))?
+        && let Some(refusal) = replica.read(|view| read_refusal(view, append.channel, &claims))?
     {
         return Err(refusal);
     }
@@ -121,7 +121,7 @@ fn begin(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, Ref
 
 /// A refusal of a change to an entry, or of a quote of it, as its sender may hear it: of an entry that is for others not even
 /// that it is no message.
-pub(super) fn discreet(
+pub(super) fn redact_refusal(
     replica: &Replica,
     refusal: Refusal,
     channel: ChannelNumber,
@@ -173,7 +173,7 @@ pub(super) async fn read<T>(
             return Ok(Err(channel_unknown(channel)));
         }
         let refusal = match &claims {
-            Some(claims) => unentitled(view, channel, claims)?,
+            Some(claims) => read_refusal(view, channel, claims)?,
             None => None,
         };
         Ok(match refusal {

@@ -11,7 +11,7 @@ use super::Context;
 use crate::refusal::{refused, unexpected};
 
 /// Carries out what is asked of the map, of apps and of their keys.
-pub(super) async fn carry_out(ctx: &Context, request: MetaRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, request: MetaRequest) -> Answer {
     match request {
         MetaRequest::Map => map(ctx),
         MetaRequest::App { app: name } => app(ctx, &name).await,
@@ -25,7 +25,7 @@ pub(super) async fn carry_out(ctx: &Context, request: MetaRequest) -> Answer {
 /// The map, with the addresses that hold for this node: edges follow nodes that have moved.
 fn map(ctx: &Context) -> Answer {
     let state = ctx.cluster.state()?;
-    Ok(Reply::Map(ctx.cluster.peers.located(&state.map)))
+    Ok(Reply::Map(ctx.cluster.peers.with_current_addresses(&state.map)))
 }
 
 /// An app's keys. A replica that knows the app answers; one that does not may be behind, so only

@@ -6,7 +6,7 @@ use super::Context;
 use super::{leaders, message, meta, upgrade};
 use crate::cluster::membership;
 
-pub(super) async fn carry_out(ctx: &Context, request: NodeRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
     match request {
         NodeRequest::Status => Ok(Reply::Status(ctx.cluster.status())),
         NodeRequest::Deliver {
@@ -23,7 +23,7 @@ pub(super) async fn carry_out(ctx: &Context, request: NodeRequest) -> Answer {
         NodeRequest::Clock => Ok(Reply::Clock(ctx.cluster.now_ms())),
         NodeRequest::Leads => Ok(Reply::Leads(ctx.cluster.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(ctx, hand_over).await)),
-        NodeRequest::Upgrade(request) => upgrade::carry_out(ctx, request).await,
+        NodeRequest::Upgrade(request) => upgrade::execute(ctx, request).await,
         NodeRequest::Nodes(request) => membership::answer(&ctx.cluster, request).await,
     }
 }

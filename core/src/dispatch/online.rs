@@ -13,6 +13,6 @@ pub(super) async fn edges(ctx: &Context, app: &AppId, user: &UserId, number: Use
     let Some(shard) = cluster.map.shard_of(PlacementKey::Session(app, user)) else {
         return Ok(Reply::Online(None));
     };
-    ctx.cluster.replica(shard.id)?.leased().await?;
+    ctx.cluster.replica(shard.id)?.check_lease().await?;
     Ok(Reply::Online(Some(ctx.presence.edges_of(shard.id, number))))
 }

@@ -7,13 +7,13 @@ use throng_state::{Reply as StateReply, query};
 
 use super::Context;
 use super::hidden::session_of;
-use super::unread::is_risen;
+use super::unread::require_unread_support;
 use crate::refusal::unexpected;
 
 /// Changes what the holder of a grant keeps of a channel.
 pub(super) async fn keep(ctx: &Context, grant: &Grant, channel: ChannelNumber, change: KeepChange) -> Answer {
     let (replica, claims) = session_of(ctx, grant)?;
-    is_risen(&replica)?;
+    require_unread_support(&replica)?;
     let GrantClaims {
         app, user, number, ..
     } = claims;
@@ -25,7 +25,7 @@ pub(super) async fn keep(ctx: &Context, grant: &Grant, channel: ChannelNumber, c
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {
-            ctx.presence.listed(replica.shard(), &[number]);
+            ctx.presence.notify_list_changed(replica.shard(), &[number]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),

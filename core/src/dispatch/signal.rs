@@ -12,7 +12,7 @@ use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Passes a signal on: to the lanes that follow its channel or channels of its group, or to those whose users it names.
-pub(super) async fn pass(ctx: &Context, shard: ShardId, signal: Signal) -> Answer {
+pub(super) async fn forward(ctx: &Context, shard: ShardId, signal: Signal) -> Answer {
     signal
         .content
         .check()
@@ -37,14 +37,14 @@ async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
         let text = "a session shard passes signals on to users that they name, and to no channel";
         return Err(refused(Code::InvalidField, text));
     }
-    replica.leased().await?;
+    replica.check_lease().await?;
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, signal.by, now_ms)?;
-    judge_grant(replica, &claims, now_ms)?;
+    check_grant(replica, &claims, now_ms)?;
     let group = claims.group.clone();
-    let signal = let_through(id, None, claims, now_ms, 0, content);
+    let signal = to_feed_signal(id, None, claims, now_ms, 0, content);
     let dropped = ctx.presence.signal(replica.shard(), &group, &users, &signal);
-    Ok(passed(ctx, dropped))
+    Ok(count_forwarded(ctx, dropped))
 }
 
 /// Passes a signal on to whoever follows its channel, or channels of its group.
@@ -56,33 +56,33 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
         content,
     } = signal;
     let shard = replica.shard();
-    replica.leased().await?;
+    replica.check_lease().await?;
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, by, now_ms)?;
     let group = (shard, claims.app.clone(), claims.group.clone());
     if channel.is_none() && !ctx.feeds.is_followed(&group) {
         // The shard may know nothing of the group, and there is nobody here to hear of it.
-        judge_grant(replica, &claims, now_ms)?;
+        check_grant(replica, &claims, now_ms)?;
         return Ok(Reply::Done);
     }
     let judged = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
     let fenced = judged.map_err(refusal)?;
-    let signal = let_through(id, channel, claims, now_ms, fenced, content);
+    let signal = to_feed_signal(id, channel, claims, now_ms, fenced, content);
     let dropped = match channel {
         Some(channel) => ctx.feeds.signal((shard, channel), &signal),
         None => ctx.feeds.signal_group(&group, &signal),
     };
-    Ok(passed(ctx, dropped))
+    Ok(count_forwarded(ctx, dropped))
 }
 
 /// Refuses whom the grant alone lets signal nothing.
-fn judge_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(), Refusal> {
+fn check_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(), Refusal> {
     let judged = replica.read(|view| query::signal_by_grant(view, claims, now_ms))?;
     judged.map_err(refusal)
 }
 
 /// A signal as edges get it.
-fn let_through(
+fn to_feed_signal(
     id: u64,
     channel: Option<ChannelNumber>,
     claims: GrantClaims,
@@ -101,7 +101,7 @@ fn let_through(
     }
 }
 
-fn passed(ctx: &Context, dropped: u64) -> Reply {
+fn count_forwarded(ctx: &Context, dropped: u64) -> Reply {
     ctx.cluster.counters().signals.inc();
     ctx.cluster.counters().signals_dropped.inc_by(dropped);
     Reply::Done

@@ -17,7 +17,7 @@ use throng_state::{ApplyError, Reply as StateReply, View};
 use tokio::task::yield_now;
 
 use super::Context;
-use super::authorization::{claims, outdated, unentitled};
+use super::authorization::{claims, outdated, read_refusal};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
@@ -29,13 +29,13 @@ const CHANNELS_AT_ONCE: usize = 100;
 const COUNTED_AT_ONCE: usize = 50;
 
 /// Takes note up to where users have read channels.
-pub(super) async fn take(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) -> Answer {
+pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) -> Answer {
     if reads.len() > READS_MAX {
         let text = format!("{} places are over the limit of {READS_MAX}", reads.len());
         return Err(refused(Code::InvalidField, text));
     }
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
-    is_risen(&replica)?;
+    require_unread_support(&replica)?;
     let users: Vec<UserNumber> = reads.iter().map(|read| read.number).collect();
     let read = |read: UserRead| command::UserRead {
         app: read.app,
@@ -51,7 +51,7 @@ pub(super) async fn take(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) ->
         .await?
     {
         StateReply::Read(holds) => {
-            ctx.presence.listed(shard, &users);
+            ctx.presence.notify_list_changed(shard, &users);
             Ok(Reply::Read(holds))
         }
         other => Err(unexpected(&other)),
@@ -59,7 +59,7 @@ pub(super) async fn take(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) ->
 }
 
 /// Takes note that a user has read everything that there was at a moment.
-pub(super) async fn take_all(
+pub(super) async fn mark_all_read(
     ctx: &Context,
     of: UserRef<'_>,
     number: UserNumber,
@@ -67,7 +67,7 @@ pub(super) async fn take_all(
 ) -> Answer {
     let shard = ctx.cluster.shard_of(PlacementKey::Session(of.app, of.user))?;
     let replica = ctx.cluster.replica(shard)?;
-    is_risen(&replica)?;
+    require_unread_support(&replica)?;
     let cluster = ctx.cluster.state()?;
     // What a client holds may be of another cluster.
     shards.retain(|(shard, _)| {
@@ -85,7 +85,7 @@ pub(super) async fn take_all(
     };
     match replica.propose(Command::Session(command)).await? {
         StateReply::Done => {
-            ctx.presence.listed(shard, &[number]);
+            ctx.presence.notify_list_changed(shard, &[number]);
             Ok(Reply::Done)
         }
         other => Err(unexpected(&other)),
@@ -93,7 +93,7 @@ pub(super) async fn take_all(
 }
 
 /// Refuses while the shard is on the first level, which knows of no reading.
-pub(super) fn is_risen(replica: &Replica) -> Result<(), Refusal> {
+pub(super) fn require_unread_support(replica: &Replica) -> Result<(), Refusal> {
     match replica.level()? >= Level::SECOND {
         true => Ok(()),
         false => {
@@ -147,7 +147,7 @@ pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) 
     if !planted!("count_without_quorum") {
         replica.linearize().await?;
     }
-    is_risen(&replica)?;
+    require_unread_support(&replica)?;
     let (index, now_ms) = (replica.applied(), ctx.cluster.now_ms());
     let mut counts = Vec::with_capacity(asked);
     for GroupAsk { grant, channels } in &groups {
@@ -186,7 +186,7 @@ fn of_channel(
     if query::channel(view, ask.channel)?.is_none() {
         return Ok(Ok(Counted::Closed));
     }
-    let refusal = unentitled(view, ask.channel, claims)?.filter(|_| !planted!("list_names_private"));
+    let refusal = read_refusal(view, ask.channel, claims)?.filter(|_| !planted!("list_names_private"));
     Ok(match refusal {
         Some(Refusal::NoAccess) => Ok(Counted::Closed),
         Some(refusal) => Err(refusal),

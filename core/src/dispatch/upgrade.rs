@@ -17,7 +17,7 @@ pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {
     }
 }
 
-pub(super) async fn carry_out(ctx: &Context, request: UpgradeRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
     let reply = match request {
         UpgradeRequest::Level => UpgradeReply::Level(ctx.cluster.level().number()),
         UpgradeRequest::Look => UpgradeReply::Node(ctx.cluster.versions()),

@@ -6,7 +6,7 @@ use throng_protocol::ids::UserRef;
 use super::Context;
 use super::{hidden, login, online, preferences, unread, user_numbers};
 
-pub(super) async fn carry_out(ctx: &Context, request: UserRequest) -> Answer {
+pub(super) async fn execute(ctx: &Context, request: UserRequest) -> Answer {
     match request {
         UserRequest::Number { app, user } => Ok(Reply::User(user_numbers::user(ctx, app, user).await?)),
         UserRequest::KnownNumber { app, user } => {
@@ -42,7 +42,7 @@ pub(super) async fn carry_out(ctx: &Context, request: UserRequest) -> Answer {
                 app: &app,
                 user: &user,
             };
-            unread::take_all(ctx, of, number, shards).await
+            unread::mark_all_read(ctx, of, number, shards).await
         }
         UserRequest::Keep {
             grant,
@@ -55,6 +55,6 @@ pub(super) async fn carry_out(ctx: &Context, request: UserRequest) -> Answer {
             user,
             registers,
             opens,
-        } => login::tell(ctx, app, user, registers, opens).await,
+        } => login::arrive(ctx, app, user, registers, opens).await,
     }
 }

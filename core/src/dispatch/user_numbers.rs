@@ -54,7 +54,7 @@ pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<O
 /// Adds a range to a shard's stock, unless somebody else just has.
 async fn lease(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
     // One at a time: who waits here finds the stock filled.
-    let _turn = replica.lease_turn().await;
+    let _turn = replica.lock_number_lease().await;
     let stock = replica.read(query::number_stock)?;
     if stock.left > 0 {
         return Ok(());

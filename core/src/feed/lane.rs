@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::registry::{FeedRegistry, Followed, LaneWaker};
 use crate::cluster::Cluster;
-use crate::feed::signal_queue::Waiting;
+use crate::feed::signal_queue::QueuedSignal;
 use crate::limits::{FOLLOW_LINEARIZE_TIMEOUT, FOLLOWED_PER_LANE_MAX};
 use crate::refusal::refused;
 use crate::shard::replica::Replica;
@@ -118,7 +118,7 @@ impl Lane<'_> {
                 Some(match self.follow(channel, position).await {
                     Ok(event) => event,
                     Err(refusal) => {
-                        self.cluster.counters().answered(&Err(refusal.clone()));
+                        self.cluster.counters().count_refusal(&Err(refusal.clone()));
                         FeedEvent::Refused {
                             channel: number,
                             refusal,
@@ -146,7 +146,7 @@ impl Lane<'_> {
         let reset = !from_head && (position.epoch != epoch || position.seq > head);
         let from = if from_head || reset { head } else { position.seq };
         let fences = fence_table(&replica, channel, from)?;
-        let from = behind_gone(from, &fences);
+        let from = skip_removed(from, &fences);
         self.drop_feed(channel);
         self.registry.follow(&info, &self.waker);
         self.cluster.counters().feed_followers.inc();
@@ -198,8 +198,8 @@ impl Lane<'_> {
             return Ok(head);
         }
         // Bounded: the other channels of the lane wait meanwhile.
-        let patience = self.cluster.within_reach_of_all(FOLLOW_LINEARIZE_TIMEOUT);
-        match tokio::time::timeout(patience, replica.linearize()).await {
+        let time_limit = self.cluster.quorum_timeout(FOLLOW_LINEARIZE_TIMEOUT);
+        match tokio::time::timeout(time_limit, replica.linearize()).await {
             Ok(confirmed) => confirmed?,
             Err(_) => return Err(refused(Code::Unavailable, "no quorum confirms the log's end")),
         }
@@ -259,14 +259,14 @@ impl Lane<'_> {
                     fence,
                 })
             }
-            FeedStep::Folded => self.begin_anew(followed, None),
-            FeedStep::Reset { epoch, head } => self.begin_anew(followed, Some((epoch, head))),
+            FeedStep::Folded => self.restart_feed(followed, None),
+            FeedStep::Reset { epoch, head } => self.restart_feed(followed, Some((epoch, head))),
         }
     }
 
     /// Begins a feed anew with a fresh table of fences, where it is or at the end of a log that is
     /// not the one it was of.
-    fn begin_anew(&mut self, followed: Followed, reset: Option<(Epoch, Seq)>) -> Option<FeedEvent> {
+    fn restart_feed(&mut self, followed: Followed, reset: Option<(Epoch, Seq)>) -> Option<FeedEvent> {
         let (_, channel) = followed;
         let feed = self.feeds.get_mut(&channel)?;
         let from = reset.map_or(feed.position.sent, |(_, head)| head);
@@ -278,7 +278,7 @@ impl Lane<'_> {
             Ok(begun) => begun,
             Err(refusal) => return Some(self.refuse(channel, refusal)),
         };
-        let from = behind_gone(from, &fences);
+        let from = skip_removed(from, &fences);
         self.waker.mark(followed);
         (feed.position.sent, feed.position.fenced) = (from, fences.last);
         feed.position.oldest = fences.oldest;
@@ -303,18 +303,18 @@ impl Lane<'_> {
 
     /// A signal whose turn has come; one whose fences were not told waits until they are, so that whoever they end
     /// does not hear it.
-    fn signal(&self, mut waiting: Waiting<Vec<Followed>>) -> Option<FeedEvent> {
+    fn signal(&self, mut waiting: QueuedSignal<Vec<Followed>>) -> Option<FeedEvent> {
         waiting.to.retain(|(_, number)| self.feeds.contains_key(number));
         if waiting.to.is_empty() {
             return None;
         }
-        let untold = |(_, number): &&Followed| {
+        let unfenced = |(_, number): &&Followed| {
             let feed = self.feeds.get(number);
             feed.is_some_and(|feed| feed.position.fenced < waiting.signal.fenced)
         };
-        let untold: Vec<Followed> = waiting.to.iter().filter(untold).copied().collect();
-        if !untold.is_empty() {
-            untold.into_iter().for_each(|channel| self.waker.mark(channel));
+        let unfenced: Vec<Followed> = waiting.to.iter().filter(unfenced).copied().collect();
+        if !unfenced.is_empty() {
+            unfenced.into_iter().for_each(|channel| self.waker.mark(channel));
             let dropped = self.waker.signal(waiting);
             self.cluster.counters().signals_dropped.inc_by(dropped);
             return None;
@@ -346,7 +346,7 @@ impl Lane<'_> {
 }
 
 /// Where a feed begins that was to begin after a position: what is gone there is passed, and the table has its fences.
-fn behind_gone(from: Seq, fences: &FenceTable) -> Seq {
+fn skip_removed(from: Seq, fences: &FenceTable) -> Seq {
     from.max(Seq(fences.oldest.0.saturating_sub(1)))
 }
 

@@ -9,7 +9,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::feed::signal_queue::{Signals, Waiting};
+use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
 use crate::shard::LogListener;
 
 /// A group with channels on a shard.
@@ -35,7 +35,7 @@ struct Dirty {
     marked: u64,
     taken: u64,
     /// With the channels that the lane follows and whose subscribers get them.
-    signals: Signals<Vec<Followed>>,
+    signals: SignalQueue<Vec<Followed>>,
 }
 
 impl LaneWaker {
@@ -65,7 +65,7 @@ impl LaneWaker {
     }
 
     /// Queues a signal after the channels that are queued. Returns how many were dropped for it.
-    pub fn signal(&self, signal: Waiting<Vec<Followed>>) -> u64 {
+    pub fn signal(&self, signal: QueuedSignal<Vec<Followed>>) -> u64 {
         let dropped = {
             let mut dirty = self.dirty.lock();
             let behind = dirty.marked;
@@ -76,7 +76,7 @@ impl LaneWaker {
     }
 
     /// The signal whose turn it is, and how many were dropped because they have waited too long.
-    pub fn take_signal(&self, now: Instant) -> (Option<Waiting<Vec<Followed>>>, u64) {
+    pub fn take_signal(&self, now: Instant) -> (Option<QueuedSignal<Vec<Followed>>>, u64) {
         let mut dirty = self.dirty.lock();
         let taken = dirty.taken;
         dirty.signals.take(taken, now)
@@ -150,7 +150,7 @@ impl FeedRegistry {
         let followers = self.followers.read();
         let lanes = followers.lanes.get(&channel).into_iter().flatten();
         let queue = |lane: &Arc<LaneWaker>| {
-            lane.signal(Waiting {
+            lane.signal(QueuedSignal {
                 to: vec![channel],
                 signal: signal.clone(),
                 since,
@@ -178,7 +178,7 @@ impl FeedRegistry {
             }
         }
         let queue = |(lane, channels): (&Arc<LaneWaker>, Vec<Followed>)| {
-            lane.signal(Waiting {
+            lane.signal(QueuedSignal {
                 to: channels,
                 signal: signal.clone(),
                 since,

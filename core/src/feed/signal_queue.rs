@@ -13,7 +13,7 @@ use crate::limits::{SIGNAL_WAIT_MAX, SIGNALS_PER_LANE_MAX};
 
 /// A signal on its way to one lane.
 #[derive(Debug, Clone)]
-pub(crate) struct Waiting<T> {
+pub(crate) struct QueuedSignal<T> {
     /// Whom of those after the lane it is for.
     pub to: T,
     pub signal: FedSignal,
@@ -23,12 +23,12 @@ pub(crate) struct Waiting<T> {
 
 /// The signals that wait for a lane.
 #[derive(Debug)]
-pub(crate) struct Signals<T> {
+pub(crate) struct SignalQueue<T> {
     /// With the number of the last mark that each stands after.
-    waiting: VecDeque<(u64, Waiting<T>)>,
+    waiting: VecDeque<(u64, QueuedSignal<T>)>,
 }
 
-impl<T> Default for Signals<T> {
+impl<T> Default for SignalQueue<T> {
     fn default() -> Self {
         Self {
             waiting: VecDeque::new(),
@@ -36,13 +36,13 @@ impl<T> Default for Signals<T> {
     }
 }
 
-impl<T> Signals<T> {
+impl<T> SignalQueue<T> {
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
     /// Adds a signal after a mark. Returns how many were dropped for it.
-    pub fn push(&mut self, behind: u64, signal: Waiting<T>) -> u64 {
+    pub fn push(&mut self, behind: u64, signal: QueuedSignal<T>) -> u64 {
         let mut dropped = 0;
         while self.waiting.len() >= SIGNALS_PER_LANE_MAX {
             let low = self.waiting.iter().position(|(_, old)| old.signal.content.low);
@@ -55,7 +55,7 @@ impl<T> Signals<T> {
 
     /// The next signal whose turn it is when so many marks were taken. Also returns how many were dropped because they
     /// have waited too long.
-    pub fn take(&mut self, taken: u64, now: Instant) -> (Option<Waiting<T>>, u64) {
+    pub fn take(&mut self, taken: u64, now: Instant) -> (Option<QueuedSignal<T>>, u64) {
         let mut late = 0;
         while let Some((behind, signal)) = self.waiting.front() {
             if now.duration_since(signal.since) > SIGNAL_WAIT_MAX {
@@ -79,8 +79,8 @@ mod tests {
 
     use super::*;
 
-    fn signal(id: u64, low: bool, since: Instant) -> Waiting<()> {
-        Waiting {
+    fn signal(id: u64, low: bool, since: Instant) -> QueuedSignal<()> {
+        QueuedSignal {
             to: (),
             signal: FedSignal {
                 id,
@@ -100,7 +100,7 @@ mod tests {
         }
     }
 
-    fn ids(signals: &mut Signals<()>, taken: u64, now: Instant) -> Vec<u64> {
+    fn ids(signals: &mut SignalQueue<()>, taken: u64, now: Instant) -> Vec<u64> {
         std::iter::from_fn(|| signals.take(taken, now).0)
             .map(|waiting| waiting.signal.id)
             .collect()
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_signal_stands_behind_what_was_there_and_before_what_came_later() {
-        let (mut signals, now) = (Signals::default(), Instant::now());
+        let (mut signals, now) = (SignalQueue::default(), Instant::now());
         signals.push(2, signal(1, false, now));
         signals.push(3, signal(2, false, now));
         assert!(ids(&mut signals, 1, now).is_empty());
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_full_lane_drops_the_oldest_of_low_priority_and_then_the_oldest() {
-        let (mut signals, now) = (Signals::default(), Instant::now());
+        let (mut signals, now) = (SignalQueue::default(), Instant::now());
         for id in 0..SIGNALS_PER_LANE_MAX as u64 {
             assert_eq!(signals.push(0, signal(id, id == 5, now)), 0);
         }
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_signal_that_has_waited_too_long_is_dropped() {
-        let (mut signals, now) = (Signals::default(), Instant::now());
+        let (mut signals, now) = (SignalQueue::default(), Instant::now());
         signals.push(0, signal(1, false, now));
         let late = now + SIGNAL_WAIT_MAX + std::time::Duration::from_millis(1);
         signals.push(0, signal(2, false, late));

@@ -6,9 +6,9 @@ use throng_protocol::code::Code;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::{CoreNode, GOODBYE};
+use super::{CLOSE_TIMEOUT, CoreNode};
 use crate::cluster::placement::evacuate_all;
-use crate::limits::HAND_OVER_ROUNDS;
+use crate::limits::EVACUATE_ROUNDS;
 
 impl CoreNode {
     /// Hands leadership to other nodes, lets what is under way finish, and stops. Takes at most
@@ -18,9 +18,9 @@ impl CoreNode {
         let deadline = began + limit;
         self.cluster.draining.cancel();
         tracing::info!("stopping: {leads} shards go to other nodes first");
-        self.cluster.rest();
+        self.cluster.abdicate();
         let offers = timeout_at(deadline, evacuate_all(&self.cluster)).await;
-        let offers = offers.unwrap_or(leads * HAND_OVER_ROUNDS);
+        let offers = offers.unwrap_or(leads * EVACUATE_ROUNDS);
         let (kept, ms) = (self.claims_to_lead().len(), began.elapsed().as_millis());
         tracing::info!(
             offers,
@@ -30,7 +30,7 @@ impl CoreNode {
         );
         self.ctx.requests.close();
         let finished = self.ctx.requests.wait();
-        let _ = timeout_at(deadline.min(Instant::now() + GOODBYE), finished).await;
+        let _ = timeout_at(deadline.min(Instant::now() + CLOSE_TIMEOUT), finished).await;
         self.halt(u32::from(Code::Draining.number()), "draining").await;
         offers
     }

@@ -13,14 +13,14 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
-use crate::cluster::traffic::Ways;
+use crate::cluster::traffic::PeerTraffic;
 use crate::node::metrics::{self, Metrics};
-use crate::node::readiness::Sight;
+use crate::node::readiness::Readiness;
 
 /// The sources of the HTTP endpoints.
 pub(super) struct Monitored {
     pub cluster: Arc<Cluster>,
-    pub traffic: Arc<Ways>,
+    pub traffic: Arc<PeerTraffic>,
     pub certificates: Arc<CertificatesInUse>,
     pub metrics: Metrics,
     pub registry: Registry,
@@ -40,9 +40,9 @@ pub(super) async fn serve(listener: TcpListener, monitored: Monitored, stop: Can
 }
 
 async fn readyz(State(monitored): State<Arc<Monitored>>) -> Response {
-    let sight = Sight::of(&monitored.cluster);
-    let mut reasons = sight.missing();
-    reasons.extend(sight.wrong_clock());
+    let readiness = Readiness::of(&monitored.cluster);
+    let mut reasons = readiness.missing();
+    reasons.extend(readiness.clock_skew());
     if reasons.is_empty() {
         return "ready\n".into_response();
     }
@@ -57,13 +57,13 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
         metrics,
         registry,
     } = &*monitored;
-    let figures: Vec<_> = cluster.replicas().map(|replica| replica.figures()).collect();
-    metrics.observe(&figures);
+    let gauges: Vec<_> = cluster.replicas().map(|replica| replica.gauges()).collect();
+    metrics.observe(&gauges);
     metrics.observe_store(cluster.shards.store().metrics());
     metrics.observe_certificates(&certificates.lifetimes());
-    metrics.observe_ways(&traffic.paths(cluster));
+    metrics.observe_traffic(&traffic.paths(cluster));
     metrics.observe_level(cluster.level());
-    metrics.observe_ready(Sight::of(cluster).missing().is_empty());
+    metrics.observe_ready(Readiness::of(cluster).missing().is_empty());
     match metrics::render(registry) {
         Ok(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";

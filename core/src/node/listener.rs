@@ -14,16 +14,16 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::cluster::heartbeats;
-use crate::cluster::traffic::Ways;
+use crate::cluster::traffic::PeerTraffic;
 use crate::dispatch::{self, Context};
 use crate::feed;
 use crate::limits::{
-    BEATS_IN_FLIGHT_PER_LANE, CONNECTIONS_MAX, FEED_LANES_MAX, PRESENCE_LANES_MAX,
+    CONNECTIONS_MAX, FEED_LANES_MAX, HEARTBEATS_IN_FLIGHT_PER_LANE, PRESENCE_LANES_MAX,
     RAFT_REQUESTS_IN_FLIGHT_PER_LANE, REQUESTS_IN_FLIGHT_PER_LANE,
 };
 use crate::node::backup;
 use crate::presence;
-use crate::raft::{BEAT_LANE, is_raft_lane};
+use crate::raft::{NODE_HEARTBEAT_LANE, is_raft_lane};
 use crate::refusal::refused;
 use crate::shard::until_cancelled;
 
@@ -34,7 +34,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Listener {
     pub ctx: Arc<Context>,
-    pub traffic: Arc<Ways>,
+    pub traffic: Arc<PeerTraffic>,
     /// All connections and lanes; waited for at the end.
     pub tasks: TaskTracker,
     /// Ends them all.
@@ -58,17 +58,17 @@ impl Listener {
             self.spawn(async move {
                 match handshake.finish(HANDSHAKE_TIMEOUT).await {
                     Ok(connection) => listener.connection(connection).await,
-                    Err(error) => listener.not_taken(&error),
+                    Err(error) => listener.log_rejected(&error),
                 }
             });
         }
     }
 
     /// Writes down why a node was not taken, where somebody has to know.
-    fn not_taken(&self, error: &AcceptError) {
+    fn log_rejected(&self, error: &AcceptError) {
         match error {
             // It tries again at once, and for as long as it runs.
-            AcceptError::Version { peer, .. } if self.ctx.cluster.levels.refuses(*peer) => {
+            AcceptError::Version { peer, .. } if self.ctx.cluster.levels.note_refused(*peer) => {
                 tracing::warn!(%error, "a node was not taken");
             }
             AcceptError::Version { .. } => {}
@@ -144,10 +144,10 @@ impl Listener {
                 let served = serve_rpc(writer, reader, handler, RAFT_REQUESTS_IN_FLIGHT_PER_LANE).await;
                 served.map_err(|error| error.to_string())
             }
-            (BEAT_LANE, PeerId::Core(from)) => {
+            (NODE_HEARTBEAT_LANE, PeerId::Core(from)) => {
                 let cluster = &self.ctx.cluster;
-                let handler = |beat: Bytes| std::future::ready(heartbeats::answer(cluster, from, &beat));
-                let served = serve_rpc(writer, reader, handler, BEATS_IN_FLIGHT_PER_LANE).await;
+                let handler = |beat: Bytes| std::future::ready(heartbeats::respond(cluster, from, &beat));
+                let served = serve_rpc(writer, reader, handler, HEARTBEATS_IN_FLIGHT_PER_LANE).await;
                 served.map_err(|error| error.to_string())
             }
             _ => {
@@ -181,9 +181,9 @@ impl Listener {
     ) -> Result<(), String> {
         let handler = |request: Bytes| {
             let ctx = Arc::clone(&self.ctx);
-            let under_way = ctx.requests.token();
+            let in_flight = ctx.requests.token();
             async move {
-                let _under_way = under_way;
+                let _in_flight = in_flight;
                 let mut answer: Answer = match Request::decode(&request, version) {
                     Ok(request) => dispatch::answer(&ctx, peer, request).await,
                     Err(error) => Err(refused(Code::MalformedFrame, error.to_string())),
@@ -193,7 +193,7 @@ impl Listener {
                 {
                     // Edges of the first release take the first map for good, and where a node is found for now may be the
                     // port of a connection.
-                    ctx.cluster.peers.settle(map);
+                    ctx.cluster.peers.use_configured_addresses(map);
                 }
                 cluster::encode_answer(&answer, version)
             }

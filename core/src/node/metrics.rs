@@ -19,9 +19,9 @@ use throng_raft_store::StoreMetrics;
 use throng_transport::{Lifetime, PathStats};
 
 use crate::counters::{Counters, Labels};
-use crate::shard::replica::ReplicaFigures;
+use crate::shard::replica::ReplicaGauges;
 use certificates::Certificates;
-use traffic::Ways;
+use traffic::TrafficMetrics;
 
 /// All metrics of a node: the shared counters, and gauges that are sampled at each scrape.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub(super) struct Metrics {
     build: Family<Labels, Gauge>,
     level: Gauge,
     certificates: Certificates,
-    ways: Ways,
+    traffic: TrafficMetrics,
     store: StoreCounts,
     ready: Gauge,
     leader_shards: Gauge,
@@ -67,8 +67,8 @@ impl Metrics {
     }
 
     /// Sets the gauges that are read off the replicas.
-    pub fn observe(&self, replicas: &[ReplicaFigures]) {
-        let count = |of: fn(&ReplicaFigures) -> bool| {
+    pub fn observe(&self, replicas: &[ReplicaGauges]) {
+        let count = |of: fn(&ReplicaGauges) -> bool| {
             i64::try_from(replicas.iter().filter(|replica| of(replica)).count()).unwrap_or(i64::MAX)
         };
         self.leader_shards.set(count(|replica| replica.leads));
@@ -125,8 +125,8 @@ impl Metrics {
     }
 
     /// Takes over what has gone between this node and others.
-    pub fn observe_ways(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
-        self.ways.observe(paths);
+    pub fn observe_traffic(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
+        self.traffic.observe(paths);
     }
 
     /// Sets the level of the cluster.
@@ -147,7 +147,7 @@ impl Metrics {
         self.register_feeds(&mut registry);
         self.register_store(&mut registry);
         self.register_replicas(&mut registry);
-        self.ways.register(&mut registry);
+        self.traffic.register(&mut registry);
         self.certificates.register(&mut registry);
         registry
     }

@@ -13,12 +13,12 @@ use crate::text::{NAMED_MAX, list};
 
 /// What a node knows of itself and of the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Sight {
+pub(crate) struct Readiness {
     pub draining: bool,
     /// Whether an operator has taken the node out of the cluster.
     pub removed: bool,
     /// Whether the cluster has begun.
-    pub mapped: bool,
+    pub has_map: bool,
     /// Replicas that serve nothing any more, and why.
     pub stopped: Vec<(ShardId, String)>,
     /// What replicas wait for that do not take part in their shards yet.
@@ -26,62 +26,62 @@ pub(crate) struct Sight {
     /// Shards of which this node lacks much, and how many entries at most.
     pub behind: (Vec<ShardId>, u64),
     /// Shards that the others are of, and nobody leads with a quorum.
-    pub unled: Vec<ShardId>,
+    pub leaderless: Vec<ShardId>,
     /// How many shards there are.
     pub shards: usize,
     /// Other nodes that have said nothing for a while.
-    pub silent: Vec<NodeId>,
+    pub unreachable: Vec<NodeId>,
     /// How many nodes there are, this one among them.
     pub nodes: usize,
     /// How far this clock is ahead of the majority's, or behind, which is negative, if that is too far.
-    pub clock_wrong_ms: i64,
+    pub clock_skew_ms: i64,
 }
 
-impl Sight {
+impl Readiness {
     /// Looks at a node.
     pub fn of(cluster: &Cluster) -> Self {
         let (replicas, damaged) = (cluster.replicas(), cluster.shards.damaged());
-        let mut sight = Self {
+        let mut readiness = Self {
             draining: cluster.draining.is_cancelled(),
             removed: cluster.is_removed(),
-            mapped: cluster.state().is_ok(),
+            has_map: cluster.state().is_ok(),
             shards: replicas.len() + damaged.len(),
-            clock_wrong_ms: cluster.skew.offset_ms(),
+            clock_skew_ms: cluster.skew.offset_ms(),
             ..Self::default()
         };
         for (shard, reason) in damaged {
             let text = format!("cannot be opened: {reason}");
-            sight.stopped.push((shard, text));
+            readiness.stopped.push((shard, text));
         }
         for replica in replicas {
             match replica.failure() {
                 Some(failure) => {
                     let text = format!("has stopped: {failure}");
-                    sight.stopped.push((replica.shard(), text));
+                    readiness.stopped.push((replica.shard(), text));
                 }
-                None if let Some(what) = replica.handle().waits() => {
-                    sight.waiting.entry(what).or_default().push(replica.shard());
+                None if let Some(what) = replica.handle().wait_reason() => {
+                    readiness.waiting.entry(what).or_default().push(replica.shard());
                 }
-                None if !replica.handle().is_led() => sight.unled.push(replica.shard()),
+                None if !replica.handle().has_leader() => readiness.leaderless.push(replica.shard()),
                 None => {
-                    let lacks = replica.handle().lacks();
-                    if lacks > FAR_BEHIND {
-                        sight.behind.0.push(replica.shard());
-                        sight.behind.1 = sight.behind.1.max(lacks);
+                    let lag = replica.handle().lag();
+                    if lag > FAR_BEHIND {
+                        readiness.behind.0.push(replica.shard());
+                        readiness.behind.1 = readiness.behind.1.max(lag);
                     }
                 }
             }
         }
         let others = cluster.others();
-        sight.nodes = others.len() + 1;
-        let silent = |node: &NodeId| !cluster.peers.heard(*node, cluster.peer_timeout);
-        sight.silent = others.into_iter().filter(silent).collect();
-        sight
+        readiness.nodes = others.len() + 1;
+        let unreachable = |node: &NodeId| !cluster.peers.is_alive(*node, cluster.peer_timeout);
+        readiness.unreachable = others.into_iter().filter(unreachable).collect();
+        readiness
     }
 
     /// Whether every shard that this node can serve is led.
-    pub fn is_led(&self) -> bool {
-        self.mapped && self.waiting.is_empty() && self.unled.is_empty()
+    pub fn has_leader(&self) -> bool {
+        self.has_map && self.waiting.is_empty() && self.leaderless.is_empty()
     }
 
     /// What is missing, a line for each reason; empty if the node can serve.
@@ -94,7 +94,7 @@ impl Sight {
         if self.draining {
             reasons.push("the node is draining".to_owned());
         }
-        if !self.mapped {
+        if !self.has_map {
             reasons.push("the cluster has no map yet".to_owned());
         }
         let stopped = self.stopped.iter();
@@ -112,13 +112,13 @@ impl Sight {
                     ),
                 }),
         );
-        if !self.unled.is_empty() {
+        if !self.leaderless.is_empty() {
             reasons.push(self.no_leader());
         }
-        let (behind, lacks) = &self.behind;
+        let (behind, lag) = &self.behind;
         if !behind.is_empty() {
             reasons.push(format!(
-                "{} of {} shards ({}) are behind the others by up to {lacks} entries: they catch up, and no other core node is to \
+                "{} of {} shards ({}) are behind the others by up to {lag} entries: they catch up, and no other core node is to \
                  be stopped until then",
                 behind.len(),
                 self.shards,
@@ -129,17 +129,17 @@ impl Sight {
     }
 
     fn no_leader(&self) -> String {
-        let (unled, shards) = (self.unled.len(), self.shards);
-        let which = if unled == shards {
+        let (leaderless, shards) = (self.leaderless.len(), self.shards);
+        let which = if leaderless == shards {
             format!("none of the {shards} shards has a leader")
         } else {
             format!(
-                "{unled} of {shards} shards have no leader ({})",
-                list(&self.unled, NAMED_MAX)
+                "{leaderless} of {shards} shards have no leader ({})",
+                list(&self.leaderless, NAMED_MAX)
             )
         };
         let majority = self.nodes / 2 + 1;
-        if self.silent.is_empty() {
+        if self.unreachable.is_empty() {
             return format!(
                 "{which}, though all {} core nodes answer; if that lasts, the logs of the others say why",
                 self.nodes
@@ -148,15 +148,15 @@ impl Sight {
         format!(
             "{which}: core nodes that do not answer: {}. {majority} of {} must run and reach each other; start them, or \
              mend the network to them",
-            list(&self.silent, NAMED_MAX),
+            list(&self.unreachable, NAMED_MAX),
             self.nodes
         )
     }
 
     /// A node serves with a wrong clock too, as others lead; but what back ends ask of it is of its time, a mute for instance,
     /// and whoever balances their requests sends them elsewhere by this.
-    pub fn wrong_clock(&self) -> Option<String> {
-        let ahead_ms = self.clock_wrong_ms;
+    pub fn clock_skew(&self) -> Option<String> {
+        let ahead_ms = self.clock_skew_ms;
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
         let text = format!("the clock is {} ms {side} the majority's", ahead_ms.abs());
         (ahead_ms != 0).then_some(text)
@@ -167,12 +167,12 @@ impl Sight {
 mod tests {
     use super::*;
 
-    fn whole() -> Sight {
-        Sight {
-            mapped: true,
+    fn whole() -> Readiness {
+        Readiness {
+            has_map: true,
             shards: 15,
             nodes: 3,
-            ..Sight::default()
+            ..Readiness::default()
         }
     }
 
@@ -182,20 +182,20 @@ mod tests {
 
     #[test]
     fn what_is_missing_is_named_with_what_to_do() {
-        let cases: [(Sight, &[&str]); 7] = [
+        let cases: [(Readiness, &[&str]); 7] = [
             (whole(), &[]),
             // One of three may be away.
             (
-                Sight {
-                    silent: vec![NodeId(2)],
+                Readiness {
+                    unreachable: vec![NodeId(2)],
                     ..whole()
                 },
                 &[],
             ),
             (
-                Sight {
-                    unled: shards(0..15),
-                    silent: vec![NodeId(1), NodeId(2)],
+                Readiness {
+                    leaderless: shards(0..15),
+                    unreachable: vec![NodeId(1), NodeId(2)],
                     ..whole()
                 },
                 &[
@@ -204,8 +204,8 @@ mod tests {
                 ],
             ),
             (
-                Sight {
-                    unled: shards(3..5),
+                Readiness {
+                    leaderless: shards(3..5),
                     ..whole()
                 },
                 &[
@@ -214,46 +214,46 @@ mod tests {
                 ],
             ),
             (
-                Sight {
+                Readiness {
                     stopped: vec![(ShardId(7), "has stopped: no space".to_owned())],
                     ..whole()
                 },
                 &["shard 7 has stopped: no space"],
             ),
             (
-                Sight {
-                    mapped: false,
+                Readiness {
+                    has_map: false,
                     draining: true,
                     ..whole()
                 },
                 &["the node is draining", "the cluster has no map yet"],
             ),
             (
-                Sight {
-                    clock_wrong_ms: -7_000,
+                Readiness {
+                    clock_skew_ms: -7_000,
                     ..whole()
                 },
                 &[],
             ),
         ];
-        for (sight, missing) in cases {
-            assert_eq!(sight.missing(), missing, "{sight:?}");
+        for (readiness, missing) in cases {
+            assert_eq!(readiness.missing(), missing, "{readiness:?}");
         }
-        let behind = Sight {
-            clock_wrong_ms: -7_000,
+        let behind = Readiness {
+            clock_skew_ms: -7_000,
             ..whole()
         };
         assert_eq!(
-            behind.wrong_clock().as_deref(),
+            behind.clock_skew().as_deref(),
             Some("the clock is 7000 ms behind the majority's")
         );
     }
 
     #[test]
     fn a_node_that_lacks_data_says_what_it_waits_for() {
-        let cases: [(Sight, &[&str]); 2] = [
+        let cases: [(Readiness, &[&str]); 2] = [
             (
-                Sight {
+                Readiness {
                     behind: (shards(3..5), 70_000),
                     ..whole()
                 },
@@ -263,15 +263,15 @@ mod tests {
                 ],
             ),
             (
-                Sight {
+                Readiness {
                     waiting: BTreeMap::from([("core node 3".to_owned(), shards(3..5))]),
                     ..whole()
                 },
                 &["2 of 15 shards (3, 4): core node 3"],
             ),
         ];
-        for (sight, missing) in cases {
-            assert_eq!(sight.missing(), missing, "{sight:?}");
+        for (readiness, missing) in cases {
+            assert_eq!(readiness.missing(), missing, "{readiness:?}");
         }
     }
 }

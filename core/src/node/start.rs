@@ -20,22 +20,22 @@ use super::error::CoreError;
 use super::http::{self, Monitored};
 use super::listener::Listener;
 use super::metrics::Metrics;
-use super::readiness::Sight;
-use super::status_log::Journal;
+use super::readiness::Readiness;
+use super::status_log::StatusLog;
 use super::{CoreNode, CoreParts, STORE_FOLDER};
 use crate::cluster::clock_skew::{self, ClockSkew};
-use crate::cluster::heartbeats::{self, Beats};
+use crate::cluster::heartbeats::{self, Heartbeats};
 use crate::cluster::levels::{self, Levels};
 use crate::cluster::map::{ClusterState, ClusterWatch};
 use crate::cluster::peers::Peers;
-use crate::cluster::rtt::Distances;
+use crate::cluster::rtt::RttMonitor;
 use crate::cluster::{Cluster, bootstrap, membership, placement};
 use crate::counters::Counters;
 use crate::dispatch::Context;
-use crate::dispatch::list_notifier::{self, Listed};
+use crate::dispatch::list_notifier::{self, ListNotifier};
 use crate::feed::FeedRegistry;
 use crate::presence::Presence;
-use crate::raft::patience;
+use crate::raft::leaderless_timeout;
 use crate::shard::{Loaded, Opened, ShardContext, ShardHost, StartError, until_cancelled};
 use crate::text::{NAMED_MAX, list};
 
@@ -54,7 +54,7 @@ pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreN
     let initial = config.initial_map();
     let peers = Arc::new(Peers::new(ClusterPool::new(Arc::clone(&endpoint)), &initial));
     let feeds = Arc::<FeedRegistry>::default();
-    let (resting, stop) = (CancellationToken::new(), CancellationToken::new());
+    let (abdicated, stop) = (CancellationToken::new(), CancellationToken::new());
     let context = ShardContext {
         node: config.id,
         timing: config.shard_timing(),
@@ -62,7 +62,13 @@ pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreN
         sweep_every: parts.sweep_every,
         counters: Counters::default(),
     };
-    let shards = ShardHost::new(context, parts.store, feeds.clone(), resting.clone(), stop.clone());
+    let shards = ShardHost::new(
+        context,
+        parts.store,
+        feeds.clone(),
+        abdicated.clone(),
+        stop.clone(),
+    );
     let (meta, stored) = open_meta(config, &shards).await?;
     log_start(config, stored.as_ref(), address, observe);
     let map = stored.as_ref().map_or(&initial, |state| &state.map);
@@ -73,14 +79,14 @@ pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreN
         metadata: ClusterWatch::new(stored),
         peers,
         // Shorter than the time after which a shard counts as leaderless, so that both are reported together.
-        peer_timeout: patience(config.shard_timing()) / 2,
-        heartbeats: Beats::default(),
+        peer_timeout: leaderless_timeout(config.shard_timing()) / 2,
+        heartbeats: Heartbeats::default(),
         skew: ClockSkew::default(),
-        rtt: Distances::new(config.shard_timing()),
+        rtt: RttMonitor::new(config.shard_timing()),
         placement: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
         draining: CancellationToken::new(),
-        resting,
+        abdicated,
         shards,
     });
     let node = CoreNode {
@@ -103,7 +109,7 @@ fn dispatch_context(config: &CoreConfig, cluster: Arc<Cluster>, feeds: Arc<FeedR
         cluster,
         feeds,
         presence: Presence::default(),
-        listed: Listed::default(),
+        list_notifier: ListNotifier::default(),
         limits: RwLock::new(config.group_limits),
         clients_create_groups: AtomicBool::new(config.clients_create_groups),
         requests: TaskTracker::new(),
@@ -131,13 +137,13 @@ impl CoreNode {
         for replica in loaded {
             self.cluster.shards.run(replica, &self.ctx);
         }
-        let mut status_log = Journal::begin(Instant::now());
+        let mut status_log = StatusLog::new(Instant::now());
         self.spawn(heartbeats::run(cluster(), move |cluster, leads| {
-            status_log.note(Instant::now(), &Sight::of(cluster), leads);
+            status_log.note(Instant::now(), &Readiness::of(cluster), leads);
         }));
         self.spawn(placement::run(cluster()));
         self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
-        self.spawn(levels::keep(cluster()));
+        self.spawn(levels::follow_format(cluster()));
         self.spawn(membership::watch(cluster()));
         if let Some(meta) = self.cluster.shards.get(META_SHARD) {
             self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));

@@ -7,24 +7,24 @@ use std::time::Duration;
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::Instant;
 
-use crate::node::readiness::Sight;
+use crate::node::readiness::Readiness;
 use crate::text::{NAMED_MAX, list};
 
 /// How long what a node leads must have been the same before it is told: shards change hands together, a moment apart.
-const SETTLED: Duration = Duration::from_secs(1);
+const DEBOUNCE: Duration = Duration::from_secs(1);
 
 /// How long a node that starts may be without leaders before it says what it waits for.
-const START: Duration = Duration::from_secs(3);
+const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
 /// How often a node that is not ready says so again.
-const REMIND: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What has been told, and since when there is something else.
 #[derive(Debug)]
-pub(crate) struct Journal {
+pub(crate) struct StatusLog {
     /// Whether the node was said to be ready, and when; at first that it has begun.
-    said: (Option<bool>, Instant),
-    silent: BTreeSet<NodeId>,
+    last_logged: (Option<bool>, Instant),
+    unreachable: BTreeSet<NodeId>,
     leads: BTreeSet<ShardId>,
     /// What it leads since when, told or not.
     seen: (BTreeSet<ShardId>, Instant),
@@ -35,31 +35,31 @@ pub(crate) struct Journal {
 enum Line {
     Ready,
     NotReady(String),
-    Silent(NodeId),
-    Back(NodeId),
-    Leads { more: Vec<ShardId>, fewer: Vec<ShardId> },
+    Unreachable(NodeId),
+    Reachable(NodeId),
+    Leadership { more: Vec<ShardId>, fewer: Vec<ShardId> },
 }
 
-impl Journal {
-    pub fn begin(now: Instant) -> Self {
+impl StatusLog {
+    pub fn new(now: Instant) -> Self {
         Self {
-            said: (None, now),
-            silent: BTreeSet::new(),
+            last_logged: (None, now),
+            unreachable: BTreeSet::new(),
             leads: BTreeSet::new(),
             seen: (BTreeSet::new(), now),
         }
     }
 
     /// Writes down what is new.
-    pub fn note(&mut self, now: Instant, sight: &Sight, leads: BTreeSet<ShardId>) {
-        let (count, shards) = (leads.len(), sight.shards);
-        for line in self.lines(now, sight, leads) {
+    pub fn note(&mut self, now: Instant, readiness: &Readiness, leads: BTreeSet<ShardId>) {
+        let (count, shards) = (leads.len(), readiness.shards);
+        for line in self.lines(now, readiness, leads) {
             match line {
                 Line::Ready => tracing::info!(leads = count, shards, "ready: every shard has a leader"),
                 Line::NotReady(missing) => tracing::warn!("not ready: {missing}"),
-                Line::Silent(node) => tracing::warn!("core node {node} does not answer"),
-                Line::Back(node) => tracing::info!("core node {node} answers"),
-                Line::Leads { more, fewer } => {
+                Line::Unreachable(node) => tracing::warn!("core node {node} does not answer"),
+                Line::Reachable(node) => tracing::info!("core node {node} answers"),
+                Line::Leadership { more, fewer } => {
                     let (more, fewer) = (list(&more, NAMED_MAX), list(&fewer, NAMED_MAX));
                     tracing::info!(more, fewer, "this node leads {count} of {shards} shards");
                 }
@@ -67,20 +67,20 @@ impl Journal {
         }
     }
 
-    fn lines(&mut self, now: Instant, sight: &Sight, leads: BTreeSet<ShardId>) -> Vec<Line> {
+    fn lines(&mut self, now: Instant, readiness: &Readiness, leads: BTreeSet<ShardId>) -> Vec<Line> {
         let mut lines = Vec::new();
-        if sight.draining {
+        if readiness.draining {
             // Whoever stops hands everything over, and says that itself.
             return lines;
         }
-        lines.extend(self.nodes(now, sight));
-        lines.extend(self.readiness(now, sight));
+        lines.extend(self.nodes(now, readiness));
+        lines.extend(self.readiness(now, readiness));
         if leads != self.seen.0 {
             self.seen = (leads, now);
         }
         let (seen, since) = &self.seen;
-        if *seen != self.leads && now - *since >= SETTLED {
-            lines.push(Line::Leads {
+        if *seen != self.leads && now - *since >= DEBOUNCE {
+            lines.push(Line::Leadership {
                 more: seen.difference(&self.leads).copied().collect(),
                 fewer: self.leads.difference(seen).copied().collect(),
             });
@@ -89,29 +89,36 @@ impl Journal {
         lines
     }
 
-    fn nodes(&mut self, now: Instant, sight: &Sight) -> Vec<Line> {
-        let starting = self.said.0.is_none() && now - self.said.1 < START;
+    fn nodes(&mut self, now: Instant, readiness: &Readiness) -> Vec<Line> {
+        let starting = self.last_logged.0.is_none() && now - self.last_logged.1 < STARTUP_GRACE;
         if starting {
             // Nobody has been heard yet.
             return Vec::new();
         }
-        let silent: BTreeSet<NodeId> = sight.silent.iter().copied().collect();
-        let gone = silent.difference(&self.silent).copied().map(Line::Silent);
-        let back = self.silent.difference(&silent).copied().map(Line::Back);
+        let unreachable: BTreeSet<NodeId> = readiness.unreachable.iter().copied().collect();
+        let gone = unreachable
+            .difference(&self.unreachable)
+            .copied()
+            .map(Line::Unreachable);
+        let back = self
+            .unreachable
+            .difference(&unreachable)
+            .copied()
+            .map(Line::Reachable);
         let lines = gone.chain(back).collect();
-        self.silent = silent;
+        self.unreachable = unreachable;
         lines
     }
 
-    fn readiness(&mut self, now: Instant, sight: &Sight) -> Option<Line> {
-        let missing = sight.missing();
-        let (said, at) = self.said;
-        let due = match said {
-            None => missing.is_empty() || now - at >= START,
-            Some(ready) => ready != missing.is_empty() || (!ready && now - at >= REMIND),
+    fn readiness(&mut self, now: Instant, readiness: &Readiness) -> Option<Line> {
+        let missing = readiness.missing();
+        let (last_logged, at) = self.last_logged;
+        let due = match last_logged {
+            None => missing.is_empty() || now - at >= STARTUP_GRACE,
+            Some(ready) => ready != missing.is_empty() || (!ready && now - at >= REPEAT_INTERVAL),
         };
         due.then(|| {
-            self.said = (Some(missing.is_empty()), now);
+            self.last_logged = (Some(missing.is_empty()), now);
             match missing.is_empty() {
                 true => Line::Ready,
                 false => Line::NotReady(missing.join("; ")),
@@ -124,14 +131,14 @@ impl Journal {
 mod tests {
     use super::*;
 
-    fn sight(unled: u32, silent: &[u64]) -> Sight {
-        Sight {
-            mapped: true,
+    fn readiness(leaderless: u32, unreachable: &[u64]) -> Readiness {
+        Readiness {
+            has_map: true,
             shards: 15,
             nodes: 3,
-            unled: (0..unled).map(ShardId).collect(),
-            silent: silent.iter().copied().map(NodeId).collect(),
-            ..Sight::default()
+            leaderless: (0..leaderless).map(ShardId).collect(),
+            unreachable: unreachable.iter().copied().map(NodeId).collect(),
+            ..Readiness::default()
         }
     }
 
@@ -146,41 +153,41 @@ mod tests {
     #[test]
     fn a_node_that_starts_says_that_it_is_ready_or_what_it_waits_for() {
         let began = Instant::now();
-        let mut journal = Journal::begin(began);
+        let mut log = StatusLog::new(began);
         let none = BTreeSet::new;
-        assert_eq!(journal.lines(began, &sight(15, &[1, 2]), none()), []);
-        assert_eq!(journal.lines(began, &sight(0, &[]), none()), [Line::Ready]);
-        assert_eq!(journal.lines(began, &sight(0, &[]), none()), []);
+        assert_eq!(log.lines(began, &readiness(15, &[1, 2]), none()), []);
+        assert_eq!(log.lines(began, &readiness(0, &[]), none()), [Line::Ready]);
+        assert_eq!(log.lines(began, &readiness(0, &[]), none()), []);
 
-        let mut journal = Journal::begin(began);
-        let alone = sight(15, &[1]);
-        let lines = journal.lines(began + START, &alone, none());
+        let mut log = StatusLog::new(began);
+        let alone = readiness(15, &[1]);
+        let lines = log.lines(began + STARTUP_GRACE, &alone, none());
         assert!(
-            is_not_ready(&lines[1..]) && lines[0] == Line::Silent(NodeId(1)),
+            is_not_ready(&lines[1..]) && lines[0] == Line::Unreachable(NodeId(1)),
             "{lines:?}"
         );
-        assert_eq!(journal.lines(began + START * 2, &alone, none()), []);
-        assert!(is_not_ready(&journal.lines(
-            began + START + REMIND,
+        assert_eq!(log.lines(began + STARTUP_GRACE * 2, &alone, none()), []);
+        assert!(is_not_ready(&log.lines(
+            began + STARTUP_GRACE + REPEAT_INTERVAL,
             &alone,
             none()
         )));
-        let back = journal.lines(began + REMIND * 2, &sight(0, &[]), none());
-        assert_eq!(back, [Line::Back(NodeId(1)), Line::Ready]);
+        let back = log.lines(began + REPEAT_INTERVAL * 2, &readiness(0, &[]), none());
+        assert_eq!(back, [Line::Reachable(NodeId(1)), Line::Ready]);
     }
 
     #[test]
     fn shards_that_change_hands_together_are_one_line() {
         let began = Instant::now();
-        let mut journal = Journal::begin(began);
-        let whole = sight(0, &[]);
-        journal.lines(began, &whole, shards(0..2));
+        let mut log = StatusLog::new(began);
+        let whole = readiness(0, &[]);
+        log.lines(began, &whole, shards(0..2));
         let later = |ms| began + Duration::from_millis(ms);
-        assert_eq!(journal.lines(later(900), &whole, shards(0..5)), []);
-        assert_eq!(journal.lines(later(1_800), &whole, shards(0..5)), []);
-        let told = journal.lines(later(1_900), &whole, shards(0..5));
+        assert_eq!(log.lines(later(900), &whole, shards(0..5)), []);
+        assert_eq!(log.lines(later(1_800), &whole, shards(0..5)), []);
+        let told = log.lines(later(1_900), &whole, shards(0..5));
         let (more, fewer) = (shards(0..5).into_iter().collect(), Vec::new());
-        assert_eq!(told, [Line::Leads { more, fewer }]);
-        assert_eq!(journal.lines(later(9_000), &whole, shards(0..5)), []);
+        assert_eq!(told, [Line::Leadership { more, fewer }]);
+        assert_eq!(log.lines(later(9_000), &whole, shards(0..5)), []);
     }
 }

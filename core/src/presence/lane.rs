@@ -10,7 +10,7 @@ use throng_protocol::placement::Plane;
 use throng_transport::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::registry::{Outlet, Presence};
+use super::registry::{EdgePresence, Presence};
 use crate::cluster::Cluster;
 use crate::shard::replica::Replica;
 
@@ -29,7 +29,7 @@ pub(crate) enum PresenceError {
     #[error("the lane does not begin with its shard, or names another")]
     Unopened,
     #[error("the edge's address is too long")]
-    Place,
+    AddressTooLong,
 }
 
 /// The users of an edge, as long as its lane lives.
@@ -37,7 +37,7 @@ struct Users<'a> {
     cluster: &'a Cluster,
     presence: &'a Presence,
     shard: ShardId,
-    outlet: Arc<Outlet>,
+    edge_presence: Arc<EdgePresence>,
     /// What they count for in the metrics.
     counted: i64,
 }
@@ -49,7 +49,7 @@ impl<'a> Users<'a> {
             cluster,
             presence,
             shard,
-            outlet: presence.open(shard, edge),
+            edge_presence: presence.open(shard, edge),
             counted: 0,
         }
     }
@@ -57,7 +57,7 @@ impl<'a> Users<'a> {
 
 impl Drop for Users<'_> {
     fn drop(&mut self) {
-        self.presence.close(self.shard, &self.outlet);
+        self.presence.close(self.shard, &self.edge_presence);
         self.cluster.counters().online.dec_by(self.counted);
         self.cluster.counters().presence_lanes.dec();
     }
@@ -84,7 +84,7 @@ pub(crate) async fn serve(
     }
     writer.write_one(cluster::encode(&PresenceEvent::Opened)).await?;
     let mut users = Users::new(cluster, presence, replica.shard(), edge);
-    let outlet = Arc::clone(&users.outlet);
+    let edge_presence = Arc::clone(&users.edge_presence);
     let mut leadership = replica.handle().watch_leadership();
     let mut beat_at = Instant::now() + PRESENCE_BEAT;
     loop {
@@ -93,7 +93,7 @@ pub(crate) async fn serve(
                 Some(request) => users.take(cluster::decode(&request)?)?,
                 None => return Ok(()),
             },
-            () = outlet.filled() => users.signal(&mut writer).await?,
+            () = edge_presence.wait_for_events() => users.signal(&mut writer).await?,
             // Fails only when the replica has stopped, and leads no more.
             changed = leadership.changed() => if changed.is_err() || !leads(&replica).await {
                 return Ok(());
@@ -112,7 +112,7 @@ pub(crate) async fn serve(
 
 /// Whether this node leads a shard, and can say so in time: its edges take a lane for dead that is silent for longer.
 async fn leads(replica: &Replica) -> bool {
-    timeout(PRESENCE_BEAT, replica.leased())
+    timeout(PRESENCE_BEAT, replica.check_lease())
         .await
         .is_ok_and(|leased| leased.is_ok())
 }
@@ -122,22 +122,25 @@ impl Users<'_> {
         match request {
             PresenceRequest::Open { .. } => return Err(PresenceError::Unopened),
             PresenceRequest::Online { users } => {
-                let left_out = self.outlet.enter(&users);
+                let left_out = self.edge_presence.enter(&users);
                 if left_out > 0 {
                     let shard = self.shard;
                     tracing::warn!(%shard, left_out, "an edge has more users online than signals are passed on to");
                 }
             }
-            PresenceRequest::Offline { users } => self.outlet.leave(&users),
-            PresenceRequest::Read(reads) => self.presence.has_read(self.shard, &self.outlet, &reads),
+            PresenceRequest::Offline { users } => self.edge_presence.leave(&users),
+            PresenceRequest::Read(reads) => {
+                self.presence
+                    .forward_reads(self.shard, &self.edge_presence, &reads)
+            }
             PresenceRequest::At(place) => {
                 if place.address.as_ref().map_or(0, String::len) > ADDRESS_BYTES_MAX {
-                    return Err(PresenceError::Place);
+                    return Err(PresenceError::AddressTooLong);
                 }
-                self.outlet.is_at(place);
+                self.edge_presence.set_place(place);
             }
         }
-        let count = i64::try_from(self.outlet.count()).unwrap_or(i64::MAX);
+        let count = i64::try_from(self.edge_presence.count()).unwrap_or(i64::MAX);
         self.cluster.counters().online.inc_by(count - self.counted);
         self.counted = count;
         Ok(())
@@ -145,16 +148,16 @@ impl Users<'_> {
 
     /// Hands over all signals that wait.
     async fn signal(&self, writer: &mut LaneWriter) -> Result<(), LaneWriteError> {
-        for some in self.outlet.take_listed().chunks(LISTED_PER_FRAME_MAX) {
+        for some in self.edge_presence.take_listed().chunks(LISTED_PER_FRAME_MAX) {
             let event = PresenceEvent::Listed(some.to_vec());
             writer.write_one(cluster::encode(&event)).await?;
         }
-        for some in self.outlet.take_reads().chunks(DEVICE_READS_PER_FRAME) {
+        for some in self.edge_presence.take_reads().chunks(DEVICE_READS_PER_FRAME) {
             let event = PresenceEvent::Read(some.to_vec());
             writer.write_one(cluster::encode(&event)).await?;
         }
         loop {
-            let (waiting, late) = self.outlet.take(Instant::now());
+            let (waiting, late) = self.edge_presence.take(Instant::now());
             self.cluster.counters().signals_dropped.inc_by(late);
             let Some(waiting) = waiting else { return Ok(()) };
             let (group, users) = waiting.to;

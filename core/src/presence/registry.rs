@@ -9,7 +9,7 @@ use throng_protocol::ids::{GroupId, ShardId, UserNumber};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::feed::signal_queue::{Signals, Waiting};
+use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
 use crate::limits::ONLINE_PER_LANE_MAX;
 
 /// Users of an edge whom a signal is for, and the group it was sent in.
@@ -17,12 +17,12 @@ pub(super) type ToUsers = (GroupId, Vec<UserNumber>);
 
 /// The users of a shard who are online at one edge, and signals on their way to them.
 #[derive(Debug)]
-pub(super) struct Outlet {
+pub(super) struct EdgePresence {
     edge: PeerId,
     /// Where it is, as it says itself.
     place: Mutex<Option<EdgePlace>>,
     online: RwLock<HashSet<UserNumber>>,
-    signals: Mutex<Signals<ToUsers>>,
+    signals: Mutex<SignalQueue<ToUsers>>,
     /// Users in whose lists something has changed: as many as are online there.
     listed: Mutex<BTreeSet<UserNumber>>,
     /// What users who are online there have read at other edges.
@@ -30,7 +30,7 @@ pub(super) struct Outlet {
     notify: Notify,
 }
 
-impl Outlet {
+impl EdgePresence {
     fn new(edge: PeerId) -> Self {
         Self {
             edge,
@@ -44,7 +44,7 @@ impl Outlet {
     }
 
     /// The edge has said where it is.
-    pub fn is_at(&self, place: EdgePlace) {
+    pub fn set_place(&self, place: EdgePlace) {
         *self.place.lock() = Some(place);
     }
 
@@ -88,19 +88,19 @@ impl Outlet {
     }
 
     /// Queues a signal. Returns how many were dropped for it.
-    fn push(&self, signal: Waiting<ToUsers>) -> u64 {
+    fn push(&self, signal: QueuedSignal<ToUsers>) -> u64 {
         let dropped = self.signals.lock().push(0, signal);
         self.notify.notify_one();
         dropped
     }
 
     /// The next signal, and how many were dropped because they have waited too long.
-    pub fn take(&self, now: Instant) -> (Option<Waiting<ToUsers>>, u64) {
+    pub fn take(&self, now: Instant) -> (Option<QueuedSignal<ToUsers>>, u64) {
         self.signals.lock().take(0, now)
     }
 
     /// Takes note of users in whose lists something has changed, if they are online there and the edge wants to know.
-    fn note(&self, users: &[UserNumber]) {
+    fn queue_list_changes(&self, users: &[UserNumber]) {
         if self.place.lock().is_none() {
             return;
         }
@@ -113,7 +113,7 @@ impl Outlet {
     }
 
     /// Takes note of what users have read elsewhere, if they are online there and the edge wants to know.
-    fn note_reads(&self, reads: &[DeviceRead]) {
+    fn queue_reads(&self, reads: &[DeviceRead]) {
         if self.place.lock().is_none() {
             return;
         }
@@ -138,7 +138,7 @@ impl Outlet {
     }
 
     /// Waits until something may be queued. Cancel-safe.
-    pub async fn filled(&self) {
+    pub async fn wait_for_events(&self) {
         self.notify.notified().await;
     }
 }
@@ -147,20 +147,20 @@ impl Outlet {
 /// and a table of all users would be rebuilt under one lock whenever a leader changes.
 #[derive(Debug, Default)]
 pub(crate) struct Presence {
-    edges: RwLock<HashMap<ShardId, Vec<Arc<Outlet>>>>,
+    edges: RwLock<HashMap<ShardId, Vec<Arc<EdgePresence>>>>,
 }
 
 impl Presence {
     /// An edge begins to say who of a shard's users is online there.
-    pub(super) fn open(&self, shard: ShardId, edge: PeerId) -> Arc<Outlet> {
-        let edge = Arc::new(Outlet::new(edge));
+    pub(super) fn open(&self, shard: ShardId, edge: PeerId) -> Arc<EdgePresence> {
+        let edge = Arc::new(EdgePresence::new(edge));
         let mut edges = self.edges.write();
         edges.entry(shard).or_default().push(Arc::clone(&edge));
         edge
     }
 
     /// It says nothing any more: none of its users is looked for there.
-    pub(super) fn close(&self, shard: ShardId, edge: &Arc<Outlet>) {
+    pub(super) fn close(&self, shard: ShardId, edge: &Arc<EdgePresence>) {
         let mut edges = self.edges.write();
         if let Some(of_shard) = edges.get_mut(&shard) {
             of_shard.retain(|known| !Arc::ptr_eq(known, edge));
@@ -175,11 +175,11 @@ impl Presence {
     pub fn edges_of(&self, shard: ShardId, user: UserNumber) -> Vec<OnlineAt> {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
         let mut found = BTreeMap::new();
-        for outlet in edges {
-            if let PeerId::Edge(edge) = outlet.edge
-                && outlet.online.read().contains(&user)
+        for edge_presence in edges {
+            if let PeerId::Edge(edge) = edge_presence.edge
+                && edge_presence.online.read().contains(&user)
             {
-                let place = outlet.place.lock().clone();
+                let place = edge_presence.place.lock().clone();
                 found.insert(edge, OnlineAt { edge, place });
             }
         }
@@ -187,16 +187,16 @@ impl Presence {
     }
 
     /// Tells users of a shard, wherever they are online, that something in their lists has changed.
-    pub fn listed(&self, shard: ShardId, users: &[UserNumber]) {
+    pub fn notify_list_changed(&self, shard: ShardId, users: &[UserNumber]) {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
-        edges.iter().for_each(|edge| edge.note(users));
+        edges.iter().for_each(|edge| edge.queue_list_changes(users));
     }
 
     /// Tells users of a shard what they have read at one edge, wherever else they are online.
-    pub(super) fn has_read(&self, shard: ShardId, at: &Arc<Outlet>, reads: &[DeviceRead]) {
+    pub(super) fn forward_reads(&self, shard: ShardId, at: &Arc<EdgePresence>, reads: &[DeviceRead]) {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
         let others = edges.iter().filter(|edge| !Arc::ptr_eq(edge, at));
-        others.for_each(|edge| edge.note_reads(reads));
+        others.for_each(|edge| edge.queue_reads(reads));
     }
 
     /// Queues a signal to users of a shard wherever they are online: once for each edge, which learns for whom. Returns how
@@ -204,12 +204,12 @@ impl Presence {
     pub fn signal(&self, shard: ShardId, group: &GroupId, users: &[UserNumber], signal: &FedSignal) -> u64 {
         let since = Instant::now();
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
-        let queue = |edge: Arc<Outlet>| {
+        let queue = |edge: Arc<EdgePresence>| {
             let among = edge.among(users);
             if among.is_empty() {
                 return 0;
             }
-            edge.push(Waiting {
+            edge.push(QueuedSignal {
                 to: (group.clone(), among),
                 signal: signal.clone(),
                 since,
@@ -255,7 +255,7 @@ mod tests {
         assert_eq!(presence.signal(SHARD, &town, users, &signal), 0);
     }
 
-    fn told(edge: &Outlet) -> Option<Vec<UserNumber>> {
+    fn told(edge: &EdgePresence) -> Option<Vec<UserNumber>> {
         edge.take(Instant::now()).0.map(|waiting| waiting.to.1)
     }
 
@@ -300,11 +300,11 @@ mod tests {
         };
         let [second, dead, first] = [2, 1, 1].map(|id| presence.open(SHARD, edge(id)));
         let operator = presence.open(SHARD, PeerId::Admin);
-        for outlet in [&second, &dead, &first, &operator] {
-            outlet.enter(&[ANN]);
+        for edge_presence in [&second, &dead, &first, &operator] {
+            edge_presence.enter(&[ANN]);
         }
-        dead.is_at(place("asia"));
-        first.is_at(place("europe"));
+        dead.set_place(place("asia"));
+        first.set_place(place("europe"));
         let at = |id, place| OnlineAt {
             edge: EdgeId(id),
             place,
@@ -319,7 +319,7 @@ mod tests {
 
     #[test]
     fn an_edge_is_told_how_many_users_there_was_no_room_for() {
-        let edge = Outlet::new(edge(1));
+        let edge = EdgePresence::new(edge(1));
         let all: Vec<UserNumber> = (0..ONLINE_PER_LANE_MAX as u64).map(UserNumber).collect();
         assert_eq!(edge.enter(&all), 0);
         let more = [UserNumber(5), UserNumber(u64::MAX), UserNumber(u64::MAX - 1)];

@@ -19,65 +19,65 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Raft;
-use crate::limits::{GATHER_BYTES_MAX, GATHER_MAX};
+use crate::limits::{GROUP_COMMIT_BYTES_MAX, GROUP_COMMIT_DELAY_MAX};
 
 /// What came of a proposal.
 pub(super) type Outcome = Result<ReplyBytes, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
 /// Where a proposer that waits hears what came of it. The first one also learns which turn it waits for.
-type Waits = (Option<u64>, oneshot::Receiver<Outcome>);
+type Enqueued = (Option<u64>, oneshot::Receiver<Outcome>);
 
 /// The proposals that wait for an append of others.
 #[derive(Default)]
-pub(super) struct Proposals {
+pub(super) struct GroupCommit {
     queue: Mutex<Queue>,
 }
 
 #[derive(Default)]
 struct Queue {
     /// Whatever is proposed waits.
-    is_closed: bool,
-    waiting: Vec<Waiting>,
+    is_busy: bool,
+    waiting: Vec<Pending>,
     /// The turn of the newest append. Only its end starts the next one. Otherwise each slow append that was overtaken would leave one
     /// more chain of small appends.
     turn: u64,
     /// How many were answered together lately.
-    crowd: usize,
+    target_batch: usize,
     /// Who is told when so many wait.
-    told: Option<oneshot::Sender<()>>,
+    batch_full: Option<oneshot::Sender<()>>,
 }
 
-struct Waiting {
+struct Pending {
     command: CommandBytes,
     answer: oneshot::Sender<Outcome>,
 }
 
 /// Lets those who wait have the next append when this one is over, however it ends.
-struct Turn {
-    proposals: Arc<Proposals>,
+struct BatchGuard {
+    proposals: Arc<GroupCommit>,
     raft: Raft,
     number: u64,
 }
 
-impl Drop for Turn {
+impl Drop for BatchGuard {
     fn drop(&mut self) {
-        self.proposals.go_on(&self.raft, self.number);
+        self.proposals.flush(&self.raft, self.number);
     }
 }
 
-impl Proposals {
+impl GroupCommit {
     /// Has a command committed and applied.
-    pub async fn put(self: &Arc<Self>, raft: &Raft, command: CommandBytes) -> Outcome {
-        match self.wait(command) {
+    pub async fn propose(self: &Arc<Self>, raft: &Raft, command: CommandBytes) -> Outcome {
+        match self.enqueue(command) {
             Ok((first_of, answered)) => {
                 if let Some(turn) = first_of {
                     // In a task of its own: others wait as well if this caller gives up.
-                    tokio::spawn(Arc::clone(self).go_on_later(raft.clone(), turn));
+                    tokio::spawn(Arc::clone(self).schedule_flush(raft.clone(), turn));
                 }
                 answered.await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped)))
             }
             Err((number, command)) => {
-                let _turn = Turn {
+                let _turn = BatchGuard {
                     proposals: Arc::clone(self),
                     raft: raft.clone(),
                     number,
@@ -90,37 +90,37 @@ impl Proposals {
     }
 
     /// Lets nobody wait too long for the end of a turn.
-    async fn go_on_later(self: Arc<Self>, raft: Raft, turn: u64) {
-        sleep(GATHER_MAX).await;
-        self.go_on(&raft, turn);
+    async fn schedule_flush(self: Arc<Self>, raft: Raft, turn: u64) {
+        sleep(GROUP_COMMIT_DELAY_MAX).await;
+        self.flush(&raft, turn);
     }
 
     /// Adds a command to those that wait. Gives it back with its turn if it need not wait.
-    fn wait(&self, command: CommandBytes) -> Result<Waits, (u64, CommandBytes)> {
+    fn enqueue(&self, command: CommandBytes) -> Result<Enqueued, (u64, CommandBytes)> {
         let mut queue = self.queue.lock();
-        if !std::mem::replace(&mut queue.is_closed, true) {
+        if !std::mem::replace(&mut queue.is_busy, true) {
             return Err((queue.turn, command));
         }
         let (answer, answered) = oneshot::channel();
-        queue.waiting.push(Waiting { command, answer });
+        queue.waiting.push(Pending { command, answer });
         let count = queue.waiting.len();
-        if count >= queue.crowd
-            && let Some(told) = queue.told.take()
+        if count >= queue.target_batch
+            && let Some(batch_full) = queue.batch_full.take()
         {
-            let _ = told.send(());
+            let _ = batch_full.send(());
         }
         Ok(((count == 1).then_some(queue.turn), answered))
     }
 
     /// What the next appends hold, mostly one. If there is nothing, the next proposal waits no more.
     /// Only the first call after a turn takes anything.
-    fn take(&self, after: u64) -> Vec<Vec<Waiting>> {
+    fn take(&self, after: u64) -> Vec<Vec<Pending>> {
         let mut queue = self.queue.lock();
         if queue.turn != after {
             return Vec::new();
         }
         queue.turn += 1;
-        let mut batches: Vec<Vec<Waiting>> = Vec::new();
+        let mut batches: Vec<Vec<Pending>> = Vec::new();
         let mut bytes = 0;
         for waiting in queue.waiting.drain(..) {
             // Nobody learns what became of a command whose proposer has given up, and who tries again proposes it anew.
@@ -129,7 +129,7 @@ impl Proposals {
             }
             let length = waiting.command.0.len();
             match batches.last_mut() {
-                Some(batch) if bytes < GATHER_BYTES_MAX => {
+                Some(batch) if bytes < GROUP_COMMIT_BYTES_MAX => {
                     batch.push(waiting);
                     bytes += length;
                 }
@@ -139,13 +139,13 @@ impl Proposals {
                 }
             }
         }
-        queue.is_closed = !batches.is_empty();
+        queue.is_busy = !batches.is_empty();
         batches
     }
 
     /// After so many were answered: resolves when as many wait as were answered together lately, or after this time.
-    async fn crowd(&self, turn: u64, answered: usize, time: Duration) {
-        let (told, hears) = oneshot::channel();
+    async fn await_target_batch(&self, turn: u64, answered: usize, time: Duration) {
+        let (batch_full, is_full) = oneshot::channel();
         {
             let mut queue = self.queue.lock();
             if queue.turn != turn {
@@ -154,23 +154,23 @@ impl Proposals {
             // Some of those who came too late for the last append wait as well, and soon all go together. Of a crowd that has gone nothing
             // is expected after a few appends.
             let count = answered + queue.waiting.len() / 2;
-            queue.crowd = count.max(queue.crowd / 2);
-            if queue.crowd < 2 || queue.waiting.len() >= queue.crowd {
+            queue.target_batch = count.max(queue.target_batch / 2);
+            if queue.target_batch < 2 || queue.waiting.len() >= queue.target_batch {
                 return;
             }
-            queue.told = Some(told);
+            queue.batch_full = Some(batch_full);
         }
-        let _ = timeout(time, hears).await;
+        let _ = timeout(time, is_full).await;
     }
 
     /// Has what waits appended, or lets the next proposal through if nothing does.
-    fn go_on(self: &Arc<Self>, raft: &Raft, after: u64) {
+    fn flush(self: &Arc<Self>, raft: &Raft, after: u64) {
         // Without a runtime the node has ended, and nobody waits.
         let Ok(runtime) = Handle::try_current() else {
             return;
         };
         for batch in self.take(after) {
-            let turn = Turn {
+            let turn = BatchGuard {
                 proposals: Arc::clone(self),
                 raft: raft.clone(),
                 number: after + 1,
@@ -181,7 +181,7 @@ impl Proposals {
 }
 
 /// Proposes several commands at once, and tells each proposer what came of its own.
-async fn append(turn: Turn, batch: Vec<Waiting>) {
+async fn append(turn: BatchGuard, batch: Vec<Pending>) {
     let (begun, count) = (Instant::now(), batch.len());
     let (commands, answers): (Vec<_>, Vec<_>) = batch
         .into_iter()
@@ -196,9 +196,9 @@ async fn append(turn: Turn, batch: Vec<Waiting>) {
             return;
         }
     };
-    answer_all(answers, written, || why_stopped(&turn.raft)).await;
+    answer_all(answers, written, || stop_reason(&turn.raft)).await;
     turn.proposals
-        .crowd(turn.number, count, begun.elapsed().min(GATHER_MAX))
+        .await_target_batch(turn.number, count, begun.elapsed().min(GROUP_COMMIT_DELAY_MAX))
         .await;
 }
 
@@ -206,7 +206,7 @@ async fn append(turn: Turn, batch: Vec<Waiting>) {
 async fn answer_all<S>(
     answers: Vec<oneshot::Sender<Outcome>>,
     written: S,
-    why_stopped: impl Fn() -> Fatal<TypeConfig>,
+    stop_reason: impl Fn() -> Fatal<TypeConfig>,
 ) where
     S: Stream<Item = Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>> + Unpin,
 {
@@ -215,7 +215,7 @@ async fn answer_all<S>(
         let outcome = match written.next().await {
             Some(Ok(Ok(written))) => Ok(written.response),
             Some(Ok(Err(error))) => Err(RaftError::APIError(error)),
-            Some(Err(_)) | None => Err(RaftError::Fatal(why_stopped())),
+            Some(Err(_)) | None => Err(RaftError::Fatal(stop_reason())),
         };
         // Who has given up does not listen.
         let _ = answer.send(outcome);
@@ -223,7 +223,7 @@ async fn answer_all<S>(
 }
 
 /// Why a group takes no proposals any more.
-fn why_stopped(raft: &Raft) -> Fatal<TypeConfig> {
+fn stop_reason(raft: &Raft) -> Fatal<TypeConfig> {
     let state = raft.metrics().borrow_watched().running_state.clone();
     state.err().unwrap_or(Fatal::Stopped)
 }
@@ -240,58 +240,63 @@ mod tests {
     }
 
     /// How long the commands of appends are.
-    fn lengths(batches: Vec<Vec<Waiting>>) -> Vec<Vec<usize>> {
-        let lengths = |batch: &Vec<Waiting>| batch.iter().map(|waiting| waiting.command.0.len()).collect();
+    fn lengths(batches: Vec<Vec<Pending>>) -> Vec<Vec<usize>> {
+        let lengths = |batch: &Vec<Pending>| batch.iter().map(|waiting| waiting.command.0.len()).collect();
         batches.iter().map(lengths).collect()
     }
 
     #[test]
     fn who_comes_alone_waits_for_nothing_and_others_share_an_append() {
-        let proposals = Proposals::default();
-        assert!(proposals.wait(command(1)).is_err(), "nothing is under way");
+        let proposals = GroupCommit::default();
+        assert!(proposals.enqueue(command(1)).is_err(), "nothing is under way");
         let waiting: Vec<_> = (2..6)
-            .map(|bytes| proposals.wait(command(bytes)).unwrap())
+            .map(|bytes| proposals.enqueue(command(bytes)).unwrap())
             .collect();
         let first: Vec<_> = waiting.iter().map(|(first_of, _)| *first_of).collect();
         assert_eq!(first, [Some(0), None, None, None]);
         assert_eq!(lengths(proposals.take(0)), [[2, 3, 4, 5]], "in their order");
-        let (first_of, answered) = proposals.wait(command(1)).unwrap();
+        let (first_of, answered) = proposals.enqueue(command(1)).unwrap();
         assert_eq!(first_of, Some(1), "that append is under way");
         assert_eq!(lengths(proposals.take(1)), [[1]]);
         drop(answered);
         assert!(proposals.take(2).is_empty());
-        assert!(proposals.wait(command(1)).is_err());
+        assert!(proposals.enqueue(command(1)).is_err());
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_end_of_an_append_that_was_overtaken_begins_no_other() {
-        let proposals = Proposals::default();
-        let (slow, _) = proposals.wait(command(1)).unwrap_err();
-        let _second = proposals.wait(command(2)).unwrap();
+        let proposals = GroupCommit::default();
+        let (slow, _) = proposals.enqueue(command(1)).unwrap_err();
+        let _second = proposals.enqueue(command(2)).unwrap();
         assert_eq!(lengths(proposals.take(slow)), [[2]], "it has waited long enough");
-        let _third = proposals.wait(command(3)).unwrap();
-        assert!(proposals.crowd(slow, 8, GATHER_MAX).now_or_never().is_some());
+        let _third = proposals.enqueue(command(3)).unwrap();
+        assert!(
+            proposals
+                .await_target_batch(slow, 8, GROUP_COMMIT_DELAY_MAX)
+                .now_or_never()
+                .is_some()
+        );
         assert!(proposals.take(slow).is_empty(), "the slow append ends");
-        let _fourth = proposals.wait(command(4)).unwrap();
+        let _fourth = proposals.enqueue(command(4)).unwrap();
         assert_eq!(lengths(proposals.take(slow + 1)), [[3, 4]]);
     }
 
     #[test]
     fn who_has_given_up_is_left_out() {
-        let proposals = Proposals::default();
-        assert!(proposals.wait(command(1)).is_err());
-        drop(proposals.wait(command(2)).unwrap());
-        let waiting = proposals.wait(command(3)).unwrap();
+        let proposals = GroupCommit::default();
+        assert!(proposals.enqueue(command(1)).is_err());
+        drop(proposals.enqueue(command(2)).unwrap());
+        let waiting = proposals.enqueue(command(3)).unwrap();
         assert_eq!(lengths(proposals.take(0)), [[3]]);
         drop(waiting);
     }
 
     #[test]
     fn an_append_ends_with_the_command_that_fills_it() {
-        let proposals = Proposals::default();
-        assert!(proposals.wait(command(1)).is_err());
-        let half = GATHER_BYTES_MAX / 2 + 1;
-        let waiting = [(); 3].map(|()| proposals.wait(command(half)).unwrap());
+        let proposals = GroupCommit::default();
+        assert!(proposals.enqueue(command(1)).is_err());
+        let half = GROUP_COMMIT_BYTES_MAX / 2 + 1;
+        let waiting = [(); 3].map(|()| proposals.enqueue(command(half)).unwrap());
         assert_eq!(lengths(proposals.take(0)), [vec![half, half], vec![half]]);
         drop(waiting);
     }
@@ -316,18 +321,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_crowd_is_waited_for_until_it_is_there_or_its_time_is_over() {
-        let (proposals, time) = (Proposals::default(), Duration::from_millis(4));
-        assert!(proposals.wait(command(1)).is_err());
+        let (proposals, time) = (GroupCommit::default(), Duration::from_millis(4));
+        assert!(proposals.enqueue(command(1)).is_err());
         let begun = Instant::now();
         let others = async {
             sleep(time / 4).await;
-            [(); 3].map(|()| proposals.wait(command(1)).unwrap())
+            [(); 3].map(|()| proposals.enqueue(command(1)).unwrap())
         };
-        let (_, answers) = tokio::join!(proposals.crowd(0, 3, time), others);
+        let (_, answers) = tokio::join!(proposals.await_target_batch(0, 3, time), others);
         assert!(begun.elapsed() < time / 2, "all three are there");
-        proposals.crowd(0, 1, time).await;
+        proposals.await_target_batch(0, 1, time).await;
         assert!(begun.elapsed() < time / 2, "they are there still");
-        proposals.crowd(0, 8, time).await;
+        proposals.await_target_batch(0, 8, time).await;
         assert!(begun.elapsed() >= time, "eight are not");
         assert_eq!(lengths(proposals.take(0)), [[1, 1, 1]]);
         drop(answers);
@@ -335,7 +340,7 @@ mod tests {
         let begun = Instant::now();
         for waits in [true, true, false] {
             let before = begun.elapsed();
-            proposals.crowd(1, 1, time).await;
+            proposals.await_target_batch(1, 1, time).await;
             assert_eq!(begun.elapsed() > before, waits);
         }
     }

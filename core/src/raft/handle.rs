@@ -21,15 +21,15 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::group_commit::Proposals;
-use super::liveness::Service;
+use super::group_commit::GroupCommit;
+use super::liveness::Liveness;
 use super::network::NetworkFactory;
-use super::pre_vote::Rivals;
+use super::pre_vote::TieBreaker;
 use super::ticks::Ticks;
 use super::{Raft, Transport};
 use crate::limits::{
     LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, LOW_PROPOSALS_IN_FLIGHT_MAX,
-    PROPOSAL_KIB_IN_FLIGHT_MAX, PROPOSAL_KIB_KEPT_FROM_LOW, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
+    PROPOSAL_KIB_IN_FLIGHT_MAX, PROPOSAL_KIB_RESERVED, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
 };
 
 /// Why a command was not carried out, or not known to be.
@@ -87,7 +87,7 @@ pub(crate) struct ShardHandle {
     /// The group, once this replica knows which member of it it is.
     group: Arc<OnceLock<Group>>,
     /// What it waits for until then, and until it votes.
-    waits: Arc<Mutex<Option<String>>>,
+    wait_reason: Arc<Mutex<Option<String>>>,
     /// Whether it may stand for election.
     may_stand: Arc<AtomicBool>,
     /// When something was accepted from a leader last, or the node was started.
@@ -97,14 +97,14 @@ pub(crate) struct ShardHandle {
     /// The last entry that a leader has said to be committed.
     committed: Arc<AtomicU64>,
     leadership: watch::Receiver<Leadership>,
-    proposals: Arc<Proposals>,
+    proposals: Arc<GroupCommit>,
     in_flight: Arc<Semaphore>,
     /// The same by number, for those of low priority.
     low_in_flight: Arc<Semaphore>,
     ticks: Arc<Ticks>,
-    service: Arc<Service>,
+    liveness: Arc<Liveness>,
     /// When a proposal without a lease asked for a heartbeat last.
-    hastened: Arc<Mutex<Option<Instant>>>,
+    expedited: Arc<Mutex<Option<Instant>>>,
 }
 
 /// A replica's part in its group.
@@ -112,14 +112,14 @@ pub(crate) struct ShardHandle {
 pub(super) struct Group {
     pub raft: Raft,
     pub member: Member,
-    pub rivals: Arc<Rivals>,
+    pub tie_breaker: Arc<TieBreaker>,
     /// Whether its store held anything when it began.
     began_with_entries: bool,
-    _follows: Arc<AbortOnDropHandle<()>>,
+    _leadership_task: Arc<AbortOnDropHandle<()>>,
 }
 
 /// What a Raft group is started with.
-pub(crate) struct Parts {
+pub(crate) struct GroupParts {
     pub timing: ShardTiming,
 
     pub log: LogStore,
@@ -138,7 +138,7 @@ impl std::fmt::Debug for ShardHandle {
 }
 
 impl ShardHandle {
-    /// A replica whose group is still to be started, see [`Self::begin`].
+    /// A replica whose group is still to be started, see [`Self::start`].
     pub fn new(
         shard: ShardId,
         me: NodeId,
@@ -146,13 +146,13 @@ impl ShardHandle {
 
         log: LogStore,
         state: StateMachine,
-    ) -> (Self, Parts) {
+    ) -> (Self, GroupParts) {
         let (sender, leadership) = watch::channel(Leadership::default());
         let handle = Self {
             shard,
             me,
             group: Arc::default(),
-            waits: Arc::default(),
+            wait_reason: Arc::default(),
             may_stand: Arc::new(AtomicBool::new(true)),
             accepted: Arc::new(Mutex::new(Instant::now())),
             is_replaced: Arc::default(),
@@ -162,10 +162,10 @@ impl ShardHandle {
             in_flight: Arc::new(Semaphore::new(PROPOSAL_KIB_IN_FLIGHT_MAX as usize)),
             low_in_flight: Arc::new(Semaphore::new(LOW_PROPOSALS_IN_FLIGHT_MAX)),
             ticks: Arc::new(Ticks::new()),
-            service: Arc::new(Service::new(timing)),
-            hastened: Arc::default(),
+            liveness: Arc::new(Liveness::new(timing)),
+            expedited: Arc::default(),
         };
-        let parts = Parts {
+        let parts = GroupParts {
             timing,
             log,
             state,
@@ -175,8 +175,13 @@ impl ShardHandle {
     }
 
     /// Starts the Raft group, as this member of it.
-    pub async fn begin(&self, member: Member, parts: Parts, transport: impl Transport) -> Result<(), String> {
-        let Parts {
+    pub async fn start(
+        &self,
+        member: Member,
+        parts: GroupParts,
+        transport: impl Transport,
+    ) -> Result<(), String> {
+        let GroupParts {
             timing,
             log,
             state,
@@ -184,7 +189,7 @@ impl ShardHandle {
         } = parts;
         let network = NetworkFactory::new(self.shard, self.me, timing, transport);
         let began_with_entries = log.holds_entries();
-        let rivals = Arc::clone(&network.rivals);
+        let tie_breaker = Arc::clone(&network.tie_breaker);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
         let raft = Raft::new(member.id(), config, network, log, state)
             .await
@@ -193,13 +198,14 @@ impl ShardHandle {
         raft.runtime_config().heartbeat(false);
         raft.runtime_config()
             .elect(self.may_stand.load(Ordering::Relaxed));
-        let follows = AbortOnDropHandle::new(tokio::spawn(follow(raft.clone(), member, leadership)));
+        let follows =
+            AbortOnDropHandle::new(tokio::spawn(track_leadership(raft.clone(), member, leadership)));
         let group = Group {
             raft,
             member,
-            rivals,
+            tie_breaker,
             began_with_entries,
-            _follows: Arc::new(follows),
+            _leadership_task: Arc::new(follows),
         };
         self.group
             .set(group)
@@ -214,9 +220,9 @@ impl ShardHandle {
     }
 
     /// Sends a heartbeat unless that was done a moment ago: thousands may wait for one lease.
-    async fn hasten_heartbeat(&self) {
+    async fn expedite_heartbeat(&self) {
         let due = {
-            let (now, mut last) = (Instant::now(), self.hastened.lock());
+            let (now, mut last) = (Instant::now(), self.expedited.lock());
             let due = last.is_none_or(|last| now - last >= LEASE_RETRY_PAUSE);
             if due {
                 *last = Some(now);
@@ -235,56 +241,56 @@ impl ShardHandle {
     }
 
     /// Lets the group tick if its leader is silent, and not otherwise.
-    pub fn listen_for_leader(&self) {
+    pub fn update_ticking(&self) {
         if let Some(group) = self.group.get()
-            && let Some(on) = self.ticks.change(self.leadership().leads, &self.service)
+            && let Some(on) = self.ticks.change(self.leadership().leads, &self.liveness)
         {
             group.raft.runtime_config().tick(on);
         }
     }
 
     /// A node says that it leads this shard in a term, which counts if this replica follows it there.
-    pub fn heard_node(&self, node: NodeId, term: u64) {
+    pub fn on_node_heartbeat(&self, node: NodeId, term: u64) {
         let known = self.leadership();
         if known.leader == Some(node) && known.term == term {
-            self.service.heard_node();
+            self.liveness.on_node_heartbeat();
         }
     }
 
     /// A node does not say that it leads this shard, which counts if this replica follows it.
-    pub fn missed_node(&self, node: NodeId) {
+    pub fn on_leadership_unclaimed(&self, node: NodeId) {
         let known = self.leadership();
         if known.leader == Some(node) {
-            self.service.given_up(known.term);
+            self.liveness.given_up(known.term);
         }
     }
 
     /// How many entries are committed that this replica does not have.
-    pub fn lacks(&self) -> u64 {
+    pub fn lag(&self) -> u64 {
         let committed = self.committed.load(Ordering::Relaxed);
         committed.saturating_sub(self.status().last_log)
     }
 
     /// A leader has said up to where the log is committed.
-    pub(super) fn heard_committed(&self, index: u64) {
+    pub(super) fn on_leader_commit(&self, index: u64) {
         self.committed.fetch_max(index, Ordering::Relaxed);
     }
 
     /// A leader has a message for a later life of this node's disk. If it has none for this one for a while, this one has lost its place.
-    pub(super) fn heard_successor(&self) {
+    pub(super) fn on_successor_message(&self) {
         let is_replaced = self.accepted.lock().elapsed() > SUPERSEDED_AFTER;
         self.is_replaced.fetch_or(is_replaced, Ordering::Relaxed);
     }
 
     /// The group has accepted something its leader said.
-    pub(super) fn heard_leader(&self) {
+    pub(super) fn on_leader_message(&self) {
         *self.accepted.lock() = Instant::now();
         self.is_replaced.store(false, Ordering::Relaxed);
-        self.service.heard_group(self.leadership().term);
+        self.liveness.on_group_message(self.leadership().term);
     }
 
     /// Whether a leader that a quorum follows is known, or was a moment ago.
-    pub fn is_led(&self) -> bool {
+    pub fn has_leader(&self) -> bool {
         if self.leadership().leads
             && let Some(group) = self.group.get()
         {
@@ -297,9 +303,9 @@ impl ShardHandle {
                 if alone { Some(Duration::ZERO) } else { acked }
             };
             let at = ago.and_then(|ago| Instant::now().checked_sub(ago));
-            at.into_iter().for_each(|at| self.service.confirmed(at));
+            at.into_iter().for_each(|at| self.liveness.confirmed(at));
         }
-        self.service.is_led()
+        self.liveness.has_leader()
     }
 
     /// Forms the group of `voters` unless it has been formed before.
@@ -358,8 +364,8 @@ impl ShardHandle {
     }
 
     /// Takes the next step to take nodes out of the group that the map has no more, if this replica leads. Tells whether none is left.
-    pub async fn release(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
-        self.group()?.release(cluster).await
+    pub async fn remove_departed(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
+        self.group()?.remove_departed(cluster).await
     }
 
     /// Who has a vote in the group, as this replica knows it; `None` while it is in none.
@@ -380,17 +386,17 @@ impl ShardHandle {
     }
 
     /// What this replica waits for before it takes part, for operators.
-    pub fn waits(&self) -> Option<String> {
+    pub fn wait_reason(&self) -> Option<String> {
         if self.is_replaced.load(Ordering::Relaxed) {
             let text = "this data folder is older than the one that has taken its place: start this node on an empty folder";
             return Some(text.to_owned());
         }
-        self.waits.lock().clone()
+        self.wait_reason.lock().clone()
     }
 
     /// Says what it waits for from now on.
-    pub fn wait_for(&self, what: Option<String>) {
-        *self.waits.lock() = what;
+    pub fn set_wait_reason(&self, what: Option<String>) {
+        *self.wait_reason.lock() = what;
     }
 
     /// The group itself, for this module.
@@ -422,8 +428,8 @@ impl ShardHandle {
     pub async fn propose(&self, command: Bytes, low: bool) -> Result<Bytes, ProposeError> {
         self.must_lead()?;
         let kib = u32::try_from(command.len() / 1024 + 1).unwrap_or(u32::MAX);
-        let kept = if low { PROPOSAL_KIB_KEPT_FROM_LOW } else { 0 };
-        if self.in_flight.available_permits() < kib.saturating_add(kept) as usize {
+        let reserved = if low { PROPOSAL_KIB_RESERVED } else { 0 };
+        if self.in_flight.available_permits() < kib.saturating_add(reserved) as usize {
             return Err(ProposeError::Overloaded);
         }
         let _place = match low {
@@ -441,18 +447,18 @@ impl ShardHandle {
         let proposed = timeout(PROPOSE_TIMEOUT, async {
             let mut pause = LEASE_RETRY_PAUSE;
             loop {
-                match self.proposals.put(raft, CommandBytes(command.clone())).await {
+                match self.proposals.propose(raft, CommandBytes(command.clone())).await {
                     Ok(reply) => return Ok(reply.0),
                     Err(RaftError::Fatal(fatal)) => return Err(stopped(&fatal)),
                     Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))
-                        if self.leaseless(&to) =>
+                        if self.awaits_lease(&to) =>
                     {
                         // The next one may be a good part of a lease away.
-                        self.hasten_heartbeat().await;
+                        self.expedite_heartbeat().await;
                         wait(&mut pause).await;
                     }
                     Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-                        return Err(self.elsewhere(&to));
+                        return Err(self.redirect(&to));
                     }
                     Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
                         return Err(ProposeError::Discarded);
@@ -473,7 +479,7 @@ impl ShardHandle {
     /// Makes sure that this replica leads by its lease, without a message to anybody: no other leader has committed
     /// anything yet, as far as clocks run alike and all nodes have the same timings. They have not while an operator changes
     /// them, so nothing that lasts may depend on this.
-    pub async fn leased(&self) -> Result<(), ProposeError> {
+    pub async fn check_lease(&self) -> Result<(), ProposeError> {
         self.confirm(ReadPolicy::LeaseRead).await
     }
 
@@ -487,8 +493,8 @@ impl ShardHandle {
                     Ok(_) => return Ok(()),
                     Err(RaftError::Fatal(fatal)) => return Err(stopped(&fatal)),
                     Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
-                        if !self.leaseless(&to) {
-                            return Err(self.elsewhere(&to));
+                        if !self.awaits_lease(&to) {
+                            return Err(self.redirect(&to));
                         }
                         wait(&mut pause).await;
                     }
@@ -502,11 +508,11 @@ impl ShardHandle {
     }
 
     /// A fresh leader has no lease until a quorum has answered it, moments later: not an error.
-    fn leaseless(&self, to: &ForwardToLeader<TypeConfig>) -> bool {
+    fn awaits_lease(&self, to: &ForwardToLeader<TypeConfig>) -> bool {
         to.reason == ForwardReason::LeaseExpired && self.leadership.borrow().leads
     }
 
-    fn elsewhere(&self, to: &ForwardToLeader<TypeConfig>) -> ProposeError {
+    fn redirect(&self, to: &ForwardToLeader<TypeConfig>) -> ProposeError {
         let leader = to
             .leader_id
             .map(|id| Member::of(id).node)
@@ -622,7 +628,7 @@ async fn within<T>(
 }
 
 /// Copies who leads from openraft's metrics until the group or all handles are gone.
-async fn follow(raft: Raft, me: Member, sender: watch::Sender<Leadership>) {
+async fn track_leadership(raft: Raft, me: Member, sender: watch::Sender<Leadership>) {
     let mut metrics = raft.server_metrics();
     loop {
         let now = {

@@ -20,7 +20,7 @@ use throng_transport::RpcError;
 
 use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, SNAPSHOT_LANE, VOTE_LANE};
 use super::pacing::{self, Committed};
-use super::pre_vote::Rivals;
+use super::pre_vote::TieBreaker;
 use super::transport::{SendError, Transport};
 use crate::limits::{APPEND_TIMEOUT, SNAPSHOT_CHUNK_TIMEOUT, SNAPSHOT_INSTALL_TIMEOUT};
 
@@ -35,7 +35,7 @@ pub(super) struct NetworkFactory<T> {
     me: NodeId,
     transport: T,
     committed: Committed,
-    pub(super) rivals: Arc<Rivals>,
+    pub(super) tie_breaker: Arc<TieBreaker>,
 }
 
 impl<T: Transport> NetworkFactory<T> {
@@ -45,7 +45,7 @@ impl<T: Transport> NetworkFactory<T> {
             me,
             transport,
             committed: Committed::default(),
-            rivals: Arc::new(Rivals::new(timing.tick())),
+            tie_breaker: Arc::new(TieBreaker::new(timing.tick())),
         }
     }
 
@@ -185,7 +185,7 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let requests = pacing::riding(input, self.from.committed.clone());
+        let requests = pacing::paced(input, self.from.committed.clone());
         stream_append_sequential(self, requests, option)
     }
 
@@ -209,7 +209,7 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if !self.from.rivals.asks(&rpc) {
+        if !self.from.tie_breaker.may_request(&rpc) {
             return Err(Unreachable::from_string("another replica has just asked for the same term").into());
         }
         let body = RaftBody::PreVote(rpc);

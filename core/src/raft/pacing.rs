@@ -16,7 +16,7 @@ use throng_raft_store::TypeConfig;
 use throng_raft_store::types::Entry;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::limits::{COMMIT_WAITS_MAX, PACED_BYTES_MAX, QUORUM_STALLS_AFTER, SPARE_FOLLOWER_PACE};
+use crate::limits::{COMMIT_NOTICE_DELAY_MAX, PACED_BYTES_MAX, QUORUM_STALLS_AFTER, SPARE_FOLLOWER_PACE};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
@@ -55,10 +55,7 @@ struct Requests<S> {
 
 /// The same requests without those that only tell of a commit which the next one tells of as well. The caller asks for the next
 /// request when the follower has answered the one before.
-pub(super) fn riding<S>(
-    input: S,
-    committed: Committed,
-) -> impl Stream<Item = Request> + Send + Unpin + 'static
+pub(super) fn paced<S>(input: S, committed: Committed) -> impl Stream<Item = Request> + Send + Unpin + 'static
 where
     S: Stream<Item = Request> + Send + Unpin + 'static,
 {
@@ -83,7 +80,7 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
         }
         self.pace().await;
         let mut request = self.take().await?;
-        let deadline = Instant::now() + COMMIT_WAITS_MAX;
+        let deadline = Instant::now() + COMMIT_NOTICE_DELAY_MAX;
         while self.is_busy && request.entries.is_empty() {
             match timeout_at(deadline, self.take()).await {
                 Ok(Some(newer)) => request = newer,
@@ -100,7 +97,7 @@ impl<S: Stream<Item = Request> + Unpin> Requests<S> {
         if let Some(last) = request.entries.last() {
             let now = Instant::now();
             let before = self.sent.replace(now);
-            self.is_busy = before.is_some_and(|before| now - before < COMMIT_WAITS_MAX);
+            self.is_busy = before.is_some_and(|before| now - before < COMMIT_NOTICE_DELAY_MAX);
             self.paced_after =
                 (self.is_busy && bytes(&request) <= PACED_BYTES_MAX).then_some(last.log_id.index);
         }
@@ -177,13 +174,13 @@ mod tests {
         let begun = Instant::now();
         tokio::spawn(async move {
             for (after, request) in requests {
-                sleep_until(begun + COMMIT_WAITS_MAX * after / 4).await;
+                sleep_until(begun + COMMIT_NOTICE_DELAY_MAX * after / 4).await;
                 sender.send(request).await.unwrap();
             }
-            sleep(2 * COMMIT_WAITS_MAX).await;
+            sleep(2 * COMMIT_NOTICE_DELAY_MAX).await;
         });
-        let out = riding(from(receiver), Committed::default()).map(|request| {
-            let quarters = 4 * begun.elapsed().as_millis() / COMMIT_WAITS_MAX.as_millis();
+        let out = paced(from(receiver), Committed::default()).map(|request| {
+            let quarters = 4 * begun.elapsed().as_millis() / COMMIT_NOTICE_DELAY_MAX.as_millis();
             let committed = request.leader_commit.map_or(0, |id| id.index);
             (quarters as u32, request.entries.len(), committed)
         });
@@ -222,13 +219,13 @@ mod tests {
             sender.send(request).await.unwrap();
         }
         drop(sender);
-        let told = riding(from(receiver), Committed::default()).map(|request| request.entries.len());
+        let told = paced(from(receiver), Committed::default()).map(|request| request.entries.len());
         assert_eq!(told.collect::<Vec<_>>().await, [1, 1, 0]);
     }
 
     /// How long a follower waits for its next request after each answer. Each request has a command of so many bytes, which the others
     /// commit before the answer or not.
-    async fn waits<const N: usize>(bytes: usize, committed_by_others: [bool; N]) -> Vec<Duration> {
+    async fn delays<const N: usize>(bytes: usize, committed_by_others: [bool; N]) -> Vec<Duration> {
         let committed = Committed::default();
         let requests = (1..).map(move |index| Request {
             entries: vec![Entry {
@@ -237,32 +234,32 @@ mod tests {
             }],
             ..request(0, index - 1)
         });
-        let mut follower = riding(iter(requests), committed.clone());
+        let mut follower = paced(iter(requests), committed.clone());
         follower.next().await.unwrap();
-        let mut waits = Vec::new();
+        let mut delays_seen = Vec::new();
         for (index, is_committed) in (1..).zip(committed_by_others) {
             if is_committed {
-                let mut other = riding(iter([request(0, index)]), committed.clone());
+                let mut other = paced(iter([request(0, index)]), committed.clone());
                 other.next().await.unwrap();
             }
             let answered = Instant::now();
             follower.next().await.unwrap();
-            waits.push(answered.elapsed());
+            delays_seen.push(answered.elapsed());
         }
-        waits
+        delays_seen
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_follower_waits_only_if_it_was_spare_and_until_commits_stop() {
         let (none, stall) = (Duration::ZERO, QUORUM_STALLS_AFTER);
-        let waits = waits(300, [false, false, true, true, false]).await;
-        assert_eq!(waits, [none, none, stall, stall, none]);
+        let delays_seen = delays(300, [false, false, true, true, false]).await;
+        assert_eq!(delays_seen, [none, none, stall, stall, none]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_spare_follower_gets_requests_at_its_pace_while_commits_go_on() {
         let committed = Committed::default();
-        let follower = riding(iter(vec![request(1, 1); 5]), committed.clone());
+        let follower = paced(iter(vec![request(1, 1); 5]), committed.clone());
         tokio::spawn(async move {
             for index in 2..100 {
                 sleep(QUORUM_STALLS_AFTER / 2).await;
@@ -276,11 +273,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn no_follower_is_paced_after_a_message_that_came_alone() {
-        assert_eq!(waits(300, [true]).await, [Duration::ZERO]);
+        assert_eq!(delays(300, [true]).await, [Duration::ZERO]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_follower_with_much_to_catch_up_on_is_not_paced() {
-        assert_eq!(waits(PACED_BYTES_MAX + 1, [true; 3]).await, [Duration::ZERO; 3]);
+        assert_eq!(delays(PACED_BYTES_MAX + 1, [true; 3]).await, [Duration::ZERO; 3]);
     }
 }

@@ -15,9 +15,9 @@ type Request = VoteRequest<TypeConfig>;
 
 /// The last pre-vote that a replica has asked for or granted.
 #[derive(Debug)]
-pub(super) struct Rivals {
+pub(super) struct TieBreaker {
     /// For how long that counts.
-    moment: Duration,
+    window: Duration,
     last: Mutex<Option<PreVote>>,
 }
 
@@ -28,21 +28,21 @@ struct PreVote {
     at: Instant,
 }
 
-impl Rivals {
-    pub fn new(moment: Duration) -> Self {
+impl TieBreaker {
+    pub fn new(window: Duration) -> Self {
         Self {
-            moment,
+            window,
             last: Mutex::default(),
         }
     }
 
     /// Whether this replica asks for a pre-vote: not if it has just granted one for the same term.
-    pub fn asks(&self, own: &Request) -> bool {
+    pub fn may_request(&self, own: &Request) -> bool {
         self.admit(own, true, |last| !last.is_own)
     }
 
     /// Whether this replica grants a pre-vote that Raft would grant: not if it has just asked itself, with the same log and a lower id.
-    pub fn grants(&self, rival: &Request) -> bool {
+    pub fn may_grant(&self, rival: &Request) -> bool {
         let id = |request: &Request| request.vote.leader_id.voted_for;
         self.admit(rival, false, |last| {
             last.is_own && last.request.last_log_id == rival.last_log_id && id(&last.request) < id(rival)
@@ -52,7 +52,7 @@ impl Rivals {
     fn admit(&self, request: &Request, is_own: bool, precedes: impl FnOnce(&PreVote) -> bool) -> bool {
         let (at, mut last) = (Instant::now(), self.last.lock());
         let term = request.vote.leader_id.term;
-        let counts = |last: &&PreVote| at - last.at < self.moment && last.request.vote.leader_id.term == term;
+        let counts = |last: &&PreVote| at - last.at < self.window && last.request.vote.leader_id.term == term;
         if last.as_ref().filter(counts).is_some_and(precedes) {
             return false;
         }
@@ -76,31 +76,31 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn of_two_requests_that_cross_one_is_granted() {
-        let (low, high) = (Rivals::new(MOMENT), Rivals::new(MOMENT));
+        let (low, high) = (TieBreaker::new(MOMENT), TieBreaker::new(MOMENT));
         for _each_voter in 0..2 {
-            assert!(low.asks(&request(2, 1, 9)) && high.asks(&request(2, 2, 9)));
+            assert!(low.may_request(&request(2, 1, 9)) && high.may_request(&request(2, 2, 9)));
         }
-        assert!(high.grants(&request(2, 1, 9)));
-        assert!(!low.grants(&request(2, 2, 9)));
+        assert!(high.may_grant(&request(2, 1, 9)));
+        assert!(!low.may_grant(&request(2, 2, 9)));
         tokio::time::advance(MOMENT).await;
-        assert!(low.grants(&request(2, 2, 9)), "its own has come to nothing");
+        assert!(low.may_grant(&request(2, 2, 9)), "its own has come to nothing");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_has_just_granted_does_not_ask() {
-        let rivals = Rivals::new(MOMENT);
-        assert!(rivals.grants(&request(2, 2, 9)));
-        assert!(!rivals.asks(&request(2, 1, 9)));
+        let tie_breaker = TieBreaker::new(MOMENT);
+        assert!(tie_breaker.may_grant(&request(2, 2, 9)));
+        assert!(!tie_breaker.may_request(&request(2, 1, 9)));
         tokio::time::advance(MOMENT).await;
-        assert!(rivals.asks(&request(2, 1, 9)));
+        assert!(tie_breaker.may_request(&request(2, 1, 9)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_longer_log_or_a_later_term_is_granted_whatever_its_id() {
         for rival in [request(2, 2, 10), request(3, 2, 9)] {
-            let rivals = Rivals::new(MOMENT);
-            assert!(rivals.asks(&request(2, 1, 9)));
-            assert!(rivals.grants(&rival), "{rival}");
+            let tie_breaker = TieBreaker::new(MOMENT);
+            assert!(tie_breaker.may_request(&request(2, 1, 9)));
+            assert!(tie_breaker.may_grant(&rival), "{rival}");
         }
     }
 }

@@ -19,7 +19,7 @@ use throng_raft_store::Member;
 use tokio::time::timeout;
 
 use super::handle::Group;
-use crate::limits::{LEVEL_WITHIN, PROPOSE_TIMEOUT};
+use crate::limits::{PROMOTION_LAG_MAX, PROPOSE_TIMEOUT};
 
 /// How far a newcomer is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ struct Members {
     /// Whether a majority has stored who the members are.
     is_committed: bool,
     /// Whether the newcomer has nearly all of the log.
-    is_level: bool,
+    is_caught_up: bool,
 }
 
 impl Group {
@@ -94,7 +94,7 @@ impl Group {
             self.within(self.raft.add_learner(id, EmptyNode {}, false))
                 .await?;
         } else if !members.voters.contains(&id) {
-            if members.is_level {
+            if members.is_caught_up {
                 // A map that has the new node has all that came before it, and one from before it may not.
                 let is_new = !members.voters.iter().any(of_node);
                 let stays = |id: &u64| !is_new || cluster.contains(&Member::of(*id).node);
@@ -117,7 +117,7 @@ impl Group {
     }
 
     /// Takes the next step to take nodes out of the group that the map has no more. Tells whether none is left.
-    pub(super) async fn release(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
+    pub(super) async fn remove_departed(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
         self.must_lead()?;
         let members = self.members(None);
         let is_gone = |id: &u64| !cluster.contains(&Member::of(*id).node);
@@ -152,12 +152,12 @@ impl Group {
         }
     }
 
-    fn members(&self, newcomer: Option<Member>) -> Members {
+    fn members(&self, learner: Option<Member>) -> Members {
         let metrics = self.raft.metrics();
         // The guard blocks the group while it lives.
         let metrics = metrics.borrow_watched();
         let last = metrics.last_log_index.unwrap_or_default();
-        let stored = newcomer.and_then(|member| {
+        let stored = learner.and_then(|member| {
             let nodes = metrics.replication.as_ref()?;
             nodes.get(&member.id())?.as_ref().map(|log| log.index)
         });
@@ -169,7 +169,7 @@ impl Group {
             is_committed: known
                 .log_id()
                 .is_some_and(|set| Some(set) <= metrics.last_applied),
-            is_level: stored.is_some_and(|stored| stored + LEVEL_WITHIN >= last),
+            is_caught_up: stored.is_some_and(|stored| stored + PROMOTION_LAG_MAX >= last),
         }
     }
 

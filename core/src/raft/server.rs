@@ -97,7 +97,7 @@ impl RaftServer {
                         RaftBody::Join { life } => {
                             Box::pin(group.admit(from, life, &transport.cluster_nodes())).await
                         }
-                        body => Box::pin(group.take(from, request.life, body)).await,
+                        body => Box::pin(group.handle_other(from, request.life, body)).await,
                     };
                     answer.unwrap_or_else(RaftAnswer::Failed)
                 }
@@ -133,22 +133,24 @@ impl Group {
         let answer = answer.map_err(|_| "the disk did not sync in time".to_owned())?;
         let answer = answer.map_err(text)?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-            self.handle.heard_leader();
-            self.handle.heard_committed(committed);
+            self.handle.on_leader_message();
+            self.handle.on_leader_commit(committed);
         }
         Ok(RaftAnswer::Append(answer))
     }
 
-    async fn take(&self, from: NodeId, life: u16, body: RaftBody) -> Result<RaftAnswer, String> {
+    async fn handle_other(&self, from: NodeId, life: u16, body: RaftBody) -> Result<RaftAnswer, String> {
         if let RaftBody::Look = body {
             return Ok(RaftAnswer::Stands(self.handle.stand()));
         }
-        let MemberGroup { raft, rivals, .. } = self.member(life)?;
+        let MemberGroup {
+            raft, tie_breaker, ..
+        } = self.member(life)?;
         match body {
             RaftBody::Vote(request) => raft.vote(request).await.map(RaftAnswer::Vote).map_err(text),
             RaftBody::PreVote(request) => {
                 let mut answer = raft.pre_vote(request.clone()).await.map_err(text)?;
-                answer.vote_granted = answer.vote_granted && rivals.grants(&request);
+                answer.vote_granted = answer.vote_granted && tie_breaker.may_grant(&request);
                 Ok(RaftAnswer::Vote(answer))
             }
             RaftBody::Transfer(request) => {
@@ -197,7 +199,7 @@ impl Group {
         match group.member.life.cmp(&life) {
             Ordering::Equal => Ok(group),
             Ordering::Less => {
-                self.handle.heard_successor();
+                self.handle.on_successor_message();
                 Err("this is the replica of an older disk".to_owned())
             }
             Ordering::Greater => {

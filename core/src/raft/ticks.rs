@@ -8,7 +8,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use super::liveness::Service;
+use super::liveness::Liveness;
 
 /// Whether a group ticks.
 #[derive(Debug)]
@@ -27,8 +27,8 @@ impl Ticks {
     }
 
     /// Whether the group is to tick from now on, if that has changed.
-    pub fn change(&self, leads: bool, service: &Service) -> Option<bool> {
-        let on = !leads && service.is_silent();
+    pub fn change(&self, leads: bool, liveness: &Liveness) -> Option<bool> {
+        let on = !leads && liveness.is_silent();
         let changed = self.on.swap(on, Ordering::Relaxed) != on;
         if changed && on {
             self.silences.fetch_add(1, Ordering::Relaxed);
@@ -51,55 +51,55 @@ mod tests {
 
     use super::*;
 
-    fn ticks() -> (Ticks, Service, Duration) {
+    fn ticks() -> (Ticks, Liveness, Duration) {
         let timing = ShardTiming::default();
-        (Ticks::new(), Service::new(timing), timing.patience())
+        (Ticks::new(), Liveness::new(timing), timing.patience())
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_group_ticks_until_it_hears_its_leader_and_again_when_that_is_silent() {
-        let (ticks, service, patience) = ticks();
-        assert_eq!(ticks.change(false, &service), None, "it ticks from the start");
-        service.heard_group(1);
-        assert_eq!(ticks.change(false, &service), Some(false));
-        tokio::time::advance(patience).await;
-        assert_eq!(ticks.change(false, &service), None);
+        let (ticks, liveness, time_limit) = ticks();
+        assert_eq!(ticks.change(false, &liveness), None, "it ticks from the start");
+        liveness.on_group_message(1);
+        assert_eq!(ticks.change(false, &liveness), Some(false));
+        tokio::time::advance(time_limit).await;
+        assert_eq!(ticks.change(false, &liveness), None);
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert_eq!(ticks.change(false, &service), Some(true));
-        service.heard_group(1);
-        assert_eq!(ticks.change(false, &service), Some(false));
+        assert_eq!(ticks.change(false, &liveness), Some(true));
+        liveness.on_group_message(1);
+        assert_eq!(ticks.change(false, &liveness), Some(false));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_leader_does_not_tick_and_one_that_has_lost_its_place_does() {
-        let (ticks, service, patience) = ticks();
-        assert_eq!(ticks.change(true, &service), Some(false));
-        tokio::time::advance(10 * patience).await;
-        assert_eq!(ticks.change(true, &service), None);
-        assert_eq!(ticks.change(false, &service), Some(true));
+        let (ticks, liveness, time_limit) = ticks();
+        assert_eq!(ticks.change(true, &liveness), Some(false));
+        tokio::time::advance(10 * time_limit).await;
+        assert_eq!(ticks.change(true, &liveness), None);
+        assert_eq!(ticks.change(false, &liveness), Some(true));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_heard_speaks_for_its_group_as_long_as_a_lease() {
-        let (ticks, service, patience) = ticks();
-        service.heard_node();
+        let (ticks, liveness, time_limit) = ticks();
+        liveness.on_node_heartbeat();
         assert_eq!(
-            ticks.change(false, &service),
+            ticks.change(false, &liveness),
             None,
             "its group has said nothing yet"
         );
-        service.heard_group(1);
-        assert_eq!(ticks.change(false, &service), Some(false));
+        liveness.on_group_message(1);
+        assert_eq!(ticks.change(false, &liveness), Some(false));
         let end = Instant::now() + ShardTiming::default().election_max;
-        while Instant::now() + patience <= end {
-            tokio::time::advance(patience).await;
-            service.heard_node();
-            assert_eq!(ticks.change(false, &service), None);
+        while Instant::now() + time_limit <= end {
+            tokio::time::advance(time_limit).await;
+            liveness.on_node_heartbeat();
+            assert_eq!(ticks.change(false, &liveness), None);
         }
-        tokio::time::advance(patience).await;
-        service.heard_node();
+        tokio::time::advance(time_limit).await;
+        liveness.on_node_heartbeat();
         assert_eq!(
-            ticks.change(false, &service),
+            ticks.change(false, &liveness),
             Some(true),
             "the node is alive, its group is not"
         );

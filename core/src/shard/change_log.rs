@@ -8,11 +8,11 @@ use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId};
 use throng_raft_store::Notice;
 use throng_state::ListChange;
 
-use crate::limits::NEWS_KEPT_MAX;
+use crate::limits::CHANGE_LOG_MAX;
 
 /// What a change was about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
+pub(crate) enum Scope {
     /// Something in the channel.
     Channel(ChannelNumber),
     /// Which channels of the group there are, and who gets in: for all members.
@@ -25,7 +25,7 @@ pub(crate) enum Place {
     Member(AppId, GroupId),
 }
 
-impl Place {
+impl Scope {
     /// The group, unless it takes a look at the channel to know it.
     pub fn group(&self) -> Result<(&AppId, &GroupId), ChannelNumber> {
         match self {
@@ -39,58 +39,60 @@ impl Place {
 }
 
 /// What a notice is about.
-fn places(notice: &Notice) -> Vec<Place> {
+fn scopes(notice: &Notice) -> Vec<Scope> {
     match notice {
-        Notice::Advanced { channel, .. } => vec![Place::Channel(*channel)],
+        Notice::Advanced { channel, .. } => vec![Scope::Channel(*channel)],
         Notice::Listed { app, group, change } => {
             let of = || (app.clone(), group.clone());
             match change {
-                ListChange::ForAll => vec![Place::Group(of().0, of().1)],
+                ListChange::ForAll => vec![Scope::Group(of().0, of().1)],
                 ListChange::For(marks) => {
                     let marks = marks.iter();
-                    marks.map(|mark| Place::Marked(of().0, of().1, *mark)).collect()
+                    marks.map(|mark| Scope::Marked(of().0, of().1, *mark)).collect()
                 }
                 ListChange::Gone(channel, epoch) => {
-                    vec![Place::Gone(of().0, of().1, channel.clone(), *epoch)]
+                    vec![Scope::Gone(of().0, of().1, channel.clone(), *epoch)]
                 }
             }
         }
-        Notice::Fenced { app, group } => vec![Place::Member(app.clone(), group.clone())],
+        Notice::Fenced { app, group } => vec![Scope::Member(app.clone(), group.clone())],
         Notice::Outbox(_) => Vec::new(),
     }
 }
 
 /// The last changes.
 #[derive(Debug, Default)]
-pub(crate) struct News(Mutex<Recent>);
+pub(crate) struct ChangeLog(Mutex<Recent>);
 
 #[derive(Debug, Default)]
 struct Recent {
     /// By the log index at which they could be read.
-    changes: VecDeque<(u64, Place)>,
+    changes: VecDeque<(u64, Scope)>,
     /// What came up to here is not known any more; `None` before the first entry.
-    forgotten: Option<u64>,
+    truncated_at: Option<u64>,
     /// Up to where it is known.
-    come: u64,
+    applied_index: u64,
 }
 
-impl News {
+impl ChangeLog {
     /// Entries up to a log index were applied.
     pub fn applied(&self, index: u64, notices: &[Notice]) {
         let mut recent = self.0.lock();
-        let come = recent.come;
-        recent.forgotten.get_or_insert(index.saturating_sub(1).max(come));
-        recent.come = index;
-        for place in notices.iter().flat_map(places) {
+        let applied_index = recent.applied_index;
+        recent
+            .truncated_at
+            .get_or_insert(index.saturating_sub(1).max(applied_index));
+        recent.applied_index = index;
+        for scope in notices.iter().flat_map(scopes) {
             // A lively channel has one place among the newest.
-            if recent.changes.back().is_some_and(|(_, last)| *last == place) {
+            if recent.changes.back().is_some_and(|(_, last)| *last == scope) {
                 recent.changes.pop_back();
             }
-            recent.changes.push_back((index, place));
+            recent.changes.push_back((index, scope));
         }
-        while recent.changes.len() > NEWS_KEPT_MAX {
+        while recent.changes.len() > CHANGE_LOG_MAX {
             let gone = recent.changes.pop_front().map(|(index, _)| index);
-            recent.forgotten = recent.forgotten.max(gone);
+            recent.truncated_at = recent.truncated_at.max(gone);
         }
     }
 
@@ -98,19 +100,22 @@ impl News {
     pub fn replaced(&self, index: u64) {
         *self.0.lock() = Recent {
             changes: VecDeque::new(),
-            forgotten: Some(index),
-            come: index,
+            truncated_at: Some(index),
+            applied_index: index,
         };
     }
 
     /// What has changed after a log index, and up to where that is known; `None` if too much has, or nobody knows.
-    pub fn since(&self, index: u64) -> (u64, Option<BTreeSet<Place>>) {
+    pub fn since(&self, index: u64) -> (u64, Option<BTreeSet<Scope>>) {
         let recent = self.0.lock();
-        let known = recent.forgotten.is_some_and(|forgotten| forgotten <= index) && index <= recent.come;
+        let known = recent
+            .truncated_at
+            .is_some_and(|truncated_at| truncated_at <= index)
+            && index <= recent.applied_index;
         let later = recent.changes.iter().rev().take_while(|(at, _)| *at > index);
         (
-            recent.come,
-            known.then(|| later.map(|(_, place)| place.clone()).collect()),
+            recent.applied_index,
+            known.then(|| later.map(|(_, scope)| scope.clone()).collect()),
         )
     }
 }
@@ -128,20 +133,20 @@ mod tests {
         }
     }
 
-    fn channels(found: (u64, Option<BTreeSet<Place>>)) -> (u64, Option<Vec<u64>>) {
-        let number = |place| match place {
-            Place::Channel(number) => number.0,
+    fn channels(found: (u64, Option<BTreeSet<Scope>>)) -> (u64, Option<Vec<u64>>) {
+        let number = |scope| match scope {
+            Scope::Channel(number) => number.0,
             _ => 0,
         };
         (
             found.0,
-            found.1.map(|places| places.into_iter().map(number).collect()),
+            found.1.map(|scopes| scopes.into_iter().map(number).collect()),
         )
     }
 
     #[test]
     fn whoever_asks_is_told_what_came_since() {
-        let news = News::default();
+        let news = ChangeLog::default();
         assert_eq!(channels(news.since(0)), (0, None), "nothing was applied yet");
         news.applied(7, &[advanced(1), advanced(2)]);
         news.applied(8, &[advanced(2)]);
@@ -158,8 +163,8 @@ mod tests {
 
     #[test]
     fn what_is_long_ago_is_forgotten() {
-        let news = News::default();
-        let kept = NEWS_KEPT_MAX as u64;
+        let news = ChangeLog::default();
+        let kept = CHANGE_LOG_MAX as u64;
         for index in 1..=kept + 5 {
             news.applied(index, &[advanced(index % 2)]);
         }

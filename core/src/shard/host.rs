@@ -20,7 +20,7 @@ use tokio_util::task::TaskTracker;
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
 use super::{ShardContext, ShardEnv, outbox, purge, retention};
-use crate::raft::{Parts, RaftServer, ShardHandle, Transport};
+use crate::raft::{GroupParts, RaftServer, ShardHandle, Transport};
 
 /// Why a replica did not start.
 #[derive(Debug, thiserror::Error)]
@@ -69,7 +69,7 @@ pub(crate) struct Opened {
 pub(crate) struct Loaded {
     hosted: Hosted,
     /// Present if the store is new, so that the Raft group could not be started yet.
-    unstarted: Option<Parts>,
+    unstarted: Option<GroupParts>,
 }
 
 impl Opened {
@@ -97,11 +97,11 @@ impl ShardHost {
         context: ShardContext,
         store: NodeStore,
         listener: Arc<dyn LogListener>,
-        resting: CancellationToken,
+        abdicated: CancellationToken,
         stop: CancellationToken,
     ) -> Self {
         Self {
-            raft: RaftServer::new(resting, context.counters.clone(), context.timing),
+            raft: RaftServer::new(abdicated, context.counters.clone(), context.timing),
             context: Arc::new(context),
             store,
             listener,
@@ -227,13 +227,13 @@ impl ShardHost {
         let (handle, parts) = ShardHandle::new(id, me, self.context.timing, log, state_machine);
         if member.is_none_or(|member| member.life > 0) {
             // Set before the node can appear ready: only the other nodes know whether this replica is a voter.
-            handle.wait_for(Some(
+            handle.set_wait_reason(Some(
                 "its replica asks the others whether it has a vote".to_owned(),
             ));
         }
         let unstarted = match member {
             Some(member) => {
-                let started = handle.begin(member, parts, transport.clone()).await;
+                let started = handle.start(member, parts, transport.clone()).await;
                 started.map_err(StartError::Raft)?;
                 None
             }
@@ -285,7 +285,7 @@ impl ShardHost {
             .and_then(|failed| failed.clone());
         let Some(failed) = failed else { return };
         for replica in self.all() {
-            replica.give_up(&failed.to_string());
+            replica.abort(&failed.to_string());
         }
     }
 }

@@ -8,7 +8,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, ShardId};
 use throng_raft_store::{Notice, Observer};
 use tokio::sync::watch;
 
-use super::change_log::News;
+use super::change_log::ChangeLog;
 use super::outbox::OutboxSignals;
 use crate::counters::Counters;
 
@@ -28,7 +28,7 @@ pub(crate) trait LogListener: Debug + Send + Sync {
 #[derive(Debug)]
 pub(super) struct Observed {
     pub outbox: OutboxSignals,
-    pub news: Arc<News>,
+    pub changes: Arc<ChangeLog>,
     /// The applied index. The channel closes when the state machine is dropped.
     pub applied: watch::Receiver<u64>,
     /// The last index of the most recently installed snapshot; 0 if there was none.
@@ -40,7 +40,7 @@ pub(super) struct Observed {
 pub(super) struct ShardObserver {
     listener: Arc<dyn LogListener>,
     outbox: OutboxSignals,
-    news: Arc<News>,
+    changes: Arc<ChangeLog>,
     applied: watch::Sender<u64>,
     installed: Arc<AtomicU64>,
     counters: Counters,
@@ -51,14 +51,14 @@ impl ShardObserver {
         let (sender, applied) = watch::channel(0);
         let observed = Observed {
             outbox: OutboxSignals::default(),
-            news: Arc::default(),
+            changes: Arc::default(),
             applied,
             installed: Arc::default(),
         };
         let observer = Self {
             listener,
             outbox: observed.outbox.clone(),
-            news: Arc::clone(&observed.news),
+            changes: Arc::clone(&observed.changes),
             applied: sender,
             installed: Arc::clone(&observed.installed),
             counters,
@@ -70,7 +70,7 @@ impl ShardObserver {
 impl Observer for ShardObserver {
     fn applied(&self, shard: ShardId, index: u64, notices: Vec<Notice>) {
         self.counters.applied.inc();
-        self.news.applied(index, &notices);
+        self.changes.applied(index, &notices);
         for notice in notices {
             match notice {
                 Notice::Advanced { channel, .. } => self.listener.channel_advanced(shard, channel),
@@ -88,7 +88,7 @@ impl Observer for ShardObserver {
     fn installed(&self, shard: ShardId, index: u64) {
         self.installed.store(index, Ordering::Relaxed);
         self.listener.shard_reset(shard);
-        self.news.replaced(index);
+        self.changes.replaced(index);
         self.outbox.added();
         self.applied.send_replace(index);
     }

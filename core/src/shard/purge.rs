@@ -25,10 +25,10 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Purges in steps, and polls for more work when none is left. Returns only if the replica has failed.
 async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
-        let Ok(doomed) = replica.read(|view| query::is_doomed(view, replica.plane())) else {
+        let Ok(has_work) = replica.read(|view| query::is_doomed(view, replica.plane())) else {
             return;
         };
-        if doomed && step(replica).await {
+        if has_work && step(replica).await {
             context.counters.purges.inc();
             sleep(PURGE_PAUSE).await;
         } else {

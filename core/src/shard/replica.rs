@@ -17,7 +17,7 @@ use super::observer::Observed;
 use crate::counters::Counters;
 use crate::raft::{ProposeError, ShardHandle};
 use crate::refusal::refused;
-use crate::shard::change_log::News;
+use crate::shard::change_log::ChangeLog;
 use crate::shard::outbox::OutboxSignals;
 
 /// How far a replica's Raft group is, for whoever watches a cluster from inside its process.
@@ -36,7 +36,7 @@ pub struct Progress {
 }
 
 /// The gauges of a replica, sampled at each scrape.
-pub(crate) struct ReplicaFigures {
+pub(crate) struct ReplicaGauges {
     pub shard: ShardId,
     pub applied: u64,
     pub purged: u64,
@@ -62,7 +62,7 @@ pub(crate) struct Replica {
     leasing: Mutex<()>,
     /// Whether the shard is known to have the newest level.
     newest: AtomicBool,
-    only_gives_over: AtomicBool,
+    is_transfer_only: AtomicBool,
     failed: OnceLock<String>,
     /// Told when `failed` is set.
     failing: Notify,
@@ -86,7 +86,7 @@ impl Replica {
             counters,
             leasing: Mutex::new(()),
             newest: AtomicBool::new(false),
-            only_gives_over: AtomicBool::new(false),
+            is_transfer_only: AtomicBool::new(false),
             failed: OnceLock::new(),
             failing: Notify::new(),
             retired: AtomicBool::new(false),
@@ -127,22 +127,22 @@ impl Replica {
     }
 
     /// Whether this replica may lead for no more than to give the log to another, as the clock here is wrong.
-    pub fn only_gives_over(&self) -> bool {
-        self.only_gives_over.load(Ordering::Relaxed)
+    pub fn is_transfer_only(&self) -> bool {
+        self.is_transfer_only.load(Ordering::Relaxed)
     }
 
     /// Refuses what a leader answers with a clock that is wrong.
     fn may_serve(&self) -> Result<(), Refusal> {
         self.check()?;
-        match self.only_gives_over() {
+        match self.is_transfer_only() {
             true => Err(Refusal::NotLeader { leader: None }),
             false => Ok(()),
         }
     }
 
-    /// See [`Self::only_gives_over`].
-    pub fn only_give_over(&self, only: bool) {
-        self.only_gives_over.store(only, Ordering::Relaxed);
+    /// See [`Self::is_transfer_only`].
+    pub fn set_transfer_only(&self, only: bool) {
+        self.is_transfer_only.store(only, Ordering::Relaxed);
     }
 
     /// Commits and applies a command.
@@ -195,9 +195,12 @@ impl Replica {
     }
 
     /// Refuses unless this replica leads by its lease, which costs no message: for what nobody writes down.
-    pub async fn leased(&self) -> Result<(), Refusal> {
+    pub async fn check_lease(&self) -> Result<(), Refusal> {
         self.may_serve()?;
-        self.handle.leased().await.map_err(|error| self.refusal(error))
+        self.handle
+            .check_lease()
+            .await
+            .map_err(|error| self.refusal(error))
     }
 
     /// Refuses unless this replica leads: what only a leader judges is not judged elsewhere.
@@ -216,7 +219,7 @@ impl Replica {
     }
 
     /// Stops serving for a reason outside the replica.
-    pub fn give_up(&self, reason: &str) {
+    pub fn abort(&self, reason: &str) {
         self.fail(reason);
     }
 
@@ -242,7 +245,7 @@ impl Replica {
     }
 
     /// Waits for the turn to lease user numbers.
-    pub async fn lease_turn(&self) -> MutexGuard<'_, ()> {
+    pub async fn lock_number_lease(&self) -> MutexGuard<'_, ()> {
         self.leasing.lock().await
     }
 
@@ -258,7 +261,7 @@ impl Replica {
     /// Who leads the shard with a quorum, if anybody is known to.
     pub fn leader(&self) -> Option<NodeId> {
         let leader = self.handle.leadership().leader;
-        leader.filter(|_| self.handle.is_led())
+        leader.filter(|_| self.handle.has_leader())
     }
 
     /// The replica, for operators.
@@ -272,13 +275,13 @@ impl Replica {
             applied: status.applied,
             failed: self
                 .failure()
-                .or_else(|| self.handle.waits().map(|what| ShardStatus::waiting(&what))),
+                .or_else(|| self.handle.wait_reason().map(|what| ShardStatus::waiting(&what))),
         }
     }
 
     /// What has changed lately.
-    pub fn news(&self) -> &News {
-        &self.observed.news
+    pub fn changes(&self) -> &ChangeLog {
+        &self.observed.changes
     }
 
     /// The last log entry that is in what [`Self::read`] shows, or a later one is.
@@ -299,8 +302,8 @@ impl Replica {
     }
 
     /// The replica, for metrics.
-    pub fn figures(&self) -> ReplicaFigures {
-        ReplicaFigures {
+    pub fn gauges(&self) -> ReplicaGauges {
+        ReplicaGauges {
             shard: self.shard(),
             applied: self.reader.applied_index(),
             purged: self.handle.status().purged,

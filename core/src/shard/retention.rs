@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::ShardContext;
 use super::leader_task::while_leading;
-use crate::limits::{CLOCK_SET_MS, SWEEP_LOOKED_AT, SWEEP_ROUND_MAX};
+use crate::limits::{CLOCK_STEP_MS, SWEEP_ROUND_MAX, SWEEP_SCAN_MAX};
 use crate::shard::replica::Replica;
 
 /// Sweeps a shard's channels whenever this node leads it. Ends when the replica stops.
@@ -26,35 +26,35 @@ pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
 /// Sweeps while this node leads, always by the time of an interval ago.
 async fn lead(context: &ShardContext, replica: &Replica) {
     loop {
-        let began = Began {
+        let start = PassStart {
             unix_ms: context.clock.now_ms(),
             at: Instant::now(),
         };
         sleep(context.sweep_every).await;
         // One time for the whole round: what comes of age meanwhile waits for the next, so that each comes to an end.
-        let now_ms = began.unix_ms;
+        let now_ms = start.unix_ms;
         // Each turn takes a part of what there is to do in each channel, so that none waits for a large one.
-        while began.is_recent(context) && sweep(context, replica, now_ms).await {}
+        while start.is_recent(context) && sweep(context, replica, now_ms).await {}
     }
 }
 
 /// When a round of sweeps began to wait.
-struct Began {
+struct PassStart {
     unix_ms: u64,
     at: Instant,
 }
 
-impl Began {
+impl PassStart {
     /// Whether its time is good still: it is not long ago, and the clock was not set since.
     fn is_recent(&self, context: &ShardContext) -> bool {
         let passed = self.at.elapsed();
         let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
-        let was_set = context
+        let was_stepped = context
             .clock
             .now_ms()
             .abs_diff(self.unix_ms.saturating_add(passed_ms))
-            > CLOCK_SET_MS;
-        passed < context.sweep_every + SWEEP_ROUND_MAX && !was_set
+            > CLOCK_STEP_MS;
+        passed < context.sweep_every + SWEEP_ROUND_MAX && !was_stepped
     }
 }
 
@@ -62,7 +62,7 @@ impl Began {
 async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> bool {
     let (mut after, mut more) = (ChannelNumber(0), false);
     loop {
-        let found = replica.read(|view| query::sweeps_due(view, after, proposed_ms, SWEEP_LOOKED_AT));
+        let found = replica.read(|view| query::sweeps_due(view, after, proposed_ms, SWEEP_SCAN_MAX));
         let (due, last) = match found {
             Ok(found) => found,
             Err(refusal) => {
@@ -92,12 +92,12 @@ async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> b
         }
     }
     if !more && let Ok(true) = replica.read(|view| query::is_to_be_told(view, proposed_ms)) {
-        let tell = MessageCommand::Sweep {
+        let advance_clock = MessageCommand::Sweep {
             channels: Vec::new(),
             proposed_ms,
         };
-        let told = replica.propose(Command::Message(tell)).await;
-        tracing::debug!(shard = %replica.shard(), ?told, "the shard is told the time");
+        let proposed = replica.propose(Command::Message(advance_clock)).await;
+        tracing::debug!(shard = %replica.shard(), ?proposed, "the shard is told the time");
     }
     more
 }

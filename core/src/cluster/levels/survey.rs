@@ -24,51 +24,53 @@ enum SurveyAnswer {
     Versions(NodeVersions),
     /// It does not know the question.
     Older,
-    Nothing,
+    Unreachable,
 }
 
 /// Asks all core nodes what they run and know. Edges in `without` keep nothing from rising while they are away.
 pub(crate) async fn survey(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
     let state = cluster.state()?;
     let nodes = state.map.nodes.iter().map(|node| node.id);
-    let asked = nodes.map(|node| async move {
-        let told = match node == cluster.id() {
+    let queries = nodes.map(|node| async move {
+        let reply = match node == cluster.id() {
             true => SurveyAnswer::Versions(cluster.versions()),
-            false => look(cluster, node).await,
+            false => query_versions(cluster, node).await,
         };
-        (node, told)
+        (node, reply)
     });
-    let told = join_all(asked).await;
-    Ok(judge(cluster.level(), told, without))
+    let replies = join_all(queries).await;
+    Ok(summarize(cluster.level(), replies, without))
 }
 
-async fn look(cluster: &Cluster, node: NodeId) -> SurveyAnswer {
-    match ask(cluster, node, UpgradeRequest::Look).await {
+async fn query_versions(cluster: &Cluster, node: NodeId) -> SurveyAnswer {
+    match send(cluster, node, UpgradeRequest::Look).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Node(versions)))) => SurveyAnswer::Versions(versions),
         Err(PeerError::Older(_)) => SurveyAnswer::Older,
-        _ => SurveyAnswer::Nothing,
+        _ => SurveyAnswer::Unreachable,
     }
 }
 
-async fn ask(cluster: &Cluster, node: NodeId, request: UpgradeRequest) -> Result<Answer, PeerError> {
-    let patience = cluster.peers.within_reach(node, CALL_ATTEMPT_TIMEOUT);
+async fn send(cluster: &Cluster, node: NodeId, request: UpgradeRequest) -> Result<Answer, PeerError> {
+    let time_limit = cluster.peers.timeout_for(node, CALL_ATTEMPT_TIMEOUT);
     cluster
         .peers
-        .ask(node, &Request::Node(NodeRequest::Upgrade(request)), patience)
+        .request(node, &Request::Node(NodeRequest::Upgrade(request)), time_limit)
         .await
 }
 
 /// What is known of all nodes, and who keeps the level from rising.
-fn judge(level: Level, told: Vec<(NodeId, SurveyAnswer)>, without: &[EdgeId]) -> ClusterVersions {
+fn summarize(level: Level, replies: Vec<(NodeId, SurveyAnswer)>, without: &[EdgeId]) -> ClusterVersions {
     let mut edges: BTreeMap<EdgeId, EdgeVersions> = BTreeMap::new();
     // These say nothing of edges, which may be at them alone.
-    let has_older = told.iter().any(|(_, told)| matches!(told, SurveyAnswer::Older));
+    let has_older = replies
+        .iter()
+        .any(|(_, reply)| matches!(reply, SurveyAnswer::Older));
     let mut nodes = Vec::new();
-    for (node, told) in told {
-        if let SurveyAnswer::Versions(versions) = &told {
+    for (node, reply) in replies {
+        if let SurveyAnswer::Versions(versions) = &reply {
             versions.edges.iter().for_each(|edge| add(&mut edges, edge));
         }
-        nodes.push(core_node(node, told));
+        nodes.push(core_node(node, reply));
     }
     nodes.extend(edges.into_values().map(|edge| {
         let holds_back = match edge.connected {
@@ -109,7 +111,7 @@ fn add(edges: &mut BTreeMap<EdgeId, EdgeVersions>, found: &EdgeVersions) {
     }
 }
 
-fn core_node(node: NodeId, told: SurveyAnswer) -> KnownNode {
+fn core_node(node: NodeId, reply: SurveyAnswer) -> KnownNode {
     let unknown = KnownNode {
         peer: PeerId::Core(node),
         build: None,
@@ -118,8 +120,8 @@ fn core_node(node: NodeId, told: SurveyAnswer) -> KnownNode {
         level: None,
         holds_back: Some(HoldsBack::Away),
     };
-    match told {
-        SurveyAnswer::Nothing => unknown,
+    match reply {
+        SurveyAnswer::Unreachable => unknown,
         SurveyAnswer::Older => KnownNode {
             wire: Some(FIRST_VERSION),
             holds_back: Some(HoldsBack::Older),
@@ -177,7 +179,7 @@ async fn hold(cluster: &Cluster, node: NodeId) -> Result<(), String> {
         });
     }
     let level = Level::NEWEST.number();
-    match ask(cluster, node, UpgradeRequest::Hold { level }).await {
+    match send(cluster, node, UpgradeRequest::Hold { level }).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Held))) => Ok(()),
         Ok(Err(Refusal::Code { text, .. })) => Err(format!("core node {node}: {text}")),
         Ok(other) => Err(format!("core node {node} answered something else: {other:?}")),
@@ -207,10 +209,12 @@ mod tests {
         })
     }
 
-    fn holding_back(told: [SurveyAnswer; 3], without: &[u64]) -> Vec<(PeerId, HoldsBack)> {
-        let told = (1..).map(NodeId).zip(told).collect();
+    fn holding_back(replies: [SurveyAnswer; 3], without: &[u64]) -> Vec<(PeerId, HoldsBack)> {
+        let replies = (1..).map(NodeId).zip(replies).collect();
         let without: Vec<EdgeId> = without.iter().copied().map(EdgeId).collect();
-        judge(Level::FIRST, told, &without).holding_back().collect()
+        summarize(Level::FIRST, replies, &without)
+            .holding_back()
+            .collect()
     }
 
     #[test]
@@ -225,7 +229,7 @@ mod tests {
         let some = [
             versions(1, &[(1, 1, true), (2, 9, false)]),
             SurveyAnswer::Older,
-            SurveyAnswer::Nothing,
+            SurveyAnswer::Unreachable,
         ];
         assert_eq!(
             holding_back(some, &[]),
@@ -244,8 +248,8 @@ mod tests {
         if let SurveyAnswer::Versions(versions) = &mut ahead {
             versions.level = 2;
         }
-        let told = vec![(NodeId(1), versions(1, &[])), (NodeId(2), ahead)];
-        assert_eq!(judge(Level::FIRST, told, &[]).level, 2);
+        let replies = vec![(NodeId(1), versions(1, &[])), (NodeId(2), ahead)];
+        assert_eq!(summarize(Level::FIRST, replies, &[]).level, 2);
     }
 
     #[test]

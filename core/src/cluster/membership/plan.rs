@@ -13,21 +13,21 @@ use crate::text::{NAMED_MAX, list};
 
 /// The map, and what nodes say of their groups; `None` for those that do not answer.
 #[derive(Debug, Clone)]
-pub(super) struct Seen {
+pub(super) struct Survey {
     pub map: ClusterMap,
     pub nodes: BTreeMap<NodeId, Option<NodeGroups>>,
 }
 
 /// A node that is to come, as it was found.
 #[derive(Debug)]
-pub(super) enum Newcomer {
+pub(super) enum Candidate {
     Answers(NodeGroups),
     /// It does not, for this reason.
-    Silent(String),
+    Unreachable(String),
 }
 
 /// The new map; `None` where it is as wanted already.
-type Judged = Result<Option<ClusterMap>, Hindrance>;
+type Planned = Result<Option<ClusterMap>, Hindrance>;
 
 fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
     Hindrance {
@@ -37,7 +37,7 @@ fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
 }
 
 /// Nodes of the first release know no members but those that a group began with.
-pub(super) fn older() -> Hindrance {
+pub(super) fn upgrade_unfinished() -> Hindrance {
     hindrance(
         "the last upgrade of the cluster is not finished, and older releases cannot do this",
         "finish it with `throng ctl upgrade finish`",
@@ -45,7 +45,7 @@ pub(super) fn older() -> Hindrance {
 }
 
 /// Two operators change the nodes at once.
-pub(super) fn overtaken() -> Hindrance {
+pub(super) fn concurrent_change() -> Hindrance {
     hindrance(
         "somebody else has changed the core nodes in this moment",
         "see what they did with `throng ctl node list`, and ask again if it is still wanted",
@@ -58,16 +58,16 @@ fn majority(nodes: usize) -> usize {
 }
 
 /// How many nodes may fail.
-fn spare(nodes: usize) -> usize {
+fn failures_tolerated(nodes: usize) -> usize {
     nodes.saturating_sub(1) / 2
 }
 
-impl Seen {
+impl Survey {
     /// What the leader of each shard says of its group.
     fn groups(&self) -> BTreeMap<ShardId, &GroupMembers> {
         let mut groups: BTreeMap<ShardId, &GroupMembers> = BTreeMap::new();
-        let told = self.nodes.values().flatten().flat_map(|node| &node.groups);
-        for group in told.filter(|group| group.leads) {
+        let reported = self.nodes.values().flatten().flat_map(|node| &node.groups);
+        for group in reported.filter(|group| group.leads) {
             // One that was replaced may not know it yet.
             let known = groups.entry(group.shard).or_insert(group);
             if group.term > known.term {
@@ -95,8 +95,9 @@ impl Seen {
             u32::try_from(counted).unwrap_or(u32::MAX)
         };
         let leads = |node: NodeId| {
-            let told = self.nodes.get(&node).and_then(Option::as_ref);
-            let led = |group: &&&GroupMembers| told.is_some_and(|told| told.groups.contains(group));
+            let reported = self.nodes.get(&node).and_then(Option::as_ref);
+            let led =
+                |group: &&&GroupMembers| reported.is_some_and(|reported| reported.groups.contains(group));
             u32::try_from(groups.values().filter(led).count()).unwrap_or(u32::MAX)
         };
         let nodes: BTreeSet<NodeId> = self
@@ -110,7 +111,7 @@ impl Seen {
             node,
             address: self.map.node(node).map(|info| info.address.clone()),
             answers: matches!(self.nodes.get(&node), Some(Some(_))),
-            takes_part: self.silent(&[node]).is_empty(),
+            takes_part: self.unavailable(&[node]).is_empty(),
             votes: count(node, &|group, node| group.voters.contains(&node)),
             leads: leads(node),
         };
@@ -122,20 +123,20 @@ impl Seen {
     }
 
     /// The map after a change, or what is in its way.
-    pub fn judge(&self, change: &NodesChange, newcomer: &Newcomer, force: bool) -> Judged {
+    pub fn plan(&self, change: &NodesChange, candidate: &Candidate, force: bool) -> Planned {
         match change {
-            NodesChange::Add(new) => self.add(new, newcomer),
-            NodesChange::Replace { old, new } => self.replace(*old, new, newcomer),
+            NodesChange::Add(new) => self.add(new, candidate),
+            NodesChange::Replace { old, new } => self.replace(*old, new, candidate),
             NodesChange::Remove(node) => self.remove(*node, force),
         }
     }
 
-    fn add(&self, new: &NewNode, newcomer: &Newcomer) -> Judged {
+    fn add(&self, new: &NewNode, candidate: &Candidate) -> Planned {
         if self.map.has(new.node) {
             return Ok(None);
         }
-        self.is_settled(None)?;
-        let silent = self.silent(&self.ids());
+        self.check_settled(None)?;
+        let silent = self.unavailable(&self.ids());
         if !silent.is_empty() {
             return Err(hindrance(
                 format!(
@@ -145,11 +146,11 @@ impl Seen {
                 "start them and wait until they are ready, or put the new node in the place of one: `throng ctl node replace`",
             ));
         }
-        can_come(new, newcomer)?;
+        check_candidate(new, candidate)?;
         Ok(Some(self.with(Some(new), None)))
     }
 
-    fn replace(&self, old: NodeId, new: &NewNode, newcomer: &Newcomer) -> Judged {
+    fn replace(&self, old: NodeId, new: &NewNode, candidate: &Candidate) -> Planned {
         if !self.map.has(old) {
             return match self.map.has(new.node) {
                 true => Ok(None),
@@ -172,13 +173,13 @@ impl Seen {
             ));
         }
         // Whoever was to come and did not may be replaced itself.
-        self.is_settled(Some(old))?;
-        self.can_decide(&self.ids())?;
-        can_come(new, newcomer)?;
+        self.check_settled(Some(old))?;
+        self.check_quorum(&self.ids())?;
+        check_candidate(new, candidate)?;
         Ok(Some(self.with(Some(new), Some(old))))
     }
 
-    fn remove(&self, node: NodeId, force: bool) -> Judged {
+    fn remove(&self, node: NodeId, force: bool) -> Planned {
         if !self.map.has(node) {
             return Ok(None);
         }
@@ -189,10 +190,13 @@ impl Seen {
                 "add another one first",
             ));
         }
-        self.is_settled(Some(node))?;
-        self.can_decide(&self.ids())?;
-        self.can_decide(&stay)?;
-        let (before, after) = (spare(self.map.nodes.len()), spare(stay.len()));
+        self.check_settled(Some(node))?;
+        self.check_quorum(&self.ids())?;
+        self.check_quorum(&stay)?;
+        let (before, after) = (
+            failures_tolerated(self.map.nodes.len()),
+            failures_tolerated(stay.len()),
+        );
         if after == 0 && before > 0 && !force {
             return Err(hindrance(
                 format!(
@@ -210,8 +214,8 @@ impl Seen {
     }
 
     /// Those of some nodes on which nobody can count: they do not answer, or do not have all of their data yet.
-    fn silent(&self, nodes: &[NodeId]) -> Vec<NodeId> {
-        let takes_part = |told: &NodeGroups| told.takes_part;
+    fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let takes_part = |reported: &NodeGroups| reported.takes_part;
         let answers = |node: &NodeId| {
             self.nodes
                 .get(node)
@@ -229,23 +233,23 @@ impl Seen {
     }
 
     /// Whether the groups are as the map says, apart from what concerns one node.
-    fn is_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
+    fn check_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
         let report = self.report();
         let groups = self.groups();
-        let unled: Vec<ShardId> = self
+        let leaderless: Vec<ShardId> = self
             .map
             .shards
             .iter()
             .map(|shard| shard.id)
             .filter(|id| !groups.contains_key(id))
             .collect();
-        if !unled.is_empty() {
+        if !leaderless.is_empty() {
             return Err(hindrance(
                 format!(
                     "nobody leads {} of {} shards now ({})",
-                    unled.len(),
+                    leaderless.len(),
                     report.shards,
-                    list(&unled, NAMED_MAX)
+                    list(&leaderless, NAMED_MAX)
                 ),
                 "wait for a moment; if that lasts, `throng ctl status` says what to do",
             ));
@@ -282,8 +286,8 @@ impl Seen {
     }
 
     /// Whether more than half of some nodes answer.
-    fn can_decide(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
-        let silent = self.silent(nodes);
+    fn check_quorum(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
+        let silent = self.unavailable(nodes);
         let (answer, needed) = (nodes.len() - silent.len(), majority(nodes.len()));
         if answer >= needed {
             return Ok(());
@@ -309,7 +313,7 @@ impl Seen {
 }
 
 /// Whether a new node is there and has nothing yet.
-fn can_come(new: &NewNode, newcomer: &Newcomer) -> Result<(), Hindrance> {
+fn check_candidate(new: &NewNode, candidate: &Candidate) -> Result<(), Hindrance> {
     let node = new.node;
     if node > NODE_MAX {
         return Err(hindrance(
@@ -317,16 +321,16 @@ fn can_come(new: &NewNode, newcomer: &Newcomer) -> Result<(), Hindrance> {
             "choose a smaller one",
         ));
     }
-    match newcomer {
-        Newcomer::Silent(why) => Err(hindrance(
+    match candidate {
+        Candidate::Unreachable(why) => Err(hindrance(
             format!("core-{node} does not answer at {}: {why}", new.address),
             "start it first, with all core nodes and itself in its `nodes`: it waits until it is added",
         )),
-        Newcomer::Answers(groups) if groups.holds => Err(hindrance(
+        Candidate::Answers(groups) if groups.holds => Err(hindrance(
             format!("core-{node} has data already"),
             "start it on an empty folder: it gets its data from the others",
         )),
-        Newcomer::Answers(_) => Ok(()),
+        Candidate::Answers(_) => Ok(()),
     }
 }
 
@@ -369,18 +373,18 @@ mod tests {
     }
 
     /// A cluster of `nodes` in the map, of which the first leads all shards with these voters, and some do not answer.
-    fn seen(nodes: &[u64], voters: &[u64], silent: &[u64]) -> Seen {
+    fn seen(nodes: &[u64], voters: &[u64], silent: &[u64]) -> Survey {
         let leader = nodes.iter().find(|id| !silent.contains(id));
         let all: BTreeSet<u64> = nodes.iter().chain(voters).copied().collect();
-        let told = |id: u64| (!silent.contains(&id)).then(|| groups(voters, Some(&id) == leader));
-        Seen {
+        let reported = |id: u64| (!silent.contains(&id)).then(|| groups(voters, Some(&id) == leader));
+        Survey {
             map: ClusterMap::initial(nodes.iter().copied().map(info).collect(), (1, 1, 0), nodes.len()),
-            nodes: all.into_iter().map(|id| (NodeId(id), told(id))).collect(),
+            nodes: all.into_iter().map(|id| (NodeId(id), reported(id))).collect(),
         }
     }
 
-    fn new() -> Newcomer {
-        Newcomer::Answers(groups(&[], false))
+    fn new() -> Candidate {
+        Candidate::Answers(groups(&[], false))
     }
 
     fn ids(map: &ClusterMap) -> Vec<u64> {
@@ -390,8 +394,8 @@ mod tests {
     #[test]
     fn nodes_come_and_go_where_nothing_is_in_the_way() {
         let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
-        let judged = |seen: &Seen, change| {
-            let map = seen.judge(&change, &new(), false).unwrap()?;
+        let judged = |seen: &Survey, change| {
+            let map = seen.plan(&change, &new(), false).unwrap()?;
             assert!(map.version > seen.map.version);
             assert!(
                 map.shards
@@ -428,8 +432,8 @@ mod tests {
     }
 
     /// Expects that a change is refused, with these words in what is told and in what is to be done.
-    fn refused(seen: &Seen, change: &NodesChange, newcomer: &Newcomer, what: &str, next: &str) {
-        let hindrance = seen.judge(change, newcomer, false).expect_err(what);
+    fn refused(seen: &Survey, change: &NodesChange, candidate: &Candidate, what: &str, next: &str) {
+        let hindrance = seen.plan(change, candidate, false).expect_err(what);
         assert!(
             hindrance.what.contains(what) && hindrance.next.contains(next),
             "{hindrance:?}"
@@ -442,7 +446,7 @@ mod tests {
         let add = |id| NodesChange::Add(at(id));
         let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[2]);
         refused(&one_away, &add(4), &new(), "core-2 cannot decide", "replace");
-        let silent = Newcomer::Silent("no answer".to_owned());
+        let silent = Candidate::Unreachable("no answer".to_owned());
         refused(
             &three,
             &add(4),
@@ -450,7 +454,7 @@ mod tests {
             "does not answer at core-4:1",
             "start it first",
         );
-        let full = Newcomer::Answers(groups(&[1], false));
+        let full = Candidate::Answers(groups(&[1], false));
         refused(&three, &add(4), &full, "has data already", "empty folder");
         let comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[]);
         refused(&comes, &add(5), &new(), "core-4 still comes", "node list");
@@ -467,8 +471,8 @@ mod tests {
             "`throng ctl node add 2`",
         );
         let mut refills = three.clone();
-        let told = refills.nodes.get_mut(&NodeId(3)).and_then(Option::as_mut);
-        told.unwrap().takes_part = false;
+        let reported = refills.nodes.get_mut(&NodeId(3)).and_then(Option::as_mut);
+        reported.unwrap().takes_part = false;
         refused(
             &refills,
             &add(4),
@@ -507,7 +511,7 @@ mod tests {
             "bears the loss of none",
             "add a node first",
         );
-        let forced = three.judge(&remove(3), &new(), true).unwrap().unwrap();
+        let forced = three.plan(&remove(3), &new(), true).unwrap().unwrap();
         assert_eq!(ids(&forced), [1, 2]);
         refused(
             &seen(&[1], &[1], &[]),
@@ -520,8 +524,8 @@ mod tests {
         let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[3]);
         refused(&one_away, &remove(2), &new(), "core-3 cannot decide", "replace");
         let of_four = seen(&[1, 2, 3, 4], &[1, 2, 3, 4], &[4]);
-        assert!(of_four.judge(&remove(3), &new(), false).is_ok());
+        assert!(of_four.plan(&remove(3), &new(), false).is_ok());
         // Asked again after it has gone.
-        assert_eq!(three.judge(&remove(7), &new(), false), Ok(None));
+        assert_eq!(three.plan(&remove(7), &new(), false), Ok(None));
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::cluster::Cluster;
 use crate::cluster::map::ClusterState;
 use crate::cluster::placement::evacuate;
-use crate::limits::{CALL_ATTEMPT_TIMEOUT, MEMBERS_PAUSE, REMOVED_PAUSE};
+use crate::limits::{CALL_ATTEMPT_TIMEOUT, RECONCILE_PAUSE, REMOVAL_CHECK_INTERVAL};
 use crate::shard::replica::Replica;
 
 /// Whenever this node leads a shard, takes nodes out of its group that the map has no more. If that is this node itself, another one
@@ -23,7 +23,7 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
         tokio::select! {
             changed = metadata.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
-            () = sleep(MEMBERS_PAUSE), if !is_done => {}
+            () = sleep(RECONCILE_PAUSE), if !is_done => {}
         }
     }
 }
@@ -44,7 +44,7 @@ async fn step(cluster: &Cluster, replica: &Replica) -> bool {
         return false;
     };
     let members = state.map.nodes.iter().map(|node| node.id).collect();
-    match replica.handle().release(&members).await {
+    match replica.handle().remove_departed(&members).await {
         Ok(is_done) => is_done,
         Err(reason) => {
             tracing::debug!(shard = %replica.shard(), reason, "the members of the shard are not as the map says yet");
@@ -56,47 +56,47 @@ async fn step(cluster: &Cluster, replica: &Replica) -> bool {
 /// Notices that this node was removed, also while it did not run: then its own replica of the meta shard never hears of it, and the
 /// others are asked.
 pub(crate) async fn watch(cluster: Arc<Cluster>) {
-    let (mut metadata, mut said) = (cluster.metadata.subscribe(), false);
+    let (mut metadata, mut logged) = (cluster.metadata.subscribe(), false);
     // The map of a node that has just started may be from before it came back, and the others tell it that first.
-    sleep(REMOVED_PAUSE).await;
+    sleep(REMOVAL_CHECK_INTERVAL).await;
     loop {
         metadata.mark_unchanged();
         let is_removed = cluster.is_removed();
-        if is_removed && !said {
+        if is_removed && !logged {
             tracing::warn!(
                 "this node was removed from its cluster: stop it; nothing needs its data folder any more"
             );
         }
-        said = is_removed;
+        logged = is_removed;
         tokio::select! {
             changed = metadata.changed() => if changed.is_err() { return },
-            () = sleep(REMOVED_PAUSE) => look_for_newer_map(&cluster).await,
+            () = sleep(REMOVAL_CHECK_INTERVAL) => check_removal(&cluster).await,
         }
     }
 }
 
-async fn look_for_newer_map(cluster: &Cluster) {
+async fn check_removal(cluster: &Cluster) {
     let (Ok(meta), Some(known)) = (cluster.replica(META_SHARD), cluster.metadata.current()) else {
         return;
     };
-    if meta.handle().is_led() {
+    if meta.handle().has_leader() {
         return;
     }
     for node in cluster.others() {
         let asked = cluster
             .peers
-            .ask(node, &Request::Meta(MetaRequest::Map), CALL_ATTEMPT_TIMEOUT);
+            .request(node, &Request::Meta(MetaRequest::Map), CALL_ATTEMPT_TIMEOUT);
         if let Ok(Ok(Reply::Map(map))) = asked.await
             && map.version > known.map.version
             && !map.has(cluster.id())
         {
-            take(cluster, &known, map);
+            adopt_map(cluster, &known, map);
             return;
         }
     }
 }
 
-fn take(cluster: &Cluster, known: &ClusterState, map: ClusterMap) {
+fn adopt_map(cluster: &Cluster, known: &ClusterState, map: ClusterMap) {
     cluster.peers.update(&map);
     cluster.metadata.set(ClusterState { map, ..known.clone() });
 }

@@ -12,32 +12,32 @@ use tokio::time::Instant;
 use super::Leaders;
 
 /// How often the pause of a shard is doubled at most: from half a minute to sixteen minutes.
-const DOUBLED_MAX: u32 = 5;
+const DOUBLINGS_MAX: u32 = 5;
 
 /// After so many of the longest pauses without a fall, the next one counts as the first again.
-const FORGIVEN_AFTER: u32 = 4;
+const RESET_AFTER: u32 = 4;
 
 /// What a node remembers of the others and of who has led.
 #[derive(Debug)]
-pub(super) struct Calm {
+pub(super) struct Backoff {
     quiet: Duration,
     began: Instant,
-    shards: BTreeMap<ShardId, Led>,
+    shards: BTreeMap<ShardId, ShardHistory>,
     /// Since when each other node has been heard without a break.
     steady: BTreeMap<NodeId, Instant>,
 }
 
 /// Who leads a shard.
 #[derive(Debug, Clone, Copy)]
-struct Led {
+struct ShardHistory {
     by: NodeId,
     /// When it went to a node that is not preferred to the one before, which is how a failure looks.
-    fell: Instant,
-    falls: u32,
+    failed_at: Instant,
+    failures: u32,
 }
 
-impl Calm {
-    pub fn begin(now: Instant, quiet: Duration) -> Self {
+impl Backoff {
+    pub fn new(now: Instant, quiet: Duration) -> Self {
         Self {
             quiet,
             began: now,
@@ -47,7 +47,7 @@ impl Calm {
     }
 
     /// Notes which other nodes are heard.
-    pub fn note_nodes(&mut self, now: Instant, heard: &BTreeSet<NodeId>) {
+    pub fn record_nodes(&mut self, now: Instant, heard: &BTreeSet<NodeId>) {
         self.steady.retain(|node, _| heard.contains(node));
         for node in heard {
             self.steady.entry(*node).or_insert(now);
@@ -55,11 +55,11 @@ impl Calm {
     }
 
     /// Notes who leads a shard. An election in between says nothing: the next leader does.
-    pub fn note_leader(&mut self, now: Instant, shard: ShardId, leader: NodeId, leaders: &Leaders) {
-        let led = self.shards.entry(shard).or_insert(Led {
+    pub fn record_leader(&mut self, now: Instant, shard: ShardId, leader: NodeId, leaders: &Leaders) {
+        let led = self.shards.entry(shard).or_insert(ShardHistory {
             by: leader,
-            fell: self.began,
-            falls: 0,
+            failed_at: self.began,
+            failures: 0,
         });
         if led.by == leader {
             return;
@@ -67,29 +67,33 @@ impl Calm {
         let is_better = leaders.rank(leader) < leaders.rank(led.by);
         led.by = leader;
         if !is_better {
-            self.fall(now, shard);
+            self.record_failure(now, shard);
         }
     }
 
     /// A shard was lost, or could not be handed over: it is left alone, longer each time.
-    pub fn fall(&mut self, now: Instant, shard: ShardId) {
-        let forgiven = self.pause(DOUBLED_MAX + 1).saturating_mul(FORGIVEN_AFTER);
+    pub fn record_failure(&mut self, now: Instant, shard: ShardId) {
+        let reset_after = self.pause(DOUBLINGS_MAX + 1).saturating_mul(RESET_AFTER);
         if let Some(led) = self.shards.get_mut(&shard) {
-            let is_first = now - led.fell > forgiven;
-            led.falls = if is_first { 1 } else { led.falls.saturating_add(1) };
-            led.fell = now;
+            let is_first = now - led.failed_at > reset_after;
+            led.failures = if is_first {
+                1
+            } else {
+                led.failures.saturating_add(1)
+            };
+            led.failed_at = now;
         }
     }
 
-    fn pause(&self, falls: u32) -> Duration {
-        let doubled = falls.saturating_sub(1).min(DOUBLED_MAX);
+    fn pause(&self, failures: u32) -> Duration {
+        let doubled = failures.saturating_sub(1).min(DOUBLINGS_MAX);
         self.quiet.saturating_mul(2_u32.pow(doubled))
     }
 
     /// Whether a shard may go to a node that is preferred.
     pub fn is_settled(&self, now: Instant, shard: ShardId) -> bool {
         let led = self.shards.get(&shard);
-        led.is_some_and(|led| now - led.fell >= self.pause(led.falls))
+        led.is_some_and(|led| now - led.failed_at >= self.pause(led.failures))
     }
 
     /// Whether a node has been there for long enough to be given shards.
@@ -110,7 +114,7 @@ mod tests {
     /// Node 1 is preferred to 2 and 3.
     struct Seen {
         now: Instant,
-        calm: Calm,
+        backoff: Backoff,
         leaders: Leaders,
     }
 
@@ -121,21 +125,26 @@ mod tests {
                 prefer: vec![Preferred::Node(NodeId(1))],
                 ..Leaders::default()
             };
-            let calm = Calm::begin(now, QUIET);
-            Self { now, calm, leaders }.then(0, leader)
+            let backoff = Backoff::new(now, QUIET);
+            Self {
+                now,
+                backoff,
+                leaders,
+            }
+            .then(0, leader)
         }
 
         /// So many quiet times later another node leads.
         fn then(mut self, quiet: u32, leader: u64) -> Self {
             self.now += QUIET * quiet;
-            self.calm
-                .note_leader(self.now, SHARD, NodeId(leader), &self.leaders);
+            self.backoff
+                .record_leader(self.now, SHARD, NodeId(leader), &self.leaders);
             self
         }
 
         /// After how many quiet times the shard may go to another node.
         fn pause(&self) -> u32 {
-            let settled = |quiet: &u32| self.calm.is_settled(self.now + QUIET * *quiet, SHARD);
+            let settled = |quiet: &u32| self.backoff.is_settled(self.now + QUIET * *quiet, SHARD);
             (0..100).find(settled).unwrap()
         }
     }
@@ -167,15 +176,15 @@ mod tests {
     #[test]
     fn a_node_that_has_come_back_is_steady_after_a_while() {
         let (began, node) = (Instant::now(), NodeId(2));
-        let mut calm = Calm::begin(began, QUIET);
+        let mut backoff = Backoff::new(began, QUIET);
         let heard = BTreeSet::from([node]);
-        assert!(!calm.is_steady(began, node), "nobody has heard it");
-        calm.note_nodes(began, &heard);
-        calm.note_nodes(began + QUIET / 2, &heard);
-        assert!(!calm.is_steady(began + QUIET / 2, node));
-        assert!(calm.is_steady(began + QUIET, node));
-        calm.note_nodes(began + QUIET, &BTreeSet::new());
-        calm.note_nodes(began + QUIET, &heard);
-        assert!(!calm.is_steady(began + QUIET, node));
+        assert!(!backoff.is_steady(began, node), "nobody has heard it");
+        backoff.record_nodes(began, &heard);
+        backoff.record_nodes(began + QUIET / 2, &heard);
+        assert!(!backoff.is_steady(began + QUIET / 2, node));
+        assert!(backoff.is_steady(began + QUIET, node));
+        backoff.record_nodes(began + QUIET, &BTreeSet::new());
+        backoff.record_nodes(began + QUIET, &heard);
+        assert!(!backoff.is_steady(began + QUIET, node));
     }
 }

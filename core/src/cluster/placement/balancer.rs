@@ -9,8 +9,8 @@ use rand::Rng as _;
 use throng_protocol::ids::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::backoff::Calm;
-use super::transfer::{hand_over, hindrance};
+use super::backoff::Backoff;
+use super::transfer::{obstacle, transfer_leadership};
 use crate::cluster::Cluster;
 use crate::limits::LEADER_PAUSE;
 use crate::shard::replica::Replica;
@@ -21,20 +21,20 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     if leaders.prefer.is_empty() {
         return;
     }
-    let mut calm = Calm::begin(Instant::now(), Duration::from_millis(leaders.quiet_ms));
+    let mut backoff = Backoff::new(Instant::now(), Duration::from_millis(leaders.quiet_ms));
     loop {
         cluster.heartbeats.next_round().await;
         let others = cluster.others();
-        note(&cluster, &others, &mut calm);
-        let Some((replica, to)) = next(&cluster, &others, &calm) else {
+        observe(&cluster, &others, &mut backoff);
+        let Some((replica, to)) = next(&cluster, &others, &backoff) else {
             continue;
         };
         let shard = replica.shard();
-        match hand_over(&cluster, &replica, to).await {
+        match transfer_leadership(&cluster, &replica, to).await {
             Ok(()) => tracing::debug!(%shard, %to, "`leaders.prefer` names that core node before this one"),
             Err(reason) => {
                 tracing::info!(%shard, %to, reason, "a shard stays, though `leaders.prefer` names that core node first");
-                calm.fall(Instant::now(), shard);
+                backoff.record_failure(Instant::now(), shard);
             }
         }
         // Nodes that hand over at the same time do not go on doing so in step.
@@ -43,28 +43,28 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     }
 }
 
-fn note(cluster: &Cluster, others: &BTreeSet<NodeId>, calm: &mut Calm) {
+fn observe(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &mut Backoff) {
     let now = Instant::now();
-    let heard = |node: &NodeId| cluster.peers.heard(*node, cluster.peer_timeout);
-    calm.note_nodes(now, &others.iter().copied().filter(heard).collect());
+    let heard = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
+    backoff.record_nodes(now, &others.iter().copied().filter(heard).collect());
     for replica in cluster.replicas() {
         if let Some(leader) = replica.leader() {
-            calm.note_leader(now, replica.shard(), leader, &cluster.placement);
+            backoff.record_leader(now, replica.shard(), leader, &cluster.placement);
         }
     }
 }
 
 /// A shard that this node leads and another one is to lead.
-fn next(cluster: &Cluster, others: &BTreeSet<NodeId>, calm: &Calm) -> Option<(Arc<Replica>, NodeId)> {
+fn next(cluster: &Cluster, others: &BTreeSet<NodeId>, backoff: &Backoff) -> Option<(Arc<Replica>, NodeId)> {
     // Whoever stops hands everything over, and so does a clock that is wrong.
-    if cluster.resting.is_cancelled() || cluster.skew.offset_ms() != 0 {
+    if cluster.abdicated.is_cancelled() || cluster.skew.offset_ms() != 0 {
         return None;
     }
     let now = Instant::now();
-    let can = |node: NodeId| calm.is_steady(now, node) && hindrance(cluster, node).is_none();
+    let can = |node: NodeId| backoff.is_steady(now, node) && obstacle(cluster, node).is_none();
     let able: BTreeSet<NodeId> = others.iter().copied().filter(|node| can(*node)).collect();
     cluster.replicas().find_map(|replica| {
-        let leads = replica.leader() == Some(cluster.id()) && calm.is_settled(now, replica.shard());
+        let leads = replica.leader() == Some(cluster.id()) && backoff.is_settled(now, replica.shard());
         let better = || {
             cluster
                 .placement

@@ -6,11 +6,15 @@ use throng_protocol::ids::NodeId;
 use tokio::time::timeout;
 
 use crate::cluster::Cluster;
-use crate::limits::{CATCH_UP_TIMEOUT, HAND_OVER_ROUNDS, HAND_OVER_TIMEOUT, TAKE_OVER_TIMEOUT};
+use crate::limits::{CATCH_UP_TIMEOUT, EVACUATE_ROUNDS, EVACUATE_TIMEOUT, TAKE_OVER_TIMEOUT};
 use crate::shard::replica::Replica;
 
 /// Hands a shard that this node leads to another node, and waits until this one has let go. Says why it did not, for people.
-pub(crate) async fn hand_over(cluster: &Cluster, replica: &Replica, to: NodeId) -> Result<(), String> {
+pub(crate) async fn transfer_leadership(
+    cluster: &Cluster,
+    replica: &Replica,
+    to: NodeId,
+) -> Result<(), String> {
     let handle = replica.handle();
     let mut leadership = handle.watch_leadership();
     if !leadership.borrow_and_update().leads {
@@ -19,29 +23,29 @@ pub(crate) async fn hand_over(cluster: &Cluster, replica: &Replica, to: NodeId) 
     if !cluster.voters_of(replica).contains(&to) {
         return Err(format!("core node {to} has no replica of it"));
     }
-    if let Some(reason) = hindrance(cluster, to) {
+    if let Some(reason) = obstacle(cluster, to) {
         return Err(reason);
     }
-    let patience = cluster.peers.within_reach(to, CATCH_UP_TIMEOUT);
-    if timeout(patience, handle.catch_up(to)).await.is_err() {
+    let time_limit = cluster.peers.timeout_for(to, CATCH_UP_TIMEOUT);
+    if timeout(time_limit, handle.catch_up(to)).await.is_err() {
         return Err(format!(
             "core node {to} does not have all of its log yet, or cannot store it"
         ));
     }
     handle.transfer_leader(to).await?;
-    let patience = cluster.peers.within_reach(to, TAKE_OVER_TIMEOUT);
-    match timeout(patience, leadership.wait_for(|now| !now.leads)).await {
+    let time_limit = cluster.peers.timeout_for(to, TAKE_OVER_TIMEOUT);
+    match timeout(time_limit, leadership.wait_for(|now| !now.leads)).await {
         Ok(_) => Ok(()),
         Err(_) => Err(format!("core node {to} did not take it over in time")),
     }
 }
 
 /// Why a node can be given no shard at the moment.
-pub(super) fn hindrance(cluster: &Cluster, node: NodeId) -> Option<String> {
+pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
     if node == cluster.id() {
         return Some("this node leads it already".to_owned());
     }
-    if !cluster.peers.heard(node, cluster.peer_timeout) {
+    if !cluster.peers.is_alive(node, cluster.peer_timeout) {
         return Some(format!("core node {node} does not answer"));
     }
     if cluster.peers.watch_leaving().borrow().contains(&node) {
@@ -56,14 +60,14 @@ pub(super) fn hindrance(cluster: &Cluster, node: NodeId) -> Option<String> {
 /// Voters that are draining or unresponsive are skipped, so that stopping a whole cluster, or its last live node, does not wait.
 pub(crate) async fn evacuate(cluster: &Cluster, replica: &Replica) -> usize {
     let mut leaving = cluster.peers.watch_leaving();
-    let heard = |node: &NodeId| cluster.peers.heard(*node, cluster.peer_timeout);
+    let heard = |node: &NodeId| cluster.peers.is_alive(*node, cluster.peer_timeout);
     let others = cluster.voters_of(replica).into_iter();
     let others: Vec<NodeId> = others
         .filter(|node| *node != cluster.id() && heard(node))
         .collect();
     let mut leadership = replica.handle().watch_leadership();
     let mut offers = 0;
-    for to in others.iter().cycle().take(others.len() * HAND_OVER_ROUNDS) {
+    for to in others.iter().cycle().take(others.len() * EVACUATE_ROUNDS) {
         if !leadership.borrow_and_update().leads {
             break;
         }
@@ -81,7 +85,7 @@ pub(crate) async fn evacuate(cluster: &Cluster, replica: &Replica) -> usize {
                 _ = leaving.wait_for(|nodes| nodes.contains(to)) => {}
             }
         };
-        let _ = timeout(cluster.peers.within_reach(*to, HAND_OVER_TIMEOUT), over).await;
+        let _ = timeout(cluster.peers.timeout_for(*to, EVACUATE_TIMEOUT), over).await;
     }
     offers
 }

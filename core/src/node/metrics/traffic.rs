@@ -12,9 +12,9 @@ use throng_transport::PathStats;
 
 use super::Labels;
 
-/// Figures by peer, of which at most [`WAYS_MAX`](crate::limits::WAYS_MAX) are told apart.
+/// Figures by peer, of which at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) are told apart.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Ways {
+pub(super) struct TrafficMetrics {
     /// Of peers that are connected.
     round_trip: Family<Labels, Gauge<f64, AtomicU64>>,
     sent: Family<Labels, Counter>,
@@ -31,7 +31,7 @@ fn name(peer: Option<PeerId>) -> String {
     }
 }
 
-impl Ways {
+impl TrafficMetrics {
     /// Takes over how they are now.
     pub fn observe(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
         for (peer, path) in paths {
