@@ -1,4 +1,4 @@
-//! The wall clock, as an interface: what a node proposes as "now" can be set by a test.
+//! The wall clock as a trait, so that tests and the simulation control the time that a node puts into proposals.
 
 use std::fmt;
 use std::sync::Arc;

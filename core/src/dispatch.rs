@@ -1,8 +1,7 @@
-//! Answering requests of edges, operators and other core nodes.
+//! Request dispatch for edges, operators and other core nodes.
 //!
-//! Every request is judged first by who asks, then sent to the module of where it goes. Writes and
-//! linearizable reads are carried out by the leader of their shard only; any other node names the
-//! leader it knows.
+//! A request is first authorized by the kind of its peer, and then routed to its handler. Only a shard's leader executes writes
+//! and linearizable reads; any other node redirects to the leader it knows.
 
 mod access;
 mod authorization;
@@ -144,12 +143,12 @@ fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
 pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output = Answer> + Send {
     let clients_create = ctx.clients_create_groups.load(Ordering::Relaxed);
     let answer = if !clients_create && is_new_group_of_client(peer, &request) {
-        let text = "groups are created by the back end of the app";
+        let text = "only the app's back end may create groups";
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     } else if permitted(peer, &request) {
         Either::Right(execute(ctx, request))
     } else {
-        let text = format!("{peer} may not ask this");
+        let text = format!("{peer} is not permitted to make this request");
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     };
     answer.inspect(|answer| ctx.cluster.counters().count_refusal(answer))

@@ -1,10 +1,9 @@
-//! Feeds: what a node's replicas append, told to edges as it is applied.
+//! Feeds: stream the entries of this node's replicas to edges as they are applied.
 //!
-//! A feed is a position in a channel's log and nothing more. When the log has grown, the feed reads
-//! the next page from the replica's applied state and writes it to its lane; a slow edge holds up
-//! its own lane by the stream's flow control, and no entry waits in memory. Only applied entries
-//! are read, and only committed ones are applied: a feed never shows what a crash could take back.
-//! Signals go beside the entries: they alone wait in memory, for a moment, and are dropped rather than kept.
+//! A feed is only a cursor into a channel's log. When the log grows, the feed reads the next page from the replica's applied
+//! state and writes it to its lane. A slow edge stalls only its own lane, by stream flow control (backpressure), and no entry is
+//! buffered in memory. Only committed entries are applied, so a feed never shows an entry that a crash could undo. Signals travel
+//! beside the entries; they alone are queued in memory, briefly, and are dropped under pressure.
 
 mod lane;
 mod registry;

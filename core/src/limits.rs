@@ -1,4 +1,4 @@
-//! Every bound of a core node, with its reason.
+//! The limits and timeouts of a core node, each with its rationale.
 
 use std::time::Duration;
 

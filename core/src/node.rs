@@ -184,13 +184,13 @@ impl CoreNode {
             .cluster
             .shards
             .get(shard)
-            .ok_or_else(|| format!("shard {shard} is not here"))?;
+            .ok_or_else(|| format!("shard {shard} is not on this node"))?;
         replica.handle().transfer_leader(to).await?;
         let mut leadership = replica.handle().watch_leadership();
         let gone = tokio::time::timeout(TRANSFER_TIMEOUT, leadership.wait_for(|now| !now.leads)).await;
         match gone {
             Ok(_) => Ok(()),
-            Err(_) => Err(format!("node {to} did not take shard {shard} over")),
+            Err(_) => Err(format!("node {to} did not take over leadership of shard {shard}")),
         }
     }
 

@@ -1,7 +1,8 @@
-//! Who is online, and at which edges: of the users whose session shards this node leads.
+//! Presence: the edges at which users are online, for the session shards that this node leads.
 //!
-//! Edges say it over a lane for each shard, and hear over it what is for their users alone. Nothing of it is stored or
-//! replicated: a lane ends when the node leads its shard no more, and the edge says everything anew to whoever does.
+//! An edge reports its users over one lane per shard, and receives the events addressed to those users on it. Presence is soft
+//! state, neither stored nor replicated: a lane ends when the node loses the leadership of its shard, and the edge reports
+//! everything again to the new leader.
 
 mod lane;
 mod registry;

@@ -1,4 +1,4 @@
-//! The one module that names openraft: shards as Raft groups, and a facade without its types.
+//! Multi-Raft: one Raft group per shard, behind a facade. This is the only module that names openraft.
 //!
 //! ```text
 //!  ShardHandle ──► Raft ──► Network ──► append · heartbeat · vote · snapshot lanes ──► peer
@@ -6,10 +6,9 @@
 //!                   └── RaftServer ◄─────────────────────────────────────────────────── ┘
 //! ```
 //!
-//! Each class of message has a lane of its own between two nodes, so that a heartbeat never waits
-//! after entries or a snapshot. All shards share the lanes: what several of them send at one moment
-//! leaves in one packet. Heartbeats are not held back to gather more of them, because the probes of
-//! linearizable reads travel as heartbeats. Nothing here knows what a command means.
+//! Each class of message has its own lane between two nodes, so a heartbeat never queues behind entries or a snapshot (no
+//! head-of-line blocking). All shards share the lanes, and messages sent at the same moment leave in one packet. Raft heartbeats
+//! are not delayed for batching, because they also carry the probes of linearizable reads. Commands are opaque bytes here.
 
 mod group_commit;
 mod handle;

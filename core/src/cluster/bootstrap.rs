@@ -1,8 +1,8 @@
-//! Beginning a cluster, and keeping this node's knowledge of it fresh.
+//! Cluster bootstrap, and the task that keeps this node's copy of the cluster metadata current.
 //!
-//! Every node of a new cluster derives the same first map from its settings and starts its replicas
-//! by it. The first voter of each shard forms the group (`newcomer.rs`); the meta shard's leader then commits the
-//! map and the first cluster key. All of it is idempotent, so it runs at every start.
+//! Every node of a new cluster derives the same initial map from its settings and starts its replicas from it. The first voter of
+//! each shard initializes the Raft group (see `join`); the leader of the meta shard then commits the map and the first cluster
+//! key. All steps are idempotent, so they run at every start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(crate) async fn begin(cluster: Arc<Cluster>, meta: Arc<Replica>, map: Cluste
         match commit(&cluster, &meta, &map).await {
             Ok(()) => return,
             Err(reason) => {
-                tracing::warn!(reason, "the cluster has not begun yet");
+                tracing::warn!(reason, "cluster bootstrap failed; retrying");
                 sleep(RETRY_PAUSE).await;
             }
         }
@@ -56,7 +56,7 @@ async fn commit(cluster: &Cluster, meta: &Replica, map: &ClusterMap) -> Result<(
                 first,
                 shards = map.shards.len(),
                 nodes = map.nodes.len(),
-                "the cluster has begun"
+                "cluster bootstrapped"
             );
             Ok(())
         }
@@ -83,7 +83,7 @@ fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
     };
     cluster.peers.follow(&state.map);
     if cluster.metadata.set(state) {
-        tracing::debug!("the cluster's map or keys have changed");
+        tracing::debug!("the cluster map or keys have changed");
     }
     true
 }

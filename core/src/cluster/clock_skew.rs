@@ -1,14 +1,13 @@
-//! Comparing clocks: a node whose clock is far from the majority's leads no shard.
+//! Clock skew detection: a node whose clock is far from the majority's leads no shard.
 //!
-//! Time stamps of messages come from their leader's clock. One that runs ahead would push every
-//! channel it leads into the future, and `apply` never goes back. One that is far behind takes what
-//! others seal for grants from the future, and lets nobody in. So nodes ask each other for the
-//! time, and one that is ahead of the majority by more than half a second, or behind it by more than
-//! five, hands its shards to others and does not stand for election until its clock is right. Up to
-//! there a clock behind needs nothing: `apply` lifts its stamps.
+//! A message's timestamp comes from its leader's clock. A clock that runs ahead would push every channel it leads into the
+//! future, and `apply` never moves a timestamp back. A clock far behind rejects the grants of other nodes as issued in the
+//! future, and so locks everyone out. Nodes therefore query each other's time. One that is more than 0.5 s ahead of the majority,
+//! or more than 5 s behind, transfers its shards and does not stand for election until its clock is correct. A smaller lag is
+//! harmless, because `apply` keeps timestamps ascending.
 //!
-//! Such a node may have the only whole log of a shard, and then no other node can be elected. So it leads a shard that has had no
-//! leader for a while, gives the log to another node, and takes no commands meanwhile.
+//! A skewed node may hold the only complete log of a shard, so that no other node can be elected. It therefore stands for a shard
+//! that has been leaderless for a while, replicates the log to another node, and accepts no commands meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,7 +87,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         if barred {
             tracing::error!(
                 ahead_ms = by,
-                "this clock is not the majority's: leading no shard until it is right"
+                "clock skew against the majority is too large: leading no shard until the clock is corrected"
             );
             step_down(&cluster, by, &ahead).await;
         }
@@ -168,7 +167,7 @@ async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
     let handed = led.map(|replica| async move {
         let voters: Vec<NodeId> = cluster.voters_of(&replica).into_iter().filter(right).collect();
         if let Err(error) = transfer_to_first(cluster, &replica, &voters).await {
-            tracing::warn!(shard = %replica.shard(), error, "leadership was not handed over");
+            tracing::warn!(shard = %replica.shard(), error, "leadership transfer failed");
         }
     });
     join_all(handed).await;
@@ -177,7 +176,7 @@ async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
 /// Hands a shard to the first of some voters that has all of its log.
 async fn transfer_to_first(cluster: &Cluster, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
     if voters.is_empty() {
-        return Err("no node with a right clock has a replica of it".to_owned());
+        return Err("no node with a correct clock has a replica of the shard".to_owned());
     }
     let caught_up = voters.iter().map(|&node| {
         Box::pin(async move {
@@ -188,7 +187,7 @@ async fn transfer_to_first(cluster: &Cluster, replica: &Replica, voters: &[NodeI
     });
     match select_ok(caught_up).await {
         Ok((node, _)) => replica.handle().transfer_leader(node).await,
-        Err(_) => Err("no node with a right clock has all of its log yet".to_owned()),
+        Err(_) => Err("no node with a correct clock has caught up with the log yet".to_owned()),
     }
 }
 

@@ -1,13 +1,12 @@
-//! One beat for all shards of a node.
+//! Coalesced heartbeats: one exchange between two nodes covers all their shards.
 //!
-//! Followers must notice within a fraction of a second that their leader's node is gone, and it is the
-//! node that goes, with all shards it leads. So two nodes tell each other, in one request and its answer,
-//! what each leads; a shard whose leader is heard that way has nothing to look for itself and does not
-//! tick. Raft's own heartbeats carry what a node cannot know, that the group itself is alive and has no
-//! other leader, and renew the lease that writes need: they leave every second beat or so, for all shards at
-//! once, so that two of them fit into a lease.
+//! Followers must detect within a fraction of a second that their leader is gone, and a node fails with all the shards it leads.
+//! So in one request and its response, two nodes report to each other which shards they lead. A follower whose leader is
+//! confirmed this way does not tick. Raft's own heartbeats still prove that the group is alive and has no other leader, and renew
+//! the lease that writes need. They are sent about every second node heartbeat, for all shards at once, so that two fit into a
+//! lease.
 //!
-//! A beat decides nothing. Who leads, and when a shard stands for election, stays openraft's affair.
+//! A node heartbeat decides nothing: openraft alone determines the leader and when an election starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -161,7 +160,7 @@ fn local_heartbeat(cluster: &Cluster) -> Heartbeat {
 fn receive(cluster: &Cluster, from: NodeId, beat: &Bytes) {
     cluster.peers.record_heartbeat(from);
     let Ok(beat) = cluster::decode::<Heartbeat>(beat) else {
-        tracing::warn!(%from, "a node's beat makes no sense");
+        tracing::warn!(%from, "malformed node heartbeat");
         return;
     };
     cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);

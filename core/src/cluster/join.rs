@@ -1,9 +1,9 @@
-//! Replicas whose store is new: in a cluster that begins, after a disk was emptied, and of a node that is added.
+//! Joining a Raft group with an empty store: at cluster bootstrap, after a disk was lost, or on a node that was added.
 //!
-//! From inside the two look alike, and they must not be taken for each other: two emptied nodes would begin anew beside the one
-//! that has everything. So a replica asks the others of its shard. Only if all of them answer, and none holds anything, a
-//! group is formed. If one does, this disk was emptied, and its replica asks the leader to become a member anew. A node of which the
-//! group has never heard was added by an operator, or waits for that.
+//! These cases look the same locally and must not be confused: two emptied nodes would otherwise form a new group beside the node
+//! that has all the data. A replica therefore queries its peers, and a group is initialized only if all of them respond and none
+//! has data. If one has data, this disk was emptied, and the replica asks the leader to admit it under a new member id. A node
+//! that the group has never known was added by an operator, or is waiting to be.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
                     tracing::warn!(
                         shard = %replica.shard(),
                         life,
-                        "the store of this node was emptied: it gets the data of the shard from the others"
+                        "this node's store was emptied: restoring the shard from its peers"
                     );
                     return Member { node: me, life };
                 }
@@ -94,7 +94,7 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
         } else if others.unreachable.is_empty() && others.is_empty() && began.elapsed() < SOLO_BOOTSTRAP_DELAY
         {
             // A node that was alone when its cluster began may not be alone any more, and the others look for it.
-            wait(replica, "looks whether others have its data".to_owned()).await;
+            wait(replica, "checking whether peers have this node's data".to_owned()).await;
         } else if others.unreachable.is_empty() {
             return Member::first(me);
         } else {
@@ -123,14 +123,14 @@ async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap>
 async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
     let map = learn_nodes(cluster, others)
         .await
-        .ok_or("no other node tells the cluster's map")?;
+        .ok_or("no peer returned the cluster map")?;
     let theirs: BTreeSet<ShardId> = map.shards.iter().map(|shard| shard.id).collect();
     let ours: BTreeSet<ShardId> = cluster.replicas().map(|replica| replica.shard()).collect();
     if theirs != ours {
         let of = |plane| map.shards.iter().filter(|shard| shard.plane == plane).count();
         return Err(format!(
-            "this cluster has other shards than the configuration of this node: write management = {}, message = {} and session = {} \
-             into its [shards], and start it again",
+            "the cluster's shards differ from this node's configuration: set management = {}, message = {} and session = {} \
+             in its [shards], and restart it",
             of(Plane::Management),
             of(Plane::Message),
             of(Plane::Session)
@@ -141,11 +141,13 @@ async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -
         Reply::Nodes(NodesReply::MapVersion(version)) => Some(version),
         _ => None,
     });
-    let version = version.await.ok_or("nobody leads the meta shard at the moment")?;
+    let version = version
+        .await
+        .ok_or("the meta shard has no leader at the moment")?;
     let member = Member::added(cluster.id(), version);
     let member =
-        member.ok_or("the nodes of this cluster were changed too often to add one that was there before")?;
-    tracing::info!(shard = %replica.shard(), "this node was added to the cluster: it gets the data of the shard from the others");
+        member.ok_or("the cluster has had too many membership changes to add a former node again")?;
+    tracing::info!(shard = %replica.shard(), "this node was added to the cluster: fetching the shard from its peers");
     Ok(member)
 }
 
@@ -173,7 +175,7 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
         let voters = peers_of(cluster, replica);
         let reason = match request_join(cluster, replica, &voters, Some(member.life)).await {
             Ok((_, true)) => return,
-            Ok(_) => "the others have it, and this node does not have all of it yet".to_owned(),
+            Ok(_) => "it is still catching up with its peers".to_owned(),
             // This replica may lead itself.
             Err(reason) => match replica.handle().complete_own_vote(&cluster.peers.members()).await {
                 Ok(true) => return,
@@ -182,7 +184,7 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
         };
         wait(
             replica,
-            format!("the store of this node was new, and it has no vote yet: {reason}"),
+            format!("this node started with an empty store and has no vote yet: {reason}"),
         )
         .await;
         if cluster.is_removed() {
@@ -206,7 +208,7 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
         if others.unreachable.is_empty() && others.new.is_empty() {
             // Fails only when the group has stopped, and then for good.
             if let Err(error) = replica.handle().initialize(replica.voters()).await {
-                tracing::error!(shard = %replica.shard(), error, "the shard's group was not formed");
+                tracing::error!(shard = %replica.shard(), error, "the shard's Raft group could not be initialized");
             }
             return;
         }
@@ -232,11 +234,11 @@ impl PeerStates {
     /// Who is waited for while nobody who answers holds anything.
     fn missing(&self) -> String {
         if self.unreachable.is_empty() {
-            return "core nodes are about to begin the cluster".to_owned();
+            return "the core nodes are about to bootstrap the cluster".to_owned();
         }
         format!(
-            "the store of this node is new, and a cluster begins only when all core nodes are there, as one may have data: start \
-             {}",
+            "this node's store is new, and a cluster is bootstrapped only when all core nodes are reachable, since one may \
+             have data: start {}",
             list(&self.unreachable, NAMED_MAX)
         )
     }
@@ -251,11 +253,12 @@ impl PeerStates {
         let (empty_list, hold) = (list(&empty, NAMED_MAX), list(&self.hold, NAMED_MAX));
         if empty.len() > all / 2 {
             return format!(
-                "a majority of the core nodes has lost its data ({empty_list}), and nothing begins anew while others have theirs \
-                 ({hold}): put the lost data folders back, or start all nodes on one copy (docs/operate/upgrade.md, \"Back to a copy\")"
+                "a majority of the core nodes has lost its data ({empty_list}), and no new cluster is bootstrapped while others \
+             have theirs ({hold}): put the lost data directories back, or restore all nodes from one backup \
+             (docs/operate/backup.md)"
             );
         }
-        format!("the store of this node is empty, and others have data ({hold}): {reason}")
+        format!("this node's store is empty, and others have data ({hold}): {reason}")
     }
 }
 
@@ -296,13 +299,15 @@ async fn request_join(
     nodes: &[NodeId],
     life: Option<u16>,
 ) -> Result<(u16, bool), String> {
-    let mut last = "none of them answers".to_owned();
+    let mut last = "none of them responds".to_owned();
     for node in nodes {
         match call(cluster, replica, *node, RaftBody::Join { life }).await {
             Ok(Some(RaftAnswer::Joins { life, votes })) => return Ok((life, votes)),
             Ok(Some(RaftAnswer::Failed(reason))) | Err(reason) => last = reason,
             Ok(None) => {
-                last = format!("core node {node} is of an older release, which does not do it: upgrade it")
+                last = format!(
+                    "core node {node} runs an older release that cannot admit a new replica: upgrade it"
+                )
             }
             Ok(_) => {}
         }
@@ -342,7 +347,7 @@ async fn call(
 /// Says what a replica waits for, and waits before the others are asked again.
 async fn wait(replica: &Replica, what: String) {
     if replica.handle().wait_reason().as_ref() != Some(&what) {
-        tracing::info!(shard = %replica.shard(), "waits: {what}");
+        tracing::info!(shard = %replica.shard(), "waiting: {what}");
         replica.handle().set_wait_reason(Some(what));
     }
     sleep(JOIN_RETRY_PAUSE).await;

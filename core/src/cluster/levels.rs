@@ -1,9 +1,9 @@
-//! The level of the cluster: what all nodes know, and may therefore be stored and decided.
+//! The cluster version (`level`): the newest format that all nodes support, and that may therefore be stored and applied.
 //!
-//! It rises when an operator, or `throng up`, asks the leader of the meta shard for that and no node is of an older release or
-//! away ([`finish`]). Every core node first lets its folder hold what belongs to the level and takes no older node any more; only
-//! then is the level committed, in the meta shard, and the leaders of the others follow by themselves ([`follow`]). So whoever is
-//! interrupted in between has nothing that a node of the same release cannot go on with.
+//! An operator, or `throng up`, requests the upgrade from the leader of the meta shard, which proceeds only if no node is absent
+//! or runs an older release ([`finish`]). Every core node first raises the format of its data directory and stops accepting older
+//! nodes. Only then is the level committed in the meta shard, and the leaders of the other shards follow on their own
+//! ([`follow`]). An interruption at any step leaves a state from which the same release can continue.
 
 mod edges;
 mod survey;
@@ -73,7 +73,7 @@ impl Levels {
     pub async fn hold(&self, level: Level) -> io::Result<()> {
         if self.store.level() < level {
             self.store.hold(level).await?;
-            tracing::info!(%level, "this folder may hold what belongs to a new level; older releases refuse it from now on");
+            tracing::info!(%level, "data directory format raised for the new cluster version; older releases refuse it from now on");
         }
         let spoken = versions_at(self.store.level());
         self.endpoint.speak(spoken);
@@ -109,7 +109,7 @@ pub(crate) async fn follow_format(cluster: Arc<Cluster>) {
     loop {
         metadata.mark_unchanged();
         while let Err(error) = cluster.levels.hold(cluster.level()).await {
-            tracing::error!(%error, "the folder's format could not be raised");
+            tracing::error!(%error, "the data directory format could not be raised");
             sleep(RAISE_RETRY_PAUSE).await;
         }
         if metadata.changed().await.is_err() {
@@ -137,10 +137,10 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
         if leads && replica.level().is_ok_and(|own| own < level) {
             match raise(&replica, level).await {
                 Ok(()) => {
-                    tracing::debug!(shard = %replica.shard(), %level, "the shard has taken the level over")
+                    tracing::debug!(shard = %replica.shard(), %level, "shard raised to the cluster version")
                 }
                 Err(refusal) => {
-                    tracing::debug!(shard = %replica.shard(), ?refusal, "the shard has not taken the level over yet");
+                    tracing::debug!(shard = %replica.shard(), ?refusal, "shard not raised to the cluster version yet; retrying");
                     sleep(RAISE_RETRY_PAUSE).await;
                     continue;
                 }

@@ -1,8 +1,7 @@
-//! What a node knows of the cluster: the map, the keys that seal grants, and the level.
+//! This node's copy of the cluster metadata: the map, the keys that seal grants, and the cluster version.
 //!
-//! Read from this node's own replica of the meta shard and read again whenever it has applied
-//! something. May be behind the leader's by a moment; nothing that must be linearizable is judged
-//! by it.
+//! It is read from the local replica of the meta shard, again after every apply. It may lag the leader briefly, so no
+//! linearizable decision depends on it.
 
 use std::sync::Arc;
 

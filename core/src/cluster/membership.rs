@@ -1,8 +1,8 @@
-//! Which core nodes the cluster has, and changing that while it serves.
+//! Online membership changes: adding, replacing and removing core nodes.
 //!
-//! An operator asks the leader of the meta shard, which looks at all nodes, and commits a new map if nothing is in the way
-//! (`judge.rs`). Everything else follows from the map: the replicas of a new node ask for a vote (`newcomer.rs`), and the leaders of
-//! the shards take votes from nodes that the map has no more (`follow.rs`). So there is nothing that an interrupted change could leave
+//! An operator sends the change to the leader of the meta shard, which surveys all nodes and commits a new map if the
+//! preconditions hold (`plan`). Everything else is reconciled from the map: the replicas of a new node request a vote (`join`),
+//! and shard leaders remove the voters that the map no longer has (`reconcile`). An interrupted change therefore leaves nothing
 //! half done.
 
 mod plan;
@@ -139,7 +139,7 @@ async fn change_members(
         NodesChange::Add(new) | NodesChange::Replace { new, .. } if !map.has(new.node) => {
             query_candidate(cluster, new).await
         }
-        _ => Candidate::Unreachable("nobody has asked it".to_owned()),
+        _ => Candidate::Unreachable("it was not queried".to_owned()),
     };
     let seen = survey(cluster, map).await;
     if cluster.replica(META_SHARD)?.level()? == Level::FIRST {
@@ -167,7 +167,7 @@ async fn change_members(
     tracing::info!(
         ?change,
         version = map.version,
-        "an operator has changed which core nodes there are"
+        "an operator has changed the cluster membership"
     );
     Ok(NodesReply::Cluster(Survey { map, ..seen }.report()))
 }
@@ -185,7 +185,7 @@ async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
         .await;
     match answer {
         Ok(Ok(Reply::Nodes(NodesReply::Node(groups)))) => Candidate::Answers(groups),
-        Ok(other) => Candidate::Unreachable(format!("it answers something else: {other:?}")),
+        Ok(other) => Candidate::Unreachable(format!("unexpected reply: {other:?}")),
         Err(error) => Candidate::Unreachable(error.to_string()),
     }
 }
@@ -196,7 +196,7 @@ async fn drain(cluster: &Cluster) -> Vec<ShardId> {
     let offers = evacuate_all(cluster).await;
     tracing::info!(
         offers,
-        "an operator has drained this node: it leads nothing until it is started again"
+        "an operator has drained this node: it leads no shard until it restarts"
     );
     let led = cluster
         .replicas()

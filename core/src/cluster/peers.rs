@@ -1,4 +1,4 @@
-//! Ways to other core nodes: their addresses, and lanes to them over the pool.
+//! Connections to the other core nodes: their addresses, their liveness, and RPCs over the connection pool.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -38,7 +38,7 @@ pub(crate) enum PeerError {
     #[error(transparent)]
     Rpc(#[from] RpcError),
     /// The node is not to be asked this.
-    #[error("core node {0} is of an older release, which does not know this: upgrade it")]
+    #[error("core node {0} runs an older release that does not support this request: upgrade it")]
     Older(NodeId),
     /// The answer makes no sense.
     #[error(transparent)]
@@ -298,7 +298,7 @@ impl Peers {
             let configured = &entry.address;
             tracing::warn!(
                 %node, configured, %heard,
-                "a node does not answer where `nodes` has it, and is asked where it connects from; if it has moved, correct its entry"
+                "a node is unreachable at its address in `nodes`; using the address that it connects from. If it has moved, correct its entry"
             );
         }
     }

@@ -1,8 +1,8 @@
-//! Which core nodes are to lead shards, where the operator has a wish.
+//! Leader placement: moves shard leadership to the nodes and regions that the operator prefers.
 //!
-//! Wherever a leader is, each message of its shard goes there first, and from there to a quorum: one in a far region costs
-//! everybody else two oceans for an ack. So a leader hands its shards to nodes that are preferred to its own, when these have
-//! been there for a while and have all of the log ([`balancer`]). Without a wish nothing moves.
+//! Every message goes to its shard's leader and from there to a quorum, so a leader in a distant region adds two long round trips
+//! to everyone else's ack latency. A leader therefore transfers its shards to a node of higher preference, once that node has
+//! been up for a while and has caught up with the log ([`balancer`]). Without a preference nothing moves.
 
 mod backoff;
 mod balancer;

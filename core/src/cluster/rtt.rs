@@ -1,8 +1,8 @@
-//! Whether the timings of elections fit the distances between nodes.
+//! Checks the election timings against the measured round-trip times (RTT) to the other core nodes.
 //!
-//! A round trip is a part of each of these times. Where too little is left, a leader loses its lease to a late packet, and
-//! its shard waits for an election though nothing is wrong. So a node looks at its round trips to the others for some minutes,
-//! and says which timings would fit if its own do not.
+//! Each of these timings includes a round trip. With too little margin, one late packet costs a leader its lease, and the shard
+//! waits for an election although nothing has failed. A node therefore samples its RTTs for several minutes, and recommends
+//! timings if its own are too short.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -54,7 +54,9 @@ impl RttMonitor {
         let too_far = self.evaluate(&samples.round_trips);
         match (samples.too_far, too_far) {
             (None, Some(too_far)) => tracing::warn!("{too_far}"),
-            (Some(_), None) => tracing::info!("the timings of elections fit the ways to all core nodes"),
+            (Some(_), None) => {
+                tracing::info!("the election timings fit the round-trip times to all core nodes again")
+            }
             _ => {}
         }
         samples.too_far = too_far;

@@ -1,4 +1,4 @@
-//! What goes between this node and others: edges, core nodes, operators' tools.
+//! Bytes exchanged with each peer (edges, core nodes and operator tools), and the round-trip time to it.
 
 use std::collections::BTreeMap;
 

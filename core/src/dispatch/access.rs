@@ -1,4 +1,4 @@
-//! Who gets into which channels: what back ends ask of lists and user groups, and edges of their members.
+//! Access control queries: access lists and user groups for back ends, and the channels open to a member for edges.
 
 use throng_protocol::cluster::{AccessAnswer, AccessQuestion, Answer, MEMBERS_PAGE_MAX, Reply};
 use throng_protocol::code::Code;
@@ -73,7 +73,7 @@ pub(super) async fn member_channels(
         let found = replica
             .read(|view| query::member_channels(view, of.app, of.group, number, after.as_ref(), limit))?;
         let Some(found) = found else {
-            let text = format!("only members of {} are told of its channels", of.group);
+            let text = format!("only members of {} may list its channels", of.group);
             return Err(refused(Code::NotMember, text));
         };
         channels.extend(found.channels);

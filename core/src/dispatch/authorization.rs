@@ -1,4 +1,4 @@
-//! By what right a request is carried out: the claims of a grant, and what a shard says of them.
+//! Authorization: verifies a grant, and checks its claims against a shard's fences and access lists.
 
 use throng_protocol::cluster::{By, Grant, GrantClaims, Permissions, Refusal};
 use throng_protocol::code::Code;
@@ -56,7 +56,7 @@ pub(super) fn read_refusal(
         .is_none_or(|info| info.app == claims.app && info.group == claims.group);
     if !of_group {
         let text = format!(
-            "the grant is for group {}, the channel is of another",
+            "the grant is for group {}, but the channel belongs to another",
             claims.group
         );
         return Ok(Some(refused(Code::Forbidden, text)));

@@ -1,4 +1,4 @@
-//! Changes to messages.
+//! Changes to existing messages, such as edits and deletions.
 
 use throng_protocol::cluster::{Answer, AppendChange, Change, Reply};
 use throng_protocol::ids::ShardId;

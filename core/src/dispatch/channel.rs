@@ -1,4 +1,4 @@
-//! Reading a channel's log at its message shard.
+//! History reads from a channel's log on its message shard.
 
 use throng_protocol::cluster::{Answer, ChannelRequest, Grant, Refusal, Reply};
 use throng_protocol::code::Code;
@@ -82,7 +82,7 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
 /// A page of a channel's log.
 async fn page(ctx: &Context, of: ShardChannel, wanted: PageWanted, grant: Option<&Grant>) -> Answer {
     if grant.is_some() && wanted.fences {
-        let text = "fences are not told on behalf of a user";
+        let text = "fences cannot be requested on behalf of a user";
         return Err(refused(Code::InvalidField, text));
     }
     let page = message::read(ctx, of, grant, |view, reader| {
@@ -106,7 +106,12 @@ async fn sent(ctx: &Context, of: ShardChannel, id: ClientMessageId, grant: &Gran
         repeat: true,
         before: sent.before,
     };
-    let unknown = || refused(Code::SendUnknown, format!("nothing is stored under {id}"));
+    let unknown = || {
+        refused(
+            Code::SendUnknown,
+            format!("no message is stored under idempotency key {id}"),
+        )
+    };
     sent.map(appended).ok_or_else(unknown)
 }
 
@@ -158,6 +163,6 @@ async fn expansion(
 }
 
 pub(super) fn of_another_epoch(channel: ChannelNumber) -> Refusal {
-    let text = format!("the log of channel {channel} is of another epoch");
+    let text = format!("the log of channel {channel} has a different epoch");
     refused(Code::TargetUnknown, text)
 }

@@ -1,8 +1,8 @@
-//! Requests that change rights, and others that message shards must hear of: kicks, mutes, roles, archives, retention, access.
+//! Changes that must propagate to message shards as fences: kicks, mutes, roles, archiving, retention and access.
 //!
-//! The change holds for new grants from its commit, and on a message shard from when that shard has
-//! taken the fence. The answer waits for all of them, but not for long: a shard without a quorum can
-//! take no message either, and takes the fence before any that came later.
+//! A change applies to new grants from its commit, and on a message shard from the moment that shard applies the fence. The reply
+//! waits for all shards, up to a timeout. A late shard is harmless: without a quorum it accepts no message either, and it applies
+//! the fence before any later message.
 
 use throng_planted::planted;
 use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANNELS_MAX, Refusal, Reply};
@@ -174,7 +174,7 @@ async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<S
                 // change.
                 _ = leadership.wait_for(|now| !now.leads || now.term != term) => {
                     // Not that another node leads, which says that nothing was done.
-                    let text = "it is done, and another leader waits for the shards to know";
+                    let text = "the change is committed, but leadership moved before all shards acknowledged it";
                     return Err(refused(Code::Unavailable, text));
                 }
             }
@@ -184,7 +184,7 @@ async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<S
         Ok(done) => done?,
         Err(_) => {
             waits = unacked(replica, &waits)?;
-            tracing::warn!(shard = %replica.shard(), ?waits, "shards have not taken a fence in time");
+            tracing::warn!(shard = %replica.shard(), ?waits, "shards did not acknowledge a fence in time");
         }
     }
     Ok(waits.into_iter().map(|wait| wait.target).collect())

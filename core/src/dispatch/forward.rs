@@ -1,7 +1,7 @@
-//! Calling another shard's leader, wherever it is.
+//! Forwards a request to the leader of a shard, on this node or another.
 //!
-//! The one place where a core node follows redirects; it does so for a bounded time. What it calls
-//! may be carried out more than once: only idempotent requests go through here.
+//! This is the only place where a core node follows redirects, and it does so for a bounded time. A request may be executed more
+//! than once, so only idempotent requests are forwarded.
 
 use std::time::Duration;
 
@@ -161,7 +161,7 @@ fn timed_out(ctx: &Context, node: NodeId) -> Refusal {
     // The shard is here, and waits for the others that hold it.
     Refusal::Code {
         code: Code::Unavailable,
-        text: "most nodes that hold this did not answer in time".to_owned(),
+        text: "a majority of the shard's replicas did not respond in time".to_owned(),
     }
 }
 

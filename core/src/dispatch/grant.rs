@@ -1,8 +1,8 @@
-//! Sealing and checking grants.
+//! Grants: capability tokens, sealed with an HMAC.
 //!
-//! A grant says what management knew of a member; its seal is an HMAC under a key that all core
-//! nodes share through the meta shard, so that a message shard checks it alone. This module judges
-//! the seal and the age; what the claims allow is judged when a command is applied.
+//! A grant states a member's rights as the management shard knew them. All core nodes share the key through the meta shard, so a
+//! message shard verifies a grant locally. This module checks the seal and the age; the claims are checked when a command is
+//! applied.
 
 use ring::hmac;
 use throng_protocol::cluster::{Grant, Refusal};
@@ -19,19 +19,19 @@ pub enum GrantError {
     #[error("the grant is sealed with key {0}, which this node does not know")]
     KeyUnknown(u32),
     /// It was not sealed with that key, or changed since.
-    #[error("the grant's seal is broken")]
+    #[error("the grant's seal is invalid")]
     SealBroken,
     /// The seal is right, but the claims cannot be read.
-    #[error("the grant's claims cannot be read: {0}")]
+    #[error("the grant's claims cannot be decoded: {0}")]
     Malformed(String),
     /// It is too old.
-    #[error("the grant is {age_ms} ms old, {GRANT_TTL_MS} ms are allowed")]
+    #[error("the grant is {age_ms} ms old; the limit is {GRANT_TTL_MS} ms")]
     Expired {
         /// Its age.
         age_ms: u64,
     },
     /// It comes from the future.
-    #[error("the grant was made {ahead_ms} ms from now")]
+    #[error("the grant was issued {ahead_ms} ms in the future")]
     FromFuture {
         /// How far ahead.
         ahead_ms: u64,

@@ -1,4 +1,4 @@
-//! What is asked of a group, at its management shard.
+//! Routes requests about a group to their handlers on its management shard.
 
 use throng_protocol::cluster::{Answer, GroupRequest};
 use throng_protocol::ids::{AppId, GroupId, GroupRef};

@@ -1,4 +1,4 @@
-//! Requests about what users hide for themselves, carried out by their session shards.
+//! Messages that users hide for themselves, stored on their session shards.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub(super) async fn hide(
     seqs: Vec<Seq>,
 ) -> Answer {
     if seqs.len() > HIDDEN_SEQS_MAX {
-        let text = format!("{} messages are over the limit of {HIDDEN_SEQS_MAX}", seqs.len());
+        let text = format!("{} messages exceed the limit of {HIDDEN_SEQS_MAX}", seqs.len());
         return Err(refused(Code::InvalidField, text));
     }
     let (replica, claims) = session_of(ctx, grant)?;

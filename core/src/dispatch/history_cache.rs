@@ -1,4 +1,5 @@
-//! What edges ask that keep parts of logs: where pages lie now, who may read them, and what has changed in them; and the entries, once.
+//! Serves the history caches of edges: revalidates cached pages (their position, their readers' access, their changes), and fills
+//! cache misses.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -77,7 +78,7 @@ pub(super) async fn revalidate(ctx: &Context, shard: ShardId, questions: Vec<Pag
             .any(|question| question.beside.len() > PAGE_BLOCKS_MAX)
     {
         let text = format!(
-            "one request is about at most {PAGE_READERS_MAX} readers, with {PAGE_BLOCKS_MAX} blocks each"
+            "a request may name at most {PAGE_READERS_MAX} readers, with {PAGE_BLOCKS_MAX} blocks each"
         );
         return Err(refused(Code::InvalidField, text));
     }

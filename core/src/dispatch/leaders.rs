@@ -1,4 +1,4 @@
-//! Who leads and who is to lead, for operators, who also say where a shard is to go.
+//! Operator requests about leadership: current leaders, preferences, and manual transfers.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
-//! Telling users' devices that other channels are in their lists now: since they became members of a group, or are none any more. The session
-//! shards of the users know where they are online. Nobody waits for it; devices whose shard has no leader ask when it has one again.
+//! Notifies a user's devices that their channel list has changed, after a change of membership or access.
+//!
+//! The user's session shard knows where the devices are online. Delivery is asynchronous and best effort: devices whose shard has
+//! no leader refresh their lists when it has one again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +66,7 @@ pub(crate) async fn run(ctx: Arc<Context>) {
             async move {
                 let request = ShardRequest::Listed { users }.to(shard);
                 if let Err(refusal) = forward::call(ctx, shard, &request).await {
-                    tracing::debug!(%shard, ?refusal, "devices are not told of other channels in their lists");
+                    tracing::debug!(%shard, ?refusal, "devices were not notified of changes to their channel lists");
                 }
             }
         });

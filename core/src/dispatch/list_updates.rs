@@ -1,4 +1,4 @@
-//! Requests by which lists of channels stay current while their users are online.
+//! Incremental updates that keep the channel lists of online users current.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! A user comes to an edge that knows nothing of them: who it is, and what the edge will ask next, in one answer. Edges may be
-//! on another continent, while the shards of a cluster are near each other.
+//! Login with prefetch: returns the user's number together with the grants and channels that the edge will need next.
+//!
+//! This saves round trips, since an edge may be on another continent while the shards of a cluster are close to each other.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Requests to management shards: groups, members, channels, grants.
+//! Requests to management shards: groups, members, channels and grants.
 
 use throng_protocol::cluster::{
     Answer, CHANNELS_PAGE_MAX, ChannelInfo, GROUPS_PAGE_MAX, Grant, GrantClaims, GroupInfo, GroupLimits,
@@ -385,6 +385,6 @@ pub(super) fn granted(
     let state = ctx.cluster.state()?;
     let key = state
         .sealing_key()
-        .ok_or_else(|| refused(Code::Unavailable, "this node knows no cluster key yet"))?;
+        .ok_or_else(|| refused(Code::Unavailable, "this node has no cluster key yet"))?;
     Ok(grant::seal(key, &claims, replica.level()?))
 }

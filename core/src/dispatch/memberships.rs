@@ -1,4 +1,4 @@
-//! Requests about the groups of a user, and what the user may read there.
+//! A user's groups, and the channels that the user may read in them.
 
 use throng_protocol::cluster::{
     Answer, MEMBERSHIP_CHANNELS_MAX, Membership, Memberships, OpenGroup, Refusal, Reply,
@@ -35,7 +35,7 @@ pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsW
     let limit = (wanted.limit as usize).clamp(1, LIST_GROUPS_MAX);
     let found = replica.read(|view| query::memberships(view, app, *number, after.as_ref(), limit))?;
     let Some(found) = found else {
-        let text = "the shard does not know the groups of every user yet: it is being upgraded";
+        let text = "the shard is being upgraded, and its index of memberships by user is incomplete";
         return Err(refused(Code::Unavailable, text));
     };
     let (mut groups, mut channels, mut more) = (Vec::new(), 0, found.len() == limit);
@@ -119,7 +119,7 @@ pub(super) async fn of_group(
     }
     let since_ms = replica.read(|view| query::member_since(view, app, group, number))?;
     let (Some(since_ms), Some(mut open)) = (since_ms, empty_open_group(ctx, &replica, of, number)?) else {
-        let text = format!("only members of {group} are told its channels");
+        let text = format!("only members of {group} may list its channels");
         return Err(refused(Code::NotMember, text));
     };
     let mut more = true;

@@ -1,4 +1,4 @@
-//! Requests about mentions: which shards know of some, and what one of them knows.
+//! Mention queries: the shards that may store a user's mentions in a group, and the mentions on one shard.
 
 use throng_protocol::cluster::{Answer, Grant, Refusal, Reply};
 use throng_protocol::code::Code;
@@ -50,7 +50,7 @@ pub(super) async fn of_shard(
             found.ok_or(Refusal::GrantStale)
         }
         plane => {
-            let text = format!("shard {shard} is of plane {plane:?}, which knows of no mentions");
+            let text = format!("shard {shard} is of plane {plane:?}, which stores no mentions");
             Err(refused(Code::InvalidField, text))
         }
     };

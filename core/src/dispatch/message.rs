@@ -1,4 +1,4 @@
-//! Requests to message shards: appends, deliveries, and who may read.
+//! Requests to message shards: appends, outbox deliveries and authorized reads.
 
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, R
     if bytes > BODY_BYTES_MAX {
         return Err(refused(
             Code::MessageTooLarge,
-            format!("the body has {bytes} bytes, {BODY_BYTES_MAX} are allowed"),
+            format!("the body has {bytes} bytes; the limit is {BODY_BYTES_MAX}"),
         ));
     }
     let now = ctx.cluster.now_ms();
@@ -139,7 +139,10 @@ pub(super) fn redact_refusal(
         return refusal;
     }
     match replica.read(|view| query::is_for_others(view, channel, seq, sender)) {
-        Ok(true) => refused(Code::TargetUnknown, format!("entry {seq} is for others")),
+        Ok(true) => refused(
+            Code::TargetUnknown,
+            format!("entry {seq} is addressed to other users"),
+        ),
         Ok(false) => refusal,
         Err(unreadable) => unreadable,
     }
@@ -186,7 +189,7 @@ pub(super) async fn read<T>(
 pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
     refused(
         Code::ChannelUnknown,
-        format!("there is no channel {channel} here"),
+        format!("there is no channel {channel} on this shard"),
     )
 }
 
@@ -199,8 +202,12 @@ pub(super) async fn deliver(
     delivery: &Bytes,
 ) -> Answer {
     let replica = ctx.cluster.replica(shard)?;
-    let mut delivery = Delivery::decode(delivery)
-        .map_err(|error| refused(Code::Internal, format!("the delivery cannot be read: {error}")))?;
+    let mut delivery = Delivery::decode(delivery).map_err(|error| {
+        refused(
+            Code::Internal,
+            format!("the outbox record cannot be decoded: {error}"),
+        )
+    })?;
     if let Delivery::Quoted { at_ms, .. } = &mut delivery {
         // It becomes the time of logs here: a leader whose clock leaps ahead is to spoil its own at most.
         *at_ms = ctx.cluster.now_ms().min(*at_ms);
@@ -217,7 +224,7 @@ pub(super) async fn deliver(
             delivery,
         }),
         plane => {
-            let text = format!("shard {shard} is of plane {plane:?}, which is told nothing");
+            let text = format!("shard {shard} is of plane {plane:?}, which accepts no outbox records");
             return Err(refused(Code::InvalidField, text));
         }
     };

@@ -1,4 +1,4 @@
-//! Requests to the meta shard: the map, apps, ranges of user numbers.
+//! Requests to the meta shard: the map, apps and their keys, and leases of user numbers.
 
 use throng_protocol::cluster::{Answer, MetaRequest, Reply};
 use throng_protocol::code::Code;

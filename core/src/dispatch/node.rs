@@ -1,4 +1,4 @@
-//! What a node is asked about itself, and what core nodes ask each other.
+//! Routes requests about the node itself, and requests between core nodes.
 
 use throng_protocol::cluster::{Answer, NodeRequest, Reply};
 

@@ -1,4 +1,4 @@
-//! Where a user is online, for operators.
+//! The operator's query for the edges at which a user is online.
 
 use throng_protocol::cluster::{Answer, Reply};
 use throng_protocol::ids::{AppId, UserId, UserNumber};

@@ -1,4 +1,4 @@
-//! Requests about what users keep of channels in the list of all channels, carried out by their session shards.
+//! A user's per-channel preferences and drafts for the channel list, stored on the session shard.
 
 use throng_protocol::cluster::{Answer, Grant, GrantClaims, KeepChange, Reply};
 use throng_protocol::ids::{ChannelNumber, UserRef};

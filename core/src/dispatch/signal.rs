@@ -1,4 +1,5 @@
-//! Signals: judged like messages, by the state there is, and handed to the edges. Nothing is written down.
+//! Signals (ephemeral messages): authorized like messages against the current state, and forwarded to edges. They are never
+//! stored.
 
 use throng_protocol::cluster::{Answer, FedSignal, GrantClaims, Refusal, Reply, Signal, SignalContent};
 use throng_protocol::code::Code;
@@ -22,7 +23,7 @@ pub(super) async fn forward(ctx: &Context, shard: ShardId, signal: Signal) -> An
         Plane::Message => to_followers(ctx, &replica, signal).await,
         Plane::Session => to_users(ctx, &replica, signal).await,
         plane => {
-            let text = format!("shard {shard} is of plane {plane:?}, which passes no signals on");
+            let text = format!("shard {shard} is of plane {plane:?}, which forwards no signals");
             Err(refused(Code::InvalidField, text))
         }
     }
@@ -34,7 +35,7 @@ async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let (id, mut content) = (signal.id, signal.content);
     let users = std::mem::take(&mut content.users);
     if signal.channel.is_some() || users.is_empty() {
-        let text = "a session shard passes signals on to users that they name, and to no channel";
+        let text = "a signal to a session shard must name users and no channel";
         return Err(refused(Code::InvalidField, text));
     }
     replica.check_lease().await?;

@@ -1,4 +1,4 @@
-//! Requests about reading: session shards know up to where users have read, message shards how much comes after that.
+//! Read positions and unread counts: session shards store the positions, and message shards count the entries after them.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ const COUNTED_AT_ONCE: usize = 50;
 /// Takes note up to where users have read channels.
 pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) -> Answer {
     if reads.len() > READS_MAX {
-        let text = format!("{} places are over the limit of {READS_MAX}", reads.len());
+        let text = format!("{} read positions exceed the limit of {READS_MAX}", reads.len());
         return Err(refused(Code::InvalidField, text));
     }
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
@@ -97,8 +97,7 @@ pub(super) fn require_unread_support(replica: &Replica) -> Result<(), Refusal> {
     match replica.level()? >= Level::SECOND {
         true => Ok(()),
         false => {
-            let text =
-                "the cluster is being upgraded: until that is finished, it does not know what is unread";
+            let text = "unread counts are unavailable until the cluster upgrade is finished";
             Err(refused(Code::Unavailable, text))
         }
     }
@@ -140,7 +139,7 @@ pub(super) async fn reads(ctx: &Context, of: UserRef<'_>, mut channels: Vec<Chan
 pub(super) async fn count(ctx: &Context, shard: ShardId, groups: Vec<GroupAsk>) -> Answer {
     let asked: usize = groups.iter().map(|group| group.channels.len()).sum();
     if asked > UNREAD_CHANNELS_MAX {
-        let text = format!("{asked} channels are over the limit of {UNREAD_CHANNELS_MAX}");
+        let text = format!("{asked} channels exceed the limit of {UNREAD_CHANNELS_MAX}");
         return Err(refused(Code::InvalidField, text));
     }
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;

@@ -1,4 +1,4 @@
-//! What nodes run, and raising the level of the cluster, for operators and other core nodes.
+//! Upgrade requests from operators and other core nodes: the versions of nodes, and raising the cluster version.
 
 use throng_protocol::cluster::{Answer, PeerId, Refusal, Reply, UpgradeReply, UpgradeRequest};
 use throng_protocol::code::Code;
@@ -34,14 +34,14 @@ pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
 
 async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
     let Some(level) = Level::new(level) else {
-        let text = format!("this node knows levels up to {}, and not {level}", Level::NEWEST);
+        let text = format!("this node supports levels up to {}, not {level}", Level::NEWEST);
         return Err(refused(Code::InvalidField, text));
     };
     let held = ctx.cluster.levels.hold(level).await;
     held.map_err(|error| {
         refused(
             Code::StoreFailed,
-            format!("the folder's format cannot be raised: {error}"),
+            format!("the data directory format cannot be raised: {error}"),
         )
     })?;
     Ok(UpgradeReply::Held)

@@ -1,4 +1,4 @@
-//! Requests about a user: the directory's shard knows the number, the user's session shard the rest.
+//! Routes requests about a user: the directory shard has the user's number, the session shard everything else.
 
 use throng_protocol::cluster::{Answer, Reply, UserRequest};
 use throng_protocol::ids::UserRef;

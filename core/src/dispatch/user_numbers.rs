@@ -1,4 +1,4 @@
-//! User numbers: issued by the management shard of a user, from ranges leased of the meta shard.
+//! User number allocation: a user's management shard issues numbers from ranges that it leases from the meta shard.
 
 use throng_protocol::cluster::{NodeRequest, Refusal, Reply, Request};
 use throng_protocol::code::Code;
@@ -67,7 +67,7 @@ async fn lease(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
     let Reply::Leased { start, end } = forward::call(ctx, META_SHARD, &request).await? else {
         return Err(refused(
             Code::Internal,
-            "a lease was answered with something else",
+            "unexpected reply to a lease of user numbers",
         ));
     };
     let add = Command::Management(ManagementCommand::AddNumberRange { start, end });

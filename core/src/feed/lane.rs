@@ -1,4 +1,4 @@
-//! One feed lane: the requests of a follower one way, what its channels append the other.
+//! One feed lane: an edge's follow and unfollow requests in one direction, and the events of its channels in the other.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -201,7 +201,12 @@ impl Lane<'_> {
         let time_limit = self.cluster.quorum_timeout(FOLLOW_LINEARIZE_TIMEOUT);
         match tokio::time::timeout(time_limit, replica.linearize()).await {
             Ok(confirmed) => confirmed?,
-            Err(_) => return Err(refused(Code::Unavailable, "no quorum confirms the log's end")),
+            Err(_) => {
+                return Err(refused(
+                    Code::Unavailable,
+                    "no quorum confirmed the end of the log in time",
+                ));
+            }
         }
         read()?.ok_or_else(|| unknown(channel))
     }
@@ -216,7 +221,7 @@ impl Lane<'_> {
         let step = match step {
             Ok(Some(step)) => step,
             Ok(None) => {
-                let refusal = refused(Code::ChannelUnknown, format!("channel {channel} is gone"));
+                let refusal = refused(Code::ChannelUnknown, format!("channel {channel} was deleted"));
                 return Some(self.refuse(channel, refusal));
             }
             Err(refusal) => return Some(self.refuse(channel, refusal)),
@@ -362,6 +367,6 @@ fn fence_table(replica: &Replica, channel: ChannelNumber, from: Seq) -> Result<F
 fn unknown(channel: ChannelNumber) -> Refusal {
     refused(
         Code::ChannelUnknown,
-        format!("there is no channel {channel} here"),
+        format!("there is no channel {channel} on this shard"),
     )
 }

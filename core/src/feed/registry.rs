@@ -1,4 +1,4 @@
-//! Which lanes follow which channels of this node.
+//! The subscription table from channels to the feed lanes that follow them, and each lane's wake-up queue.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! Signals that wait for a lane to an edge.
+//! The bounded queue of signals for one lane to an edge.
 //!
-//! On a lane with entries a signal stands after whatever the lane had to tell when it came, and before what came
-//! later: it delays no entry, and no flow of entries keeps it for ever. What waits too long is dropped, and so is, when
-//! there are too many, the oldest of those that may go first.
+//! On a feed lane a signal is ordered after the entries that were pending when it arrived, and before later ones. It therefore
+//! delays no entry, and a steady stream of entries cannot starve it. Expired signals are dropped. A full queue drops its oldest
+//! low-priority signal, or else its oldest.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Sending a copy of this node's store to an operator's machine.
+//! Streams a backup of this node's store to an operator's machine.
 
 use throng_protocol::cluster::{self, BackupEvent};
 use throng_raft_store::NodeStore;
@@ -12,7 +12,7 @@ pub(crate) async fn serve(store: &NodeStore, mut writer: LaneWriter) -> Result<(
     let last = match send(store, &mut writer).await {
         Ok(()) => BackupEvent::Done,
         Err(reason) => {
-            tracing::warn!(reason, "a copy of the store was given up");
+            tracing::warn!(reason, "backup aborted");
             BackupEvent::Failed(reason)
         }
     };
@@ -24,11 +24,16 @@ pub(crate) async fn serve(store: &NodeStore, mut writer: LaneWriter) -> Result<(
 async fn send(store: &NodeStore, writer: &mut LaneWriter) -> Result<(), String> {
     let text = |error: std::io::Error| error.to_string();
     let mut copy = store.copy().map_err(text)?;
-    tracing::info!("a copy of the store is made for an operator");
+    tracing::info!("streaming a backup to an operator");
     while let Some(chunk) = copy.next().await.map_err(text)? {
         let frame = cluster::encode(&BackupEvent::Chunk(chunk));
         let sent = timeout(BACKUP_CHUNK_TIMEOUT, writer.write_one(frame)).await;
-        let sent = sent.map_err(|_| format!("it was not taken for {} s", BACKUP_CHUNK_TIMEOUT.as_secs()))?;
+        let sent = sent.map_err(|_| {
+            format!(
+                "the receiver accepted no data for {} s",
+                BACKUP_CHUNK_TIMEOUT.as_secs()
+            )
+        })?;
         sent.map_err(|error| error.to_string())?;
     }
     Ok(())

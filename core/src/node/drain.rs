@@ -1,4 +1,4 @@
-//! Stopping a node so that nobody notices: its shards go to other nodes first.
+//! Graceful shutdown: transfers leadership to other nodes and lets requests in flight finish.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ impl CoreNode {
         let (began, leads) = (Instant::now(), self.claims_to_lead().len());
         let deadline = began + limit;
         self.cluster.draining.cancel();
-        tracing::info!("stopping: {leads} shards go to other nodes first");
+        tracing::info!("stopping: transferring leadership of {leads} shards first");
         self.cluster.abdicate();
         let offers = timeout_at(deadline, evacuate_all(&self.cluster)).await;
         let offers = offers.unwrap_or(leads * EVACUATE_ROUNDS);

@@ -1,4 +1,4 @@
-//! Why a node does not start. Each says what happened, where, and what to do next.
+//! Startup errors. Each message names the cause, the place and the remedy.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use throng_transport::{BindError, TlsError};
 #[derive(Debug, thiserror::Error)]
 pub enum CoreError {
     /// The settings contradict each other.
-    #[error("the configuration cannot work: {0}")]
+    #[error("invalid configuration: {0}")]
     Config(String),
     /// Another process listens there.
     #[error("{address} is in use: another process listens there; stop it or choose another address")]
@@ -33,7 +33,7 @@ pub enum CoreError {
     Tls(#[from] TlsError),
     /// The certificate is another node's.
     #[error(
-        "the certificate is that of {found}, but this is core node {expected}; give each node its own certificate"
+        "the certificate belongs to {found}, but this is core node {expected}; give each node its own certificate"
     )]
     OtherIdentity {
         /// The id of the configuration.
@@ -42,14 +42,14 @@ pub enum CoreError {
         found: PeerId,
     },
     /// Another process uses the data folder.
-    #[error("{path} is locked: another process runs on this folder; stop it first")]
+    #[error("{path} is locked: another process uses this data directory; stop it first")]
     Locked {
         /// The folder.
         path: PathBuf,
     },
     /// A newer build has written the data.
     #[error(
-        "{path} has format {found}, this build knows up to {known}; run the build that wrote it or a newer one"
+        "{path} has format {found}, but this build supports up to {known}; run the build that wrote it or a newer one"
     )]
     NewerFormat {
         /// The folder.
@@ -60,7 +60,9 @@ pub enum CoreError {
         known: u32,
     },
     /// The data is of a cluster of other nodes.
-    #[error("the data is of a cluster of the core nodes {found}, and the configuration names {configured}")]
+    #[error(
+        "the data belongs to a cluster of the core nodes {found}, but the configuration names {configured}"
+    )]
     OtherNodes {
         /// The folder.
         path: PathBuf,

@@ -1,4 +1,4 @@
-//! What operators see of a node over HTTP: `/healthz`, `/readyz`, `/metrics`.
+//! The monitoring endpoints: `/healthz`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Taking connections and lanes of edges, operators and other core nodes.
+//! Accepts connections from edges, operators and other core nodes, and routes each lane to its handler.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,9 @@ impl Listener {
             };
             let Some(handshake) = handshake else { return };
             if self.tasks.len() >= CONNECTIONS_MAX {
-                tracing::warn!("a connection was refused: {CONNECTIONS_MAX} tasks serve others");
+                tracing::warn!(
+                    "connection refused: the limit of {CONNECTIONS_MAX} connection and lane tasks is reached"
+                );
                 continue;
             }
             let listener = self.clone();
@@ -69,7 +71,7 @@ impl Listener {
         match error {
             // It tries again at once, and for as long as it runs.
             AcceptError::Version { peer, .. } if self.ctx.cluster.levels.note_refused(*peer) => {
-                tracing::warn!(%error, "a node was not taken");
+                tracing::warn!(%error, "connection from a node of an incompatible release refused");
             }
             AcceptError::Version { .. } => {}
             // Nodes connect in several attempts side by side, and give up all but the first that gets through.
@@ -79,9 +81,9 @@ impl Listener {
                     code: CLOSE_NORMAL, ..
                 },
             ) => {
-                tracing::debug!(%error, "an attempt to connect was given up");
+                tracing::debug!(%error, "connection attempt abandoned by the peer");
             }
-            _ => tracing::info!(%error, "a connection was not taken"),
+            _ => tracing::info!(%error, "handshake failed"),
         }
     }
 
@@ -154,7 +156,7 @@ impl Listener {
                 let code = u32::from(Code::Forbidden.number());
                 writer.reset(code);
                 reader.stop(code);
-                Err("this peer may not open such a lane".to_owned())
+                Err("this peer may not open a lane of this kind".to_owned())
             }
         };
         if let Err(error) = ended {

@@ -1,4 +1,5 @@
-//! What a node counts, for Prometheus. Names start with `throng_core_`, but for what all processes have.
+//! Prometheus metrics: names, help texts, and the gauges sampled at each scrape. Names start with `throng_core_`, except those
+//! that all processes share.
 
 mod certificates;
 mod traffic;
@@ -156,7 +157,7 @@ impl Metrics {
         let m = self;
         r.register(
             "throng_core_proposals",
-            "Commands handed to Raft",
+            "Commands proposed to Raft",
             m.counters.proposals.clone(),
         );
         r.register(
@@ -186,7 +187,7 @@ impl Metrics {
         );
         r.register(
             "throng_core_sweeps",
-            "Sweeps committed for retention",
+            "Retention passes committed",
             m.counters.sweeps.clone(),
         );
         r.register(
@@ -196,7 +197,7 @@ impl Metrics {
         );
         r.register(
             "throng_core_fences_pending",
-            "Kicks and mutes answered before all shards had them",
+            "Kicks and mutes answered before all shards had acknowledged the fence",
             m.counters.fences_pending.clone(),
         );
         r.register(
@@ -206,7 +207,7 @@ impl Metrics {
         );
         r.register(
             "throng_core_back_end_requests",
-            "Requests of app back ends, by what they came to",
+            "Requests of app back ends, by result code",
             m.counters.back_end_requests.clone(),
         );
     }
@@ -214,17 +215,17 @@ impl Metrics {
     fn register_pages(&self, r: &mut Registry) {
         r.register(
             "throng_core_pages_read",
-            "Pages of logs read for edges and back ends",
+            "History pages read for edges and back ends",
             self.counters.pages_read.clone(),
         );
         r.register(
             "throng_core_page_bytes",
-            "Bytes of the entries of these pages",
+            "Bytes of the entries in those pages",
             self.counters.page_bytes.clone(),
         );
         r.register(
             "throng_core_pages_confirmed",
-            "Pages that edges had and asked about: where they lie, who may read them, what has changed",
+            "Revalidations of history pages that edges have cached, by reader",
             self.counters.pages_confirmed.clone(),
         );
     }
@@ -263,22 +264,22 @@ impl Metrics {
         );
         r.register(
             "throng_core_presence_lanes",
-            "Open lanes over which edges say who is online",
+            "Open presence lanes",
             m.counters.presence_lanes.clone(),
         );
         r.register(
             "throng_core_signals",
-            "Signals let through as leader",
+            "Signals forwarded as leader",
             m.counters.signals.clone(),
         );
         r.register(
             "throng_core_signals_dropped",
-            "Signals that waited too long for an edge's lane, or with too many others",
+            "Signals dropped because an edge's queue was full or they expired in it",
             m.counters.signals_dropped.clone(),
         );
         r.register(
             "throng_core_purges",
-            "Steps that removed what was deleted",
+            "Purge steps that removed deleted data",
             m.counters.purges.clone(),
         );
     }
@@ -302,7 +303,7 @@ impl Metrics {
         );
         r.register(
             "throng_core_store_synced_seconds",
-            "How long those transactions took together",
+            "Total duration of those transactions",
             store.seconds.clone(),
         );
         r.register(
@@ -346,27 +347,27 @@ impl Metrics {
         );
         r.register(
             "throng_core_purged_index",
-            "Last log index that only a snapshot holds, by shard",
+            "Last log index that was purged into a snapshot, by shard",
             m.purged_index.clone(),
         );
         r.register(
             "throng_core_info",
-            "Which core node this is, where it stands and what it runs; always 1",
+            "The id, region and version of this core node; always 1",
             m.info.clone(),
         );
         r.register(
             "throng_build_info",
-            "What this process runs, and which wire it speaks with other nodes; always 1",
+            "The build of this process and its newest cluster wire version; always 1",
             m.build.clone(),
         );
         r.register(
             "throng_level",
-            "What all nodes of the cluster can do, as this one knows it",
+            "The cluster version as this node knows it",
             m.level.clone(),
         );
         r.register(
             "throng_core_ready",
-            "Whether the node can serve, as /readyz says: 1 or 0",
+            "Whether the node is ready, as /readyz reports: 1 or 0",
             m.ready.clone(),
         );
         r.register(

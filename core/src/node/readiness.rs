@@ -1,7 +1,7 @@
-//! Whether a node can serve, and what is missing if not: what `/readyz` says.
+//! Readiness: whether a node can serve, and the reasons that `/readyz` reports if it cannot.
 //!
-//! A node serves a shard when it knows a leader that a quorum follows, here or elsewhere. An election changes nothing about
-//! that, see [`crate::limits::LEASES_WITHOUT_LEADER`].
+//! A node can serve a shard if it knows a leader that has a quorum, on this node or another. An ordinary election does not affect
+//! readiness; see [`crate::limits::LEASES_WITHOUT_LEADER`].
 
 use std::collections::BTreeMap;
 
@@ -118,8 +118,7 @@ impl Readiness {
         let (behind, lag) = &self.behind;
         if !behind.is_empty() {
             reasons.push(format!(
-                "{} of {} shards ({}) are behind the others by up to {lag} entries: they catch up, and no other core node is to \
-                 be stopped until then",
+                "{} of {} shards ({}) are behind the others by up to {lag} entries: stop no other core node until they have caught up",
                 behind.len(),
                 self.shards,
                 list(behind, NAMED_MAX)
@@ -141,13 +140,13 @@ impl Readiness {
         let majority = self.nodes / 2 + 1;
         if self.unreachable.is_empty() {
             return format!(
-                "{which}, though all {} core nodes answer; if that lasts, the logs of the others say why",
+                "{which}, though all {} core nodes answer; if this persists, check the logs of the other nodes",
                 self.nodes
             );
         }
         format!(
-            "{which}: core nodes that do not answer: {}. {majority} of {} must run and reach each other; start them, or \
-             mend the network to them",
+            "{which}: core nodes that do not answer: {}. {majority} of {} must run and reach each other; start them, or fix \
+             the network to them",
             list(&self.unreachable, NAMED_MAX),
             self.nodes
         )

@@ -1,4 +1,4 @@
-//! A cluster that has lost most of its nodes goes on with the one that is left, or with a copy.
+//! Disaster recovery: rebuilds a single-node cluster from a surviving store or a backup, after a majority of the nodes is lost.
 
 use std::path::Path;
 

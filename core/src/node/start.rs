@@ -211,7 +211,7 @@ async fn load_all(
             Ok(replica) => loaded.push(replica),
             // Without the meta shard the node knows nothing of the cluster; it can do without any other.
             Err(error @ CoreError::Shard { .. }) if id != META_SHARD => {
-                tracing::error!(shard = %id, %error, "this replica cannot be opened; the others serve");
+                tracing::error!(shard = %id, %error, "replica cannot be opened; the other replicas keep serving");
                 shards.mark_damaged(id, error.to_string());
             }
             Err(error) => return Err(error),

@@ -1,5 +1,4 @@
-//! What a node writes into its log about its place in the cluster: that it is ready, or what is missing; which shards it leads;
-//! which nodes are silent. A line for each event and not for each shard.
+//! Logs changes of the node's status: readiness, the shards it leads, and unreachable peers. One line per event, not per shard.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

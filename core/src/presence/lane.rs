@@ -1,4 +1,4 @@
-//! One lane of an edge: which users of a session shard are online there, and what is for them.
+//! One presence lane: an edge's online users of a session shard in one direction, and events for those users in the other.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) enum PresenceError {
     Write(#[from] LaneWriteError),
     #[error(transparent)]
     Decode(#[from] cluster::ClusterDecodeError),
-    #[error("the lane does not begin with its shard, or names another")]
+    #[error("the lane does not begin with `Open`, or repeats it")]
     Unopened,
     #[error("the edge's address is too long")]
     AddressTooLong,
@@ -125,7 +125,7 @@ impl Users<'_> {
                 let left_out = self.edge_presence.enter(&users);
                 if left_out > 0 {
                     let shard = self.shard;
-                    tracing::warn!(%shard, left_out, "an edge has more users online than signals are passed on to");
+                    tracing::warn!(%shard, left_out, "an edge exceeds the limit of online users; the excess users receive no signals");
                 }
             }
             PresenceRequest::Offline { users } => self.edge_presence.leave(&users),

@@ -1,4 +1,4 @@
-//! Which edges have which users.
+//! The online users of each edge, and the events queued for them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;

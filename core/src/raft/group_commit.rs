@@ -1,9 +1,9 @@
-//! Proposals of one shard, several to an append.
+//! Group commit: batches the concurrent proposals of one shard into one Raft append.
 //!
-//! An append costs about the same whatever it holds: a write of the log, a message to each follower, and the bookkeeping of the group.
-//! So while one is under way, what is proposed meanwhile waits and shares the next one. Those who were answered together are likely to
-//! propose together again, and the next append waits a moment for them, for as long as the last one took at most. A proposal that
-//! comes alone waits for nothing.
+//! An append has a nearly fixed cost: a log write, a message to each follower, and the group's bookkeeping. Proposals that arrive
+//! while one is in flight therefore wait and share the next. Proposers that were answered together are likely to propose together
+//! again, so the next append waits for a batch of that size, at most as long as the last append took. A lone proposal does not
+//! wait.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A shard's Raft group, without openraft's types.
+//! The handle to a shard's Raft group: proposals, linearizable reads and leadership, without openraft's types.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -43,7 +43,7 @@ pub(crate) enum ProposeError {
     },
     /// Accepted here, and then another node's log took its place in ours: it may have been committed
     /// through that node, or may still be.
-    #[error("another node leads the shard, and may carry this out or not")]
+    #[error("leadership changed; the command may or may not be committed")]
     Discarded,
     /// The replica has stopped for good; what was accepted may still be carried out elsewhere.
     #[error("the replica has stopped: {0}")]
@@ -52,7 +52,7 @@ pub(crate) enum ProposeError {
     #[error("no quorum in time")]
     Timeout,
     /// Too much is in flight; nothing was done.
-    #[error("too many proposals wait for this shard")]
+    #[error("too many proposals are pending on this shard")]
     Overloaded,
 }
 
@@ -209,7 +209,7 @@ impl ShardHandle {
         };
         self.group
             .set(group)
-            .map_err(|_| "its Raft group runs already".to_owned())
+            .map_err(|_| "its Raft group is already running".to_owned())
     }
 
     /// Sends a heartbeat, if this replica leads. A replica that has stopped sends none.
@@ -388,7 +388,7 @@ impl ShardHandle {
     /// What this replica waits for before it takes part, for operators.
     pub fn wait_reason(&self) -> Option<String> {
         if self.is_replaced.load(Ordering::Relaxed) {
-            let text = "this data folder is older than the one that has taken its place: start this node on an empty folder";
+            let text = "this data directory is older than the one that replaced it: start this node with an empty data directory";
             return Some(text.to_owned());
         }
         self.wait_reason.lock().clone()
@@ -403,7 +403,7 @@ impl ShardHandle {
     pub(super) fn group(&self) -> Result<&Group, String> {
         let group = self.group.get();
         group.ok_or_else(|| {
-            "the store of this replica is new, and it is no member of its group yet".to_owned()
+            "this replica's store is new, and it is not a member of its Raft group yet".to_owned()
         })
     }
 

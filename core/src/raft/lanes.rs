@@ -1,4 +1,4 @@
-//! The lanes between core nodes: what waits for what.
+//! The lanes between core nodes, one per class of message to avoid head-of-line blocking.
 
 use throng_protocol::cluster::CORE_LANES;
 

@@ -1,9 +1,10 @@
-//! Whether a shard is led, as one replica sees it, and when it heard of its leader.
+//! Leader liveness as one replica sees it: whether the shard has a leader with a quorum, and when that leader was last heard
+//! from.
 //!
-//! openraft names a leader until there is another one, however long that one has been dead or without its
-//! quorum. So a replica notes when it last knew better: a leader by the answers of its quorum, a follower by
-//! what it hears of its leader. A leader without a quorum is heard all the same by the few that follow it;
-//! its node stops saying that it leads, and they believe that.
+//! openraft reports a leader until another is elected, however long the old one has been dead or without a quorum. A replica
+//! therefore records its latest evidence: a leader the acks of its quorum, a follower the messages of its leader. A leader that
+//! has lost its quorum still reaches a minority of followers; its node heartbeats then stop claiming the shard, and those
+//! followers go by that.
 
 use std::time::Duration;
 

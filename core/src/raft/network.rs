@@ -1,4 +1,4 @@
-//! How a shard's Raft group reaches the replicas on other nodes.
+//! The client side of Raft RPCs: openraft's network traits over a [`Transport`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -210,7 +210,10 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         if !self.from.tie_breaker.may_request(&rpc) {
-            return Err(Unreachable::from_string("another replica has just asked for the same term").into());
+            return Err(Unreachable::from_string(
+                "another replica has just requested a pre-vote for the same term",
+            )
+            .into());
         }
         let body = RaftBody::PreVote(rpc);
         match self
@@ -252,5 +255,5 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
 }
 
 fn unexpected(answer: &RaftAnswer) -> RPCError<TypeConfig> {
-    Unreachable::from_string(format!("the peer answered something else: {answer:?}")).into()
+    Unreachable::from_string(format!("unexpected response from the peer: {answer:?}")).into()
 }

@@ -1,10 +1,11 @@
-//! Fewer requests to followers: commits ride with entries, and a spare follower gets several appends at once.
+//! Replication pacing: commit indexes are piggybacked on entries, and replication to the slower follower is batched.
 //!
-//! A follower is told what is committed with the next entries, or by a request of its own if there are none. Such a request costs both
-//! nodes as much as one with entries. So while entries come one after the other, it waits a moment for them.
+//! A follower learns the commit index from the next entries, or from an empty request if there are none. An empty request costs
+//! both nodes as much as one with entries, so under steady load it is delayed briefly to wait for entries.
 //!
-//! A follower is *spare* when its entries were committed before it answered. Nobody waits for it, so its next request is paced, and holds
-//! all that has come meanwhile. The wait ends when commits stop. A follower that answers before a commit gets the next append at once.
+//! A follower is *spare* if its entries were committed before it responded. No commit waits for it, so its next request is
+//! delayed and carries everything that has accumulated. The delay ends when commits stall. A follower that responds before the
+//! commit gets the next append at once.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! Which of two replicas stands for election when both time out at the same moment.
+//! A pre-vote tie-breaker that avoids split votes when two replicas time out at the same moment.
 //!
-//! A pre-vote changes no state, so two that cross are both granted. Both replicas then vote for themselves, and the shard has no leader
-//! for one more election timeout. Here the one that asked first goes on, or the one with the lower id if the requests crossed. Only
-//! pre-votes are held back, which no safety of Raft depends on, and only for a moment, as the other replica may not reach a quorum.
+//! A pre-vote changes no state, so two that cross are both granted. Both replicas then vote for themselves, and the shard stays
+//! leaderless for another election timeout. Here the replica that asked first proceeds, or the one with the lower id if the
+//! requests crossed. Only pre-votes are suppressed, on which Raft's safety does not depend, and only briefly, since the other
+//! replica may not reach a quorum.
 
 use std::time::Duration;
 

@@ -1,13 +1,12 @@
-//! How replicas become members of their groups and leave them: those of emptied disks, and those of nodes that are added, replaced and
-//! removed.
+//! Raft membership changes by joint consensus: for emptied disks, and for nodes that are added, replaced or removed.
 //!
-//! The leader counts the lives of a node's disk by the ids that its group has. The replica of the newest one learns first, and takes
-//! the place of the one before it when it has what the others have: by one change of members, so that there is no moment at
-//! which fewer nodes make a majority. openraft makes such a change in two steps, and a leader that is lost between them leaves both
-//! sets of voters; so the newcomer asks on until only the new one is left.
+//! Each incarnation (`life`) of a node's disk has its own member id, and the leader derives the next one from the ids in its
+//! group. The new replica starts as a learner. Once it has caught up, it replaces its predecessor in a single membership change,
+//! so the quorum never shrinks. openraft makes that change in two steps, and a leader that fails between them leaves the joint
+//! configuration, so the new replica keeps requesting until only the new configuration remains.
 //!
-//! Which nodes are to have a vote is what the cluster's map says. One that it has no more goes together with the coming of the next
-//! new one, or when all that it has are there.
+//! The cluster map determines which nodes vote. A node that has left the map is removed together with the promotion of the next
+//! new node, or as soon as all nodes of the map are voters.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -53,13 +52,13 @@ impl Group {
         // Followers say it as well.
         if !cluster.contains(&node) {
             return Err(format!(
-                "core node {node} is not one of the cluster: `throng ctl node add` makes it one"
+                "core node {node} is not a member of the cluster: add it with `throng ctl node add`"
             ));
         }
         self.must_lead()?;
         if !cluster.contains(&self.member.node) {
             return Err(
-                "the node that leads the shard leaves the cluster, and hands it over first".to_owned(),
+                "the shard's leader is leaving the cluster and transfers leadership first".to_owned(),
             );
         }
         // A leader that was replaced and has not heard of it would count the lives by members of before.
@@ -81,7 +80,9 @@ impl Group {
                     return Ok(learns(next.life));
                 };
                 if life != newest.life && life != next.life {
-                    return Err(format!("the disk of core node {node} was emptied again since"));
+                    return Err(format!(
+                        "the disk of core node {node} was emptied again in the meantime"
+                    ));
                 }
                 life
             }
@@ -101,7 +102,7 @@ impl Group {
                 let others = members.voters.iter().copied();
                 let others = others.filter(|id| !of_node(id) && stays(id));
                 let voters: BTreeSet<u64> = others.chain([id]).collect();
-                tracing::info!(%node, life, "a replica has what the others have, and gets its vote");
+                tracing::info!(%node, life, "promoting a replica that has caught up to voter");
                 self.within(self.raft.change_membership(voters, false)).await?;
             }
         } else if known.len() > 1 {
@@ -137,7 +138,7 @@ impl Group {
             let nodes: Vec<String> = gone.iter().map(|id| Member::of(*id).node.to_string()).collect();
             tracing::info!(
                 nodes = nodes.join(", "),
-                "nodes that the cluster has no more lose their votes"
+                "removing voters that are no longer in the cluster"
             );
             self.within(self.raft.change_membership(stay, false)).await?;
         }
@@ -148,7 +149,7 @@ impl Group {
         let leader = self.raft.metrics().borrow_watched().current_leader;
         match leader == Some(self.member.id()) {
             true => Ok(()),
-            false => Err("another node leads the shard, or nobody does".to_owned()),
+            false => Err("this node does not lead the shard".to_owned()),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Raft's messages from other nodes, handed to the groups of this one.
+//! The server side of Raft RPCs: routes the messages of other nodes to this node's groups.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
@@ -165,10 +165,12 @@ impl Group {
             }
             RaftBody::SnapshotChunk { offset, bytes } => {
                 let mut incoming = self.incoming.lock().await;
-                let snapshot = incoming.get_mut(&from).ok_or("no snapshot has begun")?;
+                let snapshot = incoming
+                    .get_mut(&from)
+                    .ok_or("no snapshot transfer is in progress")?;
                 if snapshot.bytes != offset {
                     return Err(format!(
-                        "a chunk at {offset} came behind {} bytes",
+                        "snapshot chunk at offset {offset}, expected {}",
                         snapshot.bytes
                     ));
                 }
@@ -182,13 +184,13 @@ impl Group {
                     .lock()
                     .await
                     .remove(&from)
-                    .ok_or("no snapshot has begun")?;
+                    .ok_or("no snapshot transfer is in progress")?;
                 let snapshot = snapshot.receiver.finish().await.map_err(text)?;
                 let installed = raft.install_full_snapshot(vote, snapshot).await.map_err(text)?;
                 Ok(RaftAnswer::SnapshotInstalled { vote: installed.vote })
             }
             RaftBody::Append(_) | RaftBody::Look | RaftBody::Join { .. } => {
-                Err("this was answered before".to_owned())
+                Err("this request is handled elsewhere".to_owned())
             }
         }
     }
@@ -200,10 +202,10 @@ impl Group {
             Ordering::Equal => Ok(group),
             Ordering::Less => {
                 self.handle.on_successor_message();
-                Err("this is the replica of an older disk".to_owned())
+                Err("this replica belongs to an older incarnation of the node's disk".to_owned())
             }
             Ordering::Greater => {
-                Err("the disk of this replica was emptied, and it is another member now".to_owned())
+                Err("this replica's disk was emptied, and it has a new member id".to_owned())
             }
         }
     }
@@ -219,7 +221,7 @@ impl Group {
         let level = self.reader.read(|view, _| throng_state::query::level(view));
         if level.map_err(text)? == Level::FIRST {
             return Err(
-                "the upgrade of the cluster is to be finished first, as older releases know no such replica"
+                "the cluster upgrade must be finished first, since older releases cannot admit such a replica"
                     .to_owned(),
             );
         }

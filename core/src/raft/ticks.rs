@@ -1,10 +1,9 @@
-//! When a replica's Raft group ticks.
+//! Quiescence: a Raft group ticks only while its leader is silent.
 //!
-//! All that a tick does is to look whether it is time to stand for election, and it is not while the
-//! replica leads, or hears from whoever does. The ticks of all its shards would be a good part of what
-//! an idle node does, so a group ticks only while its leader is silent: while nothing is heard from the
-//! leader's node, or only from its node and not from the group there. How long a silence may last is
-//! not decided here but by openraft, whose timeouts this leaves alone.
+//! A tick only checks whether an election is due, and none is while the replica leads or receives messages from its leader. The
+//! ticks of all shards would be a large part of an idle node's CPU time. A group therefore ticks only while the leader's node
+//! sends nothing, or the node sends heartbeats but its Raft group does not. The election timeouts remain openraft's and are not
+//! affected.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

@@ -1,5 +1,7 @@
-//! What has changed on a message shard lately, for edges that keep lists of channels current: each asks for it once a second, for all its
-//! users. Every replica keeps it in memory, in the order of the log, so that whoever leads can answer; a message writes nothing for it.
+//! An in-memory log of the recent changes on a message shard, which edges poll to keep channel lists current.
+//!
+//! Each edge polls once a second for all its users. Every replica keeps the log, ordered by log index, so any leader can serve
+//! it, and it adds no write to a message.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -228,7 +228,7 @@ impl ShardHost {
         if member.is_none_or(|member| member.life > 0) {
             // Set before the node can appear ready: only the other nodes know whether this replica is a voter.
             handle.set_wait_reason(Some(
-                "its replica asks the others whether it has a vote".to_owned(),
+                "its replica is asking its peers whether it has a vote".to_owned(),
             ));
         }
         let unstarted = match member {

@@ -1,9 +1,8 @@
-//! The sender of a shard's outboxes.
+//! The sender of a shard's transactional outbox.
 //!
-//! While this node leads a shard, what its outboxes hold is sent to the leaders of the shards it is
-//! for, in order and again and again until they have committed it; then it is acknowledged and
-//! deleted. The records are state, committed with their cause: the sender keeps nothing, and any
-//! later leader goes on where this one stopped. The receiver ignores what it has seen.
+//! While this node leads a shard, it sends the outbox records to the leaders of their target shards, in order, and retries until
+//! they are committed there; then it acknowledges and deletes them. The records are replicated state, committed with their cause,
+//! so the sender is stateless and any later leader resumes where this one stopped. The receiver deduplicates.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -93,7 +92,7 @@ async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &A
                     // Its target is sent to anew already.
                     Err(error) if error.is_cancelled() => {}
                     Err(error) => {
-                        tracing::error!(%error, "a sender of an outbox panicked");
+                        tracing::error!(%error, "an outbox sender panicked");
                         sending.clear();
                         senders.abort_all();
                     }
@@ -138,22 +137,22 @@ async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: 
             Ok(Reply::Done) => through = record.number,
             Ok(Reply::DeliverFrom { expected }) => {
                 tracing::error!(%source, %target, number = record.number, expected,
-                    "a shard misses outbox records that were acknowledged");
+                    "the target shard lacks outbox records that it had acknowledged");
                 break;
             }
             Ok(other) => {
-                tracing::error!(%source, %target, ?other, "a delivery was answered with something else");
+                tracing::error!(%source, %target, ?other, "unexpected reply to an outbox record");
                 break;
             }
             Err(_) if planted!("outbox_acked_early") => through = record.number,
             Err(Refusal::NotLeader { .. }) => break,
             Err(Refusal::GrantStale | Refusal::NoAccess) => {
-                tracing::error!(%source, %target, "a delivery was answered like a grant");
+                tracing::error!(%source, %target, "an outbox record was refused with a grant error");
                 break;
             }
             Err(Refusal::Code { code, text }) => {
                 tracing::warn!(%source, %target, number = record.number, code = code.name(), text,
-                    "an outbox record was not taken and is sent again");
+                    "an outbox record was refused; retrying");
                 break;
             }
         }
@@ -170,11 +169,11 @@ async fn acknowledge(replica: &Replica, target: ShardId, through: u64) -> bool {
     match replica.propose(command).await {
         Ok(StateReply::OutboxAcked { .. }) => true,
         Ok(other) => {
-            tracing::error!(?other, "an acknowledgement was answered with something else");
+            tracing::error!(?other, "unexpected reply to an outbox acknowledgement");
             false
         }
         Err(refusal) => {
-            tracing::debug!(?refusal, "an acknowledgement was not committed");
+            tracing::debug!(?refusal, "an outbox acknowledgement was not committed");
             false
         }
     }

@@ -1,7 +1,7 @@
-//! Removing what was deleted and was too much for one command: while this node leads a shard, step by step. The same steps record the
-//! memberships from before the second level by user.
+//! Incremental purge of deleted data that is too large for one command, run by the shard's leader. The same steps backfill the
+//! by-user index of memberships that predate level 2.
 //!
-//! What is left to remove is state, so any later leader goes on where this one stopped; a step that is proposed twice
+//! The remaining work is replicated state, so any later leader resumes where this one stopped. A step that is proposed twice
 //! removes the next records.
 
 use std::sync::Arc;
@@ -46,11 +46,11 @@ async fn step(replica: &Replica) -> bool {
     match replica.propose(command).await {
         Ok(StateReply::Purged { more }) => more,
         Ok(other) => {
-            tracing::error!(?other, "a purge was answered with something else");
+            tracing::error!(?other, "unexpected reply to a purge step");
             false
         }
         Err(refusal) => {
-            tracing::debug!(?refusal, "a purge was not committed");
+            tracing::debug!(?refusal, "a purge step was not committed");
             false
         }
     }

@@ -1,4 +1,4 @@
-//! One shard's replica on this node: its Raft group, its applied state, and why it has stopped.
+//! One shard's replica on this node: its Raft group, its applied state, and its failure state.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -172,7 +172,7 @@ impl Replica {
             Ok(reply) => Ok(reply),
             Err(error) => Err(refused(
                 Code::Internal,
-                format!("a reply cannot be read: {error}"),
+                format!("the state machine's reply cannot be decoded: {error}"),
             )),
         }
     }
@@ -322,7 +322,7 @@ impl Replica {
     /// Stops serving; the first reason is logged and stays.
     fn fail(&self, reason: &str) -> Refusal {
         let reason = self.failed.get_or_init(|| {
-            tracing::error!(shard = %self.shard(), reason, "this replica has stopped and serves nothing any more");
+            tracing::error!(shard = %self.shard(), reason, "this replica has stopped and no longer serves requests");
             self.failing.notify_one();
             reason.to_owned()
         });
@@ -346,7 +346,7 @@ impl Replica {
             ProposeError::Discarded => refused(
                 Code::Unavailable,
                 format!(
-                    "shard {} has another leader now, which may carry this out or not",
+                    "the leader of shard {} changed; the request may or may not take effect",
                     self.shard()
                 ),
             ),
@@ -356,7 +356,7 @@ impl Replica {
             ),
             ProposeError::Overloaded => refused(
                 Code::Overloaded,
-                format!("too much waits for shard {}", self.shard()),
+                format!("too many requests are pending on shard {}", self.shard()),
             ),
         }
     }

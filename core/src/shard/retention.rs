@@ -1,8 +1,8 @@
-//! Sweeps: the leader of a message shard has entries removed that retention no longer keeps, and tells the shard the time where
-//! nobody writes.
+//! Retention passes: the leader of a message shard proposes the removal of expired entries, and advances the clock of an idle
+//! shard.
 //!
-//! What goes is judged when the command is applied; the leader only finds out that there is something to do. It reads
-//! nothing but the channels that have a retention, and proposes nothing while all they have is kept.
+//! `apply` decides which entries expire; the leader only detects that there is work. It reads only the channels that have a
+//! retention policy, and proposes no removal while none of their entries has expired.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> b
         let (due, last) = match found {
             Ok(found) => found,
             Err(refusal) => {
-                tracing::debug!(shard = %replica.shard(), ?refusal, "retention cannot be looked at");
+                tracing::debug!(shard = %replica.shard(), ?refusal, "the channels due for retention cannot be read");
                 return false;
             }
         };
@@ -80,7 +80,7 @@ async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> b
                     context.counters.sweeps.inc();
                 }
                 other => {
-                    tracing::debug!(shard = %replica.shard(), ?other, "a sweep was not committed");
+                    tracing::debug!(shard = %replica.shard(), ?other, "a retention pass was not committed");
                     return false;
                 }
             }
@@ -97,7 +97,7 @@ async fn sweep(context: &ShardContext, replica: &Replica, proposed_ms: u64) -> b
             proposed_ms,
         };
         let proposed = replica.propose(Command::Message(advance_clock)).await;
-        tracing::debug!(shard = %replica.shard(), ?proposed, "the shard is told the time");
+        tracing::debug!(shard = %replica.shard(), ?proposed, "proposed the current time to an idle shard");
     }
     more
 }

@@ -135,7 +135,7 @@ async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
     cluster.kill(0).await;
     cluster.give_back(0).await;
     until("it says that its place is taken", || {
-        says(cluster.node(0), "older than the one that has taken its place")
+        says(cluster.node(0), "older than the one that replaced it")
     })
     .await;
     cluster.kill(0).await;
@@ -189,10 +189,7 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
     cluster.kill(2).await;
     cluster.empty(2).await;
     until("it says what it waits for", || {
-        says(
-            cluster.node(2),
-            "the upgrade of the cluster is to be finished first",
-        )
+        says(cluster.node(2), "the cluster upgrade must be finished first")
     })
     .await;
     cluster.finish_upgrade().await;

@@ -44,7 +44,7 @@ fn a_wrong_step_is_refused_with_the_right_one_and_changes_nothing() {
     refused(&add, &["upgrade finish"]);
     throng().finish_upgrade(&cluster).expect("finished");
     refused(&add, &["does not answer at 127.0.0.1:9", "start it first"]);
-    refused(&["remove", "core-3"], &["bears the loss of none", "--force"]);
+    refused(&["remove", "core-3"], &["tolerates no failure", "--force"]);
     refused(&["drain", "7"], &["no such core node"]);
     let dry = node(&cluster, &["drain", "core-2", "--dry-run"]);
     assert!(dry.status.success(), "{dry:?}");

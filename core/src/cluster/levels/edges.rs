@@ -1,4 +1,4 @@
-//! Which edges this node knows, and what they speak.
+//! The edges that have connected to this node, with their builds and wire versions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Edges {
 /// Closes a connection that speaks none of these versions.
 pub(super) fn close_other(connection: &ClusterConnection, spoken: &[u16]) {
     if !spoken.contains(&connection.version()) {
-        let reason = "the cluster was upgraded for good: start this node with the newer release";
+        let reason = "the cluster upgrade is finalized: start this node with the newer release";
         connection.close(Code::VersionUnsupported.number().into(), reason);
     }
 }

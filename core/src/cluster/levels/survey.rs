@@ -1,4 +1,4 @@
-//! What all nodes of a cluster run, who keeps its level from rising, and the rise.
+//! Finalizing an upgrade: collects the versions of all nodes, finds those that block it, and raises the cluster version.
 
 use std::collections::BTreeMap;
 
@@ -163,7 +163,7 @@ pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<Clus
         return Err(refused(Code::Unavailable, failure));
     }
     raise(&meta, Level::NEWEST).await?;
-    tracing::info!(level = %Level::NEWEST, "the cluster has a new level: nodes of older releases take no part any more");
+    tracing::info!(level = %Level::NEWEST, "cluster version raised: nodes of older releases can no longer join");
     Ok(ClusterVersions {
         level: Level::NEWEST.number(),
         ..seen
@@ -174,15 +174,14 @@ pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<Clus
 async fn hold(cluster: &Cluster, node: NodeId) -> Result<(), String> {
     if node == cluster.id() {
         let held = cluster.levels.hold(Level::NEWEST).await;
-        return held.map_err(|error| {
-            format!("core node {node} cannot store what belongs to the new level: {error}")
-        });
+        return held
+            .map_err(|error| format!("core node {node} cannot raise its data directory format: {error}"));
     }
     let level = Level::NEWEST.number();
     match send(cluster, node, UpgradeRequest::Hold { level }).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Held))) => Ok(()),
         Ok(Err(Refusal::Code { text, .. })) => Err(format!("core node {node}: {text}")),
-        Ok(other) => Err(format!("core node {node} answered something else: {other:?}")),
+        Ok(other) => Err(format!("unexpected reply from core node {node}: {other:?}")),
         Err(error) => Err(format!("core node {node} cannot be reached: {error}")),
     }
 }

@@ -1,4 +1,4 @@
-//! Whether a change of the nodes can be made now, and what to do first if not. Pure.
+//! The preconditions of a membership change: returns the new map, or the obstacle and its remedy. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
 /// Nodes of the first release know no members but those that a group began with.
 pub(super) fn upgrade_unfinished() -> Hindrance {
     hindrance(
-        "the last upgrade of the cluster is not finished, and older releases cannot do this",
+        "the last cluster upgrade is not finished, and older releases do not support membership changes",
         "finish it with `throng ctl upgrade finish`",
     )
 }
@@ -47,8 +47,8 @@ pub(super) fn upgrade_unfinished() -> Hindrance {
 /// Two operators change the nodes at once.
 pub(super) fn concurrent_change() -> Hindrance {
     hindrance(
-        "somebody else has changed the core nodes in this moment",
-        "see what they did with `throng ctl node list`, and ask again if it is still wanted",
+        "the membership was changed concurrently",
+        "check the result with `throng ctl node list`, and retry if the change is still needed",
     )
 }
 
@@ -140,10 +140,10 @@ impl Survey {
         if !silent.is_empty() {
             return Err(hindrance(
                 format!(
-                    "{} cannot decide now, as they do not answer or lack data, and with one node more a majority is harder to reach",
+                    "{} cannot vote now (unreachable or lacking data), and a majority is harder to reach with one more node",
                     named(&silent)
                 ),
-                "start them and wait until they are ready, or put the new node in the place of one: `throng ctl node replace`",
+                "start them and wait until they are ready, or replace one with the new node: `throng ctl node replace`",
             ));
         }
         check_candidate(new, candidate)?;
@@ -159,7 +159,7 @@ impl Survey {
         }
         if self.map.has(new.node) {
             return Err(hindrance(
-                format!("core-{} is one of the cluster already", new.node),
+                format!("core-{} is already a member of the cluster", new.node),
                 "name a new node, or remove the old one: `throng ctl node remove`",
             ));
         }
@@ -199,11 +199,8 @@ impl Survey {
         );
         if after == 0 && before > 0 && !force {
             return Err(hindrance(
-                format!(
-                    "with {} core nodes the cluster bears the loss of none",
-                    stay.len()
-                ),
-                "add a node first, or put a new one in its place with `throng ctl node replace`; --force removes it all the same",
+                format!("with {} core nodes the cluster tolerates no failure", stay.len()),
+                "add a node first, or replace this one with `throng ctl node replace`; --force removes it anyway",
             ));
         }
         Ok(Some(self.with(None, Some(node))))
@@ -246,12 +243,12 @@ impl Survey {
         if !leaderless.is_empty() {
             return Err(hindrance(
                 format!(
-                    "nobody leads {} of {} shards now ({})",
+                    "{} of {} shards have no leader ({})",
                     leaderless.len(),
                     report.shards,
                     list(&leaderless, NAMED_MAX)
                 ),
-                "wait for a moment; if that lasts, `throng ctl status` says what to do",
+                "wait a moment; if this persists, run `throng ctl status` for advice",
             ));
         }
         // Where one was to come in the place of another and did not, that one still has its votes.
@@ -270,15 +267,19 @@ impl Survey {
                 answers,
                 ..
             }) => {
-                let (shards, goes) = (report.shards, if address.is_some() { "comes" } else { "goes" });
+                let (shards, state) = (
+                    report.shards,
+                    if address.is_some() { "joining" } else { "leaving" },
+                );
                 let next = match *answers || address.is_none() {
-                    true => "wait until that is over: `throng ctl node list` shows it".to_owned(),
+                    true => "wait for that change to complete: `throng ctl node list` shows its progress"
+                        .to_owned(),
                     false => format!(
-                        "start core-{node}, which does not answer; or give it up with `throng ctl node remove`"
+                        "start core-{node}, which does not answer, or remove it with `throng ctl node remove`"
                     ),
                 };
                 Err(hindrance(
-                    format!("core-{node} still {goes}: it has a vote in {votes} of {shards} shards"),
+                    format!("core-{node} is still {state}: it has a vote in {votes} of {shards} shards"),
                     next,
                 ))
             }
@@ -294,7 +295,7 @@ impl Survey {
         }
         Err(hindrance(
             format!(
-                "{} cannot decide now, as they do not answer or lack data: of {} only {answer} would be left, and {needed} are needed",
+                "{} cannot vote now (unreachable or lacking data): of {} only {answer} would be left, and {needed} are needed",
                 named(&silent),
                 named(nodes)
             ),
@@ -328,7 +329,7 @@ fn check_candidate(new: &NewNode, candidate: &Candidate) -> Result<(), Hindrance
         )),
         Candidate::Answers(groups) if groups.holds => Err(hindrance(
             format!("core-{node} has data already"),
-            "start it on an empty folder: it gets its data from the others",
+            "start it with an empty data directory: it fetches its data from its peers",
         )),
         Candidate::Answers(_) => Ok(()),
     }
@@ -445,7 +446,7 @@ mod tests {
         let three = seen(&[1, 2, 3], &[1, 2, 3], &[]);
         let add = |id| NodesChange::Add(at(id));
         let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[2]);
-        refused(&one_away, &add(4), &new(), "core-2 cannot decide", "replace");
+        refused(&one_away, &add(4), &new(), "core-2 cannot vote", "replace");
         let silent = Candidate::Unreachable("no answer".to_owned());
         refused(
             &three,
@@ -455,9 +456,9 @@ mod tests {
             "start it first",
         );
         let full = Candidate::Answers(groups(&[1], false));
-        refused(&three, &add(4), &full, "has data already", "empty folder");
+        refused(&three, &add(4), &full, "has data already", "empty data directory");
         let comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[]);
-        refused(&comes, &add(5), &new(), "core-4 still comes", "node list");
+        refused(&comes, &add(5), &new(), "core-4 is still joining", "node list");
         let alone = seen(&[1], &[1], &[]);
         let replace = NodesChange::Replace {
             old: NodeId(1),
@@ -477,7 +478,7 @@ mod tests {
             &refills,
             &add(4),
             &new(),
-            "core-3 cannot decide",
+            "core-3 cannot vote",
             "wait until they are ready",
         );
         let never_comes = seen(&[1, 2, 3, 4], &[1, 2, 3], &[4]);
@@ -485,11 +486,11 @@ mod tests {
             &never_comes,
             &add(5),
             &new(),
-            "core-4 still comes",
+            "core-4 is still joining",
             "start core-4",
         );
-        let goes = seen(&[1, 2, 3], &[1, 2, 3, 4], &[]);
-        refused(&goes, &add(5), &new(), "core-4 still goes", "node list");
+        let state = seen(&[1, 2, 3], &[1, 2, 3, 4], &[]);
+        refused(&state, &add(5), &new(), "core-4 is still leaving", "node list");
         let old = NodeId(1);
         refused(
             &three,
@@ -508,7 +509,7 @@ mod tests {
             &three,
             &remove(3),
             &new(),
-            "bears the loss of none",
+            "tolerates no failure",
             "add a node first",
         );
         let forced = three.plan(&remove(3), &new(), true).unwrap().unwrap();
@@ -522,7 +523,7 @@ mod tests {
         );
         // Of the two that stay only one would answer.
         let one_away = seen(&[1, 2, 3], &[1, 2, 3], &[3]);
-        refused(&one_away, &remove(2), &new(), "core-3 cannot decide", "replace");
+        refused(&one_away, &remove(2), &new(), "core-3 cannot vote", "replace");
         let of_four = seen(&[1, 2, 3, 4], &[1, 2, 3, 4], &[4]);
         assert!(of_four.plan(&remove(3), &new(), false).is_ok());
         // Asked again after it has gone.

@@ -1,4 +1,4 @@
-//! What nodes do when the map has others than before.
+//! Reconciles Raft groups with the cluster map, and detects that this node was removed from it.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ async fn step(cluster: &Cluster, replica: &Replica) -> bool {
     match replica.handle().remove_departed(&members).await {
         Ok(is_done) => is_done,
         Err(reason) => {
-            tracing::debug!(shard = %replica.shard(), reason, "the members of the shard are not as the map says yet");
+            tracing::debug!(shard = %replica.shard(), reason, "the shard's membership does not match the map yet");
             false
         }
     }
@@ -64,7 +64,7 @@ pub(crate) async fn watch(cluster: Arc<Cluster>) {
         let is_removed = cluster.is_removed();
         if is_removed && !logged {
             tracing::warn!(
-                "this node was removed from its cluster: stop it; nothing needs its data folder any more"
+                "this node was removed from its cluster: stop it; its data directory is no longer needed"
             );
         }
         logged = is_removed;

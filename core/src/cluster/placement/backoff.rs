@@ -1,7 +1,7 @@
-//! What has been quiet for long enough that a shard may change hands for a wish alone.
+//! Exponential backoff for preference-driven leadership transfers, to prevent flapping. Pure.
 //!
-//! A hand-over costs the senders of a shard some round trips. It is not worth that while nodes come and go, and a node that
-//! loses its shards again and again is to get them back less often each time. Pure.
+//! A transfer stalls a shard's senders for a few round trips. That is not worthwhile while nodes come and go, and a node that
+//! keeps losing its shards waits longer each time to get them back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The task that hands a node's shards to nodes that are preferred to it: one after the other, and only what is quiet.
+//! The task that transfers this node's shards to preferred nodes: one at a time, and only after their backoff has expired.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,9 +31,11 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         };
         let shard = replica.shard();
         match transfer_leadership(&cluster, &replica, to).await {
-            Ok(()) => tracing::debug!(%shard, %to, "`leaders.prefer` names that core node before this one"),
+            Ok(()) => {
+                tracing::debug!(%shard, %to, "leadership transferred to a node preferred by `leaders.prefer`")
+            }
             Err(reason) => {
-                tracing::info!(%shard, %to, reason, "a shard stays, though `leaders.prefer` names that core node first");
+                tracing::info!(%shard, %to, reason, "leadership transfer to a node preferred by `leaders.prefer` failed");
                 backoff.record_failure(Instant::now(), shard);
             }
         }

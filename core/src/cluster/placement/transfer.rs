@@ -1,4 +1,5 @@
-//! Handing a shard to a voter that is there and has all of its log: one that is not costs the shard an election.
+//! Leadership transfer: to one chosen voter that is alive and caught up, since any other would cost an election, or to any voter
+//! when a node is drained.
 
 use futures_util::future::join_all;
 use throng_protocol::ids::NodeId;
@@ -36,7 +37,7 @@ pub(crate) async fn transfer_leadership(
     let time_limit = cluster.peers.timeout_for(to, TAKE_OVER_TIMEOUT);
     match timeout(time_limit, leadership.wait_for(|now| !now.leads)).await {
         Ok(_) => Ok(()),
-        Err(_) => Err(format!("core node {to} did not take it over in time")),
+        Err(_) => Err(format!("core node {to} did not take over leadership in time")),
     }
 }
 
@@ -52,7 +53,7 @@ pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
         return Some(format!("core node {node} is stopping or gone"));
     }
     let is_clock_off = cluster.skew.differs_from(node);
-    is_clock_off.then(|| format!("the clock of core node {node} is not that of this node"))
+    is_clock_off.then(|| format!("the clock of core node {node} differs too much from this node's"))
 }
 
 /// Offers a shard to its other voters in turn, until this node no longer leads it or the rounds are used up. Returns the number of offers.

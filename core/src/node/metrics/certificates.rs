@@ -1,4 +1,4 @@
-//! When certificates end.
+//! Certificate expiry metrics.
 
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -34,7 +34,7 @@ impl Certificates {
     pub fn register(&self, r: &mut Registry) {
         r.register(
             "throng_core_certificate_end_timestamp_seconds",
-            "When a certificate in use ends, in Unix seconds, by what it is for and whether the process renews it itself",
+            "Expiry of a certificate in use, in Unix seconds, by purpose and by whether the process renews it itself",
             self.0.clone(),
         );
     }

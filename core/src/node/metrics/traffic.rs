@@ -1,4 +1,4 @@
-//! The ways between a core node and others.
+//! Per-peer metrics: round-trip time, and bytes sent and received.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -62,7 +62,7 @@ impl TrafficMetrics {
     pub fn register(&self, r: &mut Registry) {
         r.register(
             "throng_core_peer_round_trip_seconds",
-            "Round trip between this node and an edge or core node that is connected",
+            "Round-trip time to a connected edge or core node",
             self.round_trip.clone(),
         );
         r.register(
