@@ -33,23 +33,23 @@ pub(crate) struct Counters {
     pub pages_read: Counter,
     /// Bytes of their entries.
     pub page_bytes: Counter,
-    /// Readers whose right to a page, and whose page's place, edges asked about without its entries.
+    /// Revalidations of cached history pages, counted by reader.
     pub pages_confirmed: Counter,
-    /// Sweeps committed for retention.
+    /// Retention passes committed.
     pub sweeps: Counter,
     /// Snapshots installed from other nodes.
     pub snapshots_installed: Counter,
     /// Requests refused, by code.
     pub refusals: Family<Labels, Counter>,
-    /// Requests of app back ends by what they came to: `ok` or a code.
+    /// Requests of app back ends, by result: `ok` or an error code.
     pub back_end_requests: Family<Labels, Counter>,
     /// Channels followed over feed lanes.
     pub feed_followers: Gauge,
     /// Open feed lanes.
     pub feed_lanes: Gauge,
-    /// Users whom edges say to be online, counted at each edge they are at.
+    /// Users online, counted once per edge.
     pub online: Gauge,
-    /// Open lanes over which edges say so.
+    /// Open presence lanes.
     pub presence_lanes: Gauge,
     /// Bytes sent on feeds.
     pub feed_bytes: Counter,
@@ -57,11 +57,11 @@ pub(crate) struct Counters {
     pub feed_entries: Counter,
     /// Fences sent on feeds at their places.
     pub feed_fences: Counter,
-    /// Signals let through by this node as the leader.
+    /// Signals forwarded by this node as the leader.
     pub signals: Counter,
-    /// Signals dropped before they reached an edge: too many waited for its lane, or for too long.
+    /// Signals dropped because an edge's queue was full or they expired in it.
     pub signals_dropped: Counter,
-    /// Steps that removed what was deleted.
+    /// Purge steps that removed deleted data.
     pub purges: Counter,
     /// This node's clock minus the majority's, in seconds.
     pub clock_ahead: Gauge<f64, AtomicU64>,
@@ -69,7 +69,7 @@ pub(crate) struct Counters {
     pub clock_ahead_ms: Gauge,
 }
 
-/// What a request came to.
+/// The result code of a request, as a label.
 fn code(answer: &Answer) -> Labels {
     let code = match answer {
         Ok(_) => "ok",

@@ -51,7 +51,7 @@ pub(crate) use context::Context;
 
 use crate::refusal::refused;
 
-/// Who may ask what.
+/// Whether a kind of peer may make a request.
 fn permitted(peer: PeerId, request: &Request) -> bool {
     match request {
         Request::Meta(
@@ -75,8 +75,8 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
     }
 }
 
-/// Whether an edge may ask something. It speaks for users, who need a right of their own in the group; the app itself speaks
-/// through the Server API of a core node. What is not named here is not for edges.
+/// Whether an edge may make a request. Edges act for users, who need their own permission in the group; the app itself uses the
+/// Server API of a core node. Anything not listed here is denied.
 fn is_for_users(request: &Request) -> bool {
     match request {
         Request::Meta(request) => matches!(request, MetaRequest::Map | MetaRequest::App { .. }),
@@ -139,7 +139,7 @@ fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
     creates && matches!(peer, PeerId::Edge(_))
 }
 
-/// Answers a request. The future of each message is moved about until it runs: it holds what the answer needs, and not the request.
+/// Authorizes and executes a request. The future is moved several times before it runs, so it holds only what the reply needs.
 pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output = Answer> + Send {
     let clients_create = ctx.clients_create_groups.load(Ordering::Relaxed);
     let answer = if !clients_create && is_new_group_of_client(peer, &request) {
@@ -160,7 +160,7 @@ fn execute(ctx: &Context, request: Request) -> impl Future<Output = Answer> {
             shard,
             request: ShardRequest::Append(append),
         } => Either::Left(message::append(ctx, shard, append)),
-        // With memory of its own: else a message would bring the room for the largest of these with it.
+        // Boxed, so that the future of an append is not as large as the largest of these.
         request => Either::Right(execute_other(ctx, request).boxed()),
     }
 }
@@ -227,8 +227,8 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
     }
 }
 
-/// Carries out what core nodes ask of each other, and a node of itself. These never call another
-/// node, so that calls between nodes cannot wait for each other in a circle.
+/// Executes the requests that core nodes send to each other or to themselves. These never call another node, so calls between
+/// nodes cannot deadlock.
 pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
     match request {
         Request::Node(

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-/// Kibibytes of proposals that may wait for one shard's commit; also their number, as each counts
-/// as one at least. 16 MiB are 128 largest bodies or a second of 256-byte messages at 16,000 a
-/// second; the next proposal is refused with `overloaded`.
+/// KiB of uncommitted proposals per shard; also their number, since each counts as at least one. 16 MiB hold 128 bodies of the
+/// maximum size, or one second of 256-byte messages at 16,000 messages/s. Beyond it proposals are refused with `overloaded`.
 pub const PROPOSAL_KIB_IN_FLIGHT_MAX: u32 = 16 * 1024;
 
-/// Of these, what messages of low priority leave free: half, so that others still find room when a flood of them has
-/// filled the rest.
+/// The share of that budget that low-priority messages may not use, so that a flood of them leaves room for others.
 pub const PROPOSAL_KIB_RESERVED: u32 = PROPOSAL_KIB_IN_FLIGHT_MAX / 2;
 
-/// Messages of low priority that may wait for one shard's commit, whatever their size: an eighth of the requests of a lane,
-/// so that likes leave it to others. With a commit in 5 ms they are 25,000 a second.
+/// Uncommitted low-priority messages per shard, of any size: an eighth of a lane's requests, so that likes cannot fill the lane.
+/// At a commit latency of 5 ms this allows 25,000 messages/s.
 pub const LOW_PROPOSALS_IN_FLIGHT_MAX: usize = REQUESTS_IN_FLIGHT_PER_LANE / 8;
 
 /// Requests of one lane that are worked on at once; the lane is read no further until one is done,
@@ -22,32 +20,31 @@ pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = 1_024;
 /// Raft requests of one lane that are worked on at once: one per shard and some.
 pub const RAFT_REQUESTS_IN_FLIGHT_PER_LANE: usize = 256;
 
-/// Beats of one node that are answered at once: the one that is due, and some that were held up.
+/// Node heartbeats of one peer that are handled concurrently: the current one and a few delayed ones.
 pub const HEARTBEATS_IN_FLIGHT_PER_LANE: usize = 4;
 
-/// Beats that may be on their way to one node: as many as it answers at once. Where the next is due before the answer to these can
-/// have come, it is left out.
+/// Unanswered node heartbeats to one peer: as many as it handles concurrently. Further ones are skipped.
 pub const HEARTBEATS_PENDING_MAX: usize = HEARTBEATS_IN_FLIGHT_PER_LANE;
 
-/// How long a follower may wait to hear of a commit while entries come one after the other: until the next ones, if those come soon.
+/// How long a new commit index may wait, under steady load, to be piggybacked on the next entries.
 pub const COMMIT_NOTICE_DELAY_MAX: Duration = Duration::from_millis(10);
 
-/// Time between two requests to a follower that the quorum does without, while entries come one after the other. Its log, and a feed from
-/// it, are later by that much.
+/// The interval between requests to a follower that the quorum does not need, under steady load. Its log and its feeds lag by as
+/// much.
 pub const SPARE_FOLLOWER_PACE: Duration = Duration::from_millis(20);
 
-/// Time without a commit after which such a follower gets its entries at once. An ack is later by about that much when a replica of the
-/// quorum stalls.
+/// The time without a commit after which that follower gets its entries at once. Ack latency grows by about this much when a
+/// replica of the quorum stalls.
 pub const QUORUM_STALLS_AFTER: Duration = Duration::from_millis(4);
 
-/// Bytes of entries in a request after which the next one is not paced: the request has paid for itself, and its follower may have
-/// much to catch up on.
+/// Bytes of entries in a request above which the next one is not delayed: the batch is large enough, and the follower may be
+/// catching up.
 pub const PACED_BYTES_MAX: usize = 32 * 1024;
 
-/// How long a proposal waits at most for an append of others, whose followers may be far away.
+/// The longest that a proposal waits for the append in flight, whose followers may be far away.
 pub const GROUP_COMMIT_DELAY_MAX: Duration = Duration::from_millis(10);
 
-/// Bytes of commands after which those that wait begin another append: a write of the log that others wait for stays short.
+/// Bytes of commands after which a batch is split, to keep the log writes that others wait for short.
 pub const GROUP_COMMIT_BYTES_MAX: usize = 1024 * 1024;
 
 /// How long a proposal may wait for its commit. Past it the leader has lost its quorum or is about
@@ -82,11 +79,10 @@ pub const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// stolen it from an edge; long enough that a session asks once per several hundred sends.
 pub const GRANT_TTL_MS: u64 = 5 * 60 * 1_000;
 
-/// How long a round of sweeps goes on by one time; the next one goes on from there, by a later time.
+/// How long a retention pass may use one timestamp; the next pass resumes with a later one.
 pub const SWEEP_ROUND_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// Milliseconds by which a node's clock may differ from what has passed since it was looked at last: by more it was set, and is
-/// no drift.
+/// Milliseconds by which the wall clock may differ from the elapsed monotonic time; a larger difference is a step, not drift.
 pub const CLOCK_STEP_MS: u64 = 60 * 1_000;
 
 /// Milliseconds by which a grant may come from the future of the node that checks it: clocks of
@@ -108,8 +104,8 @@ pub const BACK_END_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long one attempt of it may take: a fence that is waited for, and some more.
 pub const BACK_END_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How long a node waits for what other shards say of the places that a user is about to open, beside the way there and back:
-/// many times what an answer takes. An edge asks for the rest itself.
+/// How long a login waits for prefetched grants and channels, in addition to the round trip: many times their usual latency. The
+/// edge fetches the rest itself.
 pub const PREFETCH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Pause between attempts to find a leader: a tenth of a short election.
@@ -148,11 +144,11 @@ pub const SIGNALS_PER_LANE_MAX: usize = 1_024;
 /// How long a signal may wait for its lane: who types has sent the message by then.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Changes that a replica remembers for lists of channels, some 16 bytes each: those of a busy minute. Whoever asks later is told that anything
-/// may have changed.
+/// Entries in a replica's change log, of about 16 bytes each: a busy minute. A poll from an older index is answered with
+/// "anything may have changed".
 pub const CHANGE_LOG_MAX: usize = 65_536;
 
-/// Users who wait to be told that they are in other groups; further ones find it out when they ask.
+/// Users waiting for a notification that their channel list has changed; further ones see the change at their next refresh.
 pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
 /// Users that one edge may say are online in one session shard: five times what an edge takes of connections unless it is
@@ -169,16 +165,15 @@ pub const FEED_LANES_MAX: usize = 1_024;
 /// Connections and lanes served at once: some per edge and node. Further connections are refused.
 pub const CONNECTIONS_MAX: usize = 16 * 1_024;
 
-/// Edges and core nodes that the metrics of a node tell apart, three series for each: some times as many as a cluster has. Further
-/// ones are counted together.
+/// Peers with traffic metrics of their own, three series each: several times the size of a cluster. Further ones are aggregated.
 pub const TRAFFIC_PEERS_MAX: usize = 512;
 
 /// Edges that a node remembers to know who is of which release: some times as many as a cluster has. Beyond that, those that are
 /// away are forgotten.
 pub const EDGES_KNOWN_MAX: usize = 4_096;
 
-/// How long an operator's machine may take over one chunk of a copy of the store: the store's file grows meanwhile, as nothing in it
-/// is used again that the copy still needs.
+/// How long the receiver of a backup may take over one chunk. The store's file grows meanwhile, since pages that the backup needs
+/// are not reused.
 pub const BACKUP_CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause before a shard's level is raised again, or the format of the folder: a short election.
@@ -202,26 +197,26 @@ pub const CLOCK_LEADERLESS_MAX: Duration = Duration::from_secs(4);
 /// spent in a queue.
 pub const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_millis(1_000);
 
-/// What half a round trip is longer than this counts for the clock that is compared: the answer may have come that much earlier
-/// or later than the middle.
+/// The part of half a round trip that a clock comparison ignores. Any excess is uncertainty about when the peer read its clock,
+/// and is subtracted from the measured skew.
 pub const CLOCK_UNCERTAINTY_MAX: Duration = Duration::from_millis(125);
 
 /// Leases of a leader, of 600 ms, in which nobody may be known to lead a shard before a node says that it is not ready: three
 /// seconds. An election takes 1.2, and twice as long when its first votes are split.
 pub const LEASES_WITHOUT_LEADER: u32 = 5;
 
-/// How long a drain waits for one voter to take a shard over; it takes a few milliseconds, and the way there and back.
+/// How long a drain waits for one voter to take over a shard, in addition to the round trip. A transfer takes a few milliseconds.
 pub const EVACUATE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How often a drain offers a shard to each other voter: one that is late in its log takes the next offer.
+/// How often a drain offers a shard to each other voter: one whose log lags accepts a later offer.
 pub const EVACUATE_ROUNDS: usize = 4;
 
-/// For how long a shard and another node must have been quiet before the shard goes there for a wish alone: a node that does not
-/// last after its start is gone again by then, and what a deployment does to all nodes in turn moves nothing to and fro.
+/// How long a shard and a preferred node must have been stable before the shard moves there. A node that crashes after its start
+/// is gone again by then, and a rolling deployment causes no flapping.
 pub const LEADER_QUIET: Duration = Duration::from_secs(30);
 
-/// Between two shards that a node hands over for a wish, half as much more or less by chance: senders of one shard wait at a time,
-/// and fifteen shards have moved within moments.
+/// The pause between two preference-driven transfers, with 50 % jitter: only one shard's senders stall at a time, and fifteen
+/// shards still move within seconds.
 pub const LEADER_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long the next leader of a shard may take to store what the log holds: one that is later is left alone.
@@ -238,30 +233,31 @@ pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 /// them by: a clock that leaps ahead is found out by five comparisons before anything is removed by it.
 pub const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Channels looked at in one read: each takes a few lookups.
+/// Channels examined in one read of a retention pass; each takes a few lookups.
 pub const SWEEP_SCAN_MAX: usize = 256;
 
-/// How many entries the replica of an emptied disk may lack when it gets its vote back: what a busy shard writes in a moment. It has
-/// them before it could acknowledge later ones.
+/// Entries that a learner may lag when it is promoted to voter: a moment's writes of a busy shard. It stores them before it can
+/// acknowledge later ones.
 pub const PROMOTION_LAG_MAX: u64 = 1_000;
 
-/// Entries that a replica may lack until its node is not ready any more: with so many it cannot take the place of one that fails, as
-/// nothing is committed before it has them. More than a busy follower ever lacks, and a second or two of catching up.
+/// Entries that a replica may lag before its node reports not ready. Such a replica cannot stand in for one that fails, since
+/// nothing commits until it has caught up. This is more than a busy follower ever lags, and takes a second or two to catch up.
 pub const FAR_BEHIND: u64 = 5_000;
 
 /// How long a leader may have messages for a later life of a node's disk alone until this one counts as replaced: several heartbeats.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_secs(5);
 
-/// Between two questions of a replica that is no voter of its group yet.
+/// The pause between two requests of a replica that is not a voter yet.
 pub const JOIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Between two steps to take a node out of a group.
+/// The pause between two steps of removing a node from a Raft group.
 pub const RECONCILE_PAUSE: Duration = Duration::from_millis(500);
 
-/// How often a node whose meta shard has no leader asks the others whether it was removed: whoever starts it looks at its log. A node that
-/// its own map lacks waits as long before it says that it was removed, and between two requests for a vote.
+/// How often a node whose meta shard has no leader asks its peers whether it was removed; short, because the operator who starts
+/// it is watching its log. A node that its own map lacks waits as long before it logs its removal, and between two requests for a
+/// vote.
 pub const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How long a node without data that knows no other one waits for whoever looks for it, before it begins a cluster: nodes that have lost
-/// another one try to reach it more than once a second.
+/// How long a node with no data and no known peer waits for incoming connections before it bootstraps a cluster. Nodes that have
+/// lost a peer try to reach it more than once a second.
 pub const SOLO_BOOTSTRAP_DELAY: Duration = Duration::from_millis(1_500);

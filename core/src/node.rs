@@ -38,7 +38,7 @@ use config::CoreConfig;
 use error::CoreError;
 use readiness::Readiness;
 
-/// The folder of the store inside a node's data folder.
+/// The store's directory inside a node's data directory.
 pub const STORE_FOLDER: &str = "store";
 
 /// How long another node may take to become the leader in a transfer.
@@ -47,11 +47,11 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two looks at whether the node is ready: a fraction of an election.
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long peers may take to hear of the end of this node.
+/// How long a stopping node waits for its peers to receive the close of its connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A running core node. Dropping it stops it without handing anything over, like a crash that
-/// leaves the disk in order; [`Self::drain`] is the kind way.
+/// A running core node. Dropping it stops it without transferring leadership, like a crash that leaves the disk consistent;
+/// [`Self::drain`] shuts it down gracefully.
 #[derive(Debug)]
 pub struct CoreNode {
     cluster: Arc<Cluster>,
@@ -65,7 +65,7 @@ pub struct CoreNode {
     stopped: CancellationToken,
 }
 
-/// What a node stands on: its clock, disk and network.
+/// The clock, disk and network that a node runs on.
 #[derive(Debug)]
 pub struct CoreParts {
     /// What the node proposes as "now".
@@ -132,7 +132,7 @@ impl CoreNode {
         self.cluster.status()
     }
 
-    /// The shards that this node leads as far as Raft has told it, with a quorum or without.
+    /// The shards that this node leads according to Raft, with or without a quorum.
     pub fn claims_to_lead(&self) -> Vec<ShardId> {
         let led = self
             .cluster
@@ -141,8 +141,7 @@ impl CoreNode {
         led.map(|replica| replica.shard()).collect()
     }
 
-    /// What carries out the requests of app back ends, here or at the node that leads the shard they are
-    /// for. Ends with the node.
+    /// The executor for requests of app back ends, which forwards each to the leader of its shard. It stops with the node.
     pub fn back_ends(&self) -> BackEnds {
         BackEnds {
             ctx: Arc::clone(&self.ctx),
@@ -157,7 +156,7 @@ impl CoreNode {
             .collect()
     }
 
-    /// How many beats of other nodes this one has heard.
+    /// The number of node heartbeats that this node has received.
     pub fn beats_heard(&self) -> u64 {
         self.cluster.heartbeats.received()
     }
@@ -178,7 +177,7 @@ impl CoreNode {
         }
     }
 
-    /// Hands a shard that this node leads to another voter, and waits until it has let go.
+    /// Transfers a shard that this node leads to another voter, and waits until this node has stepped down.
     pub async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), String> {
         let replica = self
             .cluster
@@ -222,7 +221,8 @@ impl CoreNode {
         self.halt(CLOSE_NORMAL, "stopped").await;
     }
 
-    /// Waits until something is read from the store that is not what was written, and says what. That is written down beside the store.
+    /// Waits until a read from the store detects corruption, and returns its description, which is also recorded beside the
+    /// store.
     pub async fn damaged(&self) -> String {
         self.cluster.shards.store().damaged().await
     }
@@ -246,15 +246,14 @@ impl CoreNode {
     }
 }
 
-/// Requests of app back ends, judged by whoever hands them in: a back end speaks for its app alone.
+/// Executes the requests of app back ends. The caller authorizes them: a back end may act only for its own app.
 #[derive(Debug, Clone)]
 pub struct BackEnds {
     ctx: Arc<Context>,
 }
 
 impl BackEnds {
-    /// Carries a request out. It may be carried out more than once: all that can be asked is idempotent, a
-    /// kick as long as the user does not come back.
+    /// Executes a request, possibly more than once. All requests are idempotent; a kick is so unless the user rejoins in between.
     pub async fn ask(&self, request: &Request) -> Answer {
         let in_flight = self.ctx.requests.token();
         if self.ctx.cluster.draining.is_cancelled() {

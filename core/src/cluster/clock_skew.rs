@@ -94,7 +94,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     }
 }
 
-/// Whether a shard has had no leader for so long that no other replica can be elected.
+/// Whether a shard has had no leader for so long that no other replica can be electable.
 fn is_leaderless(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>) -> bool {
     if replica.handle().has_leader() {
         leaderless.remove(&replica.shard());
@@ -104,7 +104,7 @@ fn is_leaderless(replica: &Replica, leaderless: &mut BTreeMap<ShardId, Instant>)
     since.elapsed() >= CLOCK_LEADERLESS_MAX
 }
 
-/// Notes how long the ways to the others are, which these questions keep in use.
+/// Samples the round-trip times to the peers; the clock queries keep those estimates fresh.
 fn record_round_trips(cluster: &Cluster, others: &[NodeId]) {
     let heard = |node: &&NodeId| cluster.peers.is_alive(**node, cluster.peer_timeout);
     let round_trips = others.iter().filter(heard).filter_map(|node| {
@@ -114,7 +114,7 @@ fn record_round_trips(cluster: &Cluster, others: &[NodeId]) {
     cluster.rtt.record(round_trips);
 }
 
-/// How far this clock is ahead of another node's, `None` if it cannot be told.
+/// This clock minus a peer's; `None` if the peer does not respond in time.
 async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
     let (asked_ms, asked) = (cluster.now_ms(), Instant::now());
     let answer = cluster
@@ -127,8 +127,8 @@ async fn ahead_of(cluster: &Cluster, node: NodeId) -> Option<(NodeId, i64)> {
     Some((node, ahead_by(asked_ms, asked.elapsed(), theirs)))
 }
 
-/// How far this clock was ahead of another one that was asked at a time and has answered after a round trip. The answer was
-/// given somewhere in between: over long ways that alone may look like a wrong clock, so this one gets the benefit of the doubt.
+/// This clock minus a peer's, from one query. The peer read its clock at an unknown point of the round trip, which on a long path
+/// could look like skew, so the uncertainty is subtracted.
 fn ahead_by(asked_ms: u64, round_trip: Duration, theirs_ms: u64) -> i64 {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let ahead = steady::ahead_by(asked_ms, ms(round_trip), theirs_ms);
@@ -149,12 +149,12 @@ fn ahead_of_majority(nodes: usize, ahead: &[(NodeId, i64)]) -> i64 {
     behind + ahead
 }
 
-/// Whether a node whose clock is so far ahead of others may not lead.
+/// Whether this offset from other clocks bars a node from leading.
 fn is_skewed(ahead_ms: i64) -> bool {
     !(-CLOCK_BEHIND_MS_MAX..=CLOCK_AHEAD_MS_MAX).contains(&ahead_ms)
 }
 
-/// Hands the shards this node leads to nodes whose clocks say as the majority's do that this one is wrong.
+/// Transfers the shards that this node leads to peers that agree with the majority on its skew.
 async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
     let right = |node: &NodeId| {
         ahead
@@ -173,7 +173,7 @@ async fn step_down(cluster: &Cluster, by: i64, ahead: &[(NodeId, i64)]) {
     join_all(handed).await;
 }
 
-/// Hands a shard to the first of some voters that has all of its log.
+/// Transfers a shard to the first of `voters` that has caught up.
 async fn transfer_to_first(cluster: &Cluster, replica: &Replica, voters: &[NodeId]) -> Result<(), String> {
     if voters.is_empty() {
         return Err("no node with a correct clock has a replica of the shard".to_owned());

@@ -30,21 +30,21 @@ use crate::limits::HEARTBEATS_PENDING_MAX;
 
 use crate::raft::NODE_HEARTBEAT_LANE;
 
-/// What a node says of itself.
+/// A node heartbeat; both the request and the response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Heartbeat {
     /// The shards it leads with a quorum, and the term of each.
     leads: Vec<(ShardId, u64)>,
 }
 
-/// What a node has heard of others.
+/// The node heartbeats that this node has received.
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
-    /// When each of them asked last.
+    /// When each peer last initiated an exchange.
     last_request: Mutex<BTreeMap<NodeId, Instant>>,
-    /// Beats of others, asked for or not.
+    /// Heartbeats received, as requests or responses.
     received: AtomicU64,
-    /// Told after each round of heartbeats.
+    /// Notified after each round of Raft heartbeats.
     round: Notify,
 }
 
@@ -53,7 +53,7 @@ impl Heartbeats {
         self.last_request.lock().insert(other, Instant::now());
     }
 
-    /// How many beats of other nodes have been heard.
+    /// The number of node heartbeats received.
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
@@ -63,8 +63,8 @@ impl Heartbeats {
         self.round.notified().await;
     }
 
-    /// Whether it is this node that asks. One of two does, and its answer is the other's beat; but the
-    /// other does not wait for it for longer than a beat and a half.
+    /// Whether this node initiates the exchange. The lower id does, and the response is the peer's heartbeat; the higher id takes
+    /// over after one and a half intervals without a request.
     fn initiates(&self, me: NodeId, other: NodeId, period: Duration) -> bool {
         let silence = self.last_request.lock().get(&other).map(Instant::elapsed);
         me < other || silence.is_none_or(|silence| silence > period * 3 / 2)
@@ -136,7 +136,7 @@ async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration, _permi
     }
 }
 
-/// Takes another node's beat, and answers with this one's.
+/// Handles a peer's heartbeat, and returns this node's.
 pub(crate) fn respond(cluster: &Cluster, from: NodeId, request: &Bytes) -> Bytes {
     // One that was removed while it did not run finds out by hearing of no leader.
     if !cluster.peers.members().contains(&from) {

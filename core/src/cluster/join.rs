@@ -27,7 +27,7 @@ use crate::raft::{GroupParts, VOTE_LANE};
 use crate::shard::replica::Replica;
 use crate::text::{NAMED_MAX, list};
 
-/// What the others of a shard say of themselves.
+/// The states that the other replicas of a shard report.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct PeerStates {
     new: Vec<NodeId>,
@@ -38,7 +38,7 @@ struct PeerStates {
     unreachable: Vec<NodeId>,
 }
 
-/// Has a replica take part in its shard's group. `parts` are there as long as it is in none.
+/// Makes a replica a voter of its shard's group. `parts` is present if its Raft group has not been started.
 pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<GroupParts>) {
     if let Some(parts) = parts {
         let member = resolve_member(&cluster, &replica).await;
@@ -63,7 +63,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Opt
     replica.handle().set_wait_reason(None);
 }
 
-/// Finds out which member of its group a replica is.
+/// Determines the member id of a replica with an empty store.
 async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
     let (me, began) = (cluster.id(), Instant::now());
     loop {
@@ -103,7 +103,7 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
     }
 }
 
-/// Takes over which nodes there are from others that have the map.
+/// Fetches the map from peers that have it, and adopts its nodes.
 async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap> {
     let map = first_reply(
         cluster,
@@ -119,7 +119,7 @@ async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap>
     Some(map)
 }
 
-/// Who the replica of a node is that was added to the cluster.
+/// The member id of a replica on a node that was added to the cluster.
 async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
     let map = learn_nodes(cluster, others)
         .await
@@ -151,7 +151,7 @@ async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -
     Ok(member)
 }
 
-/// The first answer of some nodes that is one to a question.
+/// Sends a request to each node in turn, until `take` accepts a reply.
 async fn first_reply<T>(
     cluster: &Cluster,
     nodes: &[NodeId],
@@ -169,7 +169,7 @@ async fn first_reply<T>(
     None
 }
 
-/// Asks the leader until this replica has a vote, and the one before it has none any more.
+/// Repeats the join request until this replica is a voter and its predecessor is not.
 async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
     loop {
         let voters = peers_of(cluster, replica);
@@ -194,8 +194,8 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
     }
 }
 
-/// Forms a shard's group if this node is the one to do it: the first voter of the map, which differs from shard to shard, so that
-/// leadership begins spread over the nodes.
+/// Initializes a shard's group if this node is its first voter in the map. That differs between shards, so leadership starts out
+/// spread.
 async fn initialize_group(cluster: &Cluster, replica: &Replica) {
     if replica.voters().first() != Some(&cluster.id()) {
         return;
@@ -217,7 +217,7 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
 }
 
 impl PeerStates {
-    /// Whether this node knows no other one.
+    /// Whether this node knows no peer.
     fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -231,7 +231,7 @@ impl PeerStates {
         }
     }
 
-    /// Who is waited for while nobody who answers holds anything.
+    /// The wait reason while no reachable peer has data.
     fn missing(&self) -> String {
         if self.unreachable.is_empty() {
             return "the core nodes are about to bootstrap the cluster".to_owned();
@@ -243,7 +243,7 @@ impl PeerStates {
         )
     }
 
-    /// What is wrong while others hold data and take this replica in no more.
+    /// The wait reason while peers have data but do not admit this replica.
     fn lost(&self, me: NodeId, reason: &str) -> String {
         let mut empty = self.new.clone();
         empty.push(me);
@@ -292,7 +292,7 @@ async fn query_peers(cluster: &Cluster, replica: &Replica) -> PeerStates {
     others
 }
 
-/// Asks nodes for a place in the group, until one of them leads it.
+/// Sends a join request to each node in turn, until it reaches the leader.
 async fn request_join(
     cluster: &Cluster,
     replica: &Replica,
@@ -344,7 +344,7 @@ async fn call(
         .map_err(|error| error.to_string())
 }
 
-/// Says what a replica waits for, and waits before the others are asked again.
+/// Publishes the wait reason, and pauses before the next attempt.
 async fn wait(replica: &Replica, what: String) {
     if replica.handle().wait_reason().as_ref() != Some(&what) {
         tracing::info!(shard = %replica.shard(), "waiting: {what}");

@@ -29,7 +29,7 @@ use edges::{Connected, Edges};
 
 pub(crate) use survey::{finish, survey};
 
-/// The level of this node's folder, and who connects to it.
+/// The format of this node's data directory, and the versions of the peers that connect.
 #[derive(Debug)]
 pub(crate) struct Levels {
     store: NodeStore,
@@ -63,13 +63,13 @@ impl Levels {
         connected
     }
 
-    /// Notes a node that is not taken, as it is of another release. Returns whether that is new.
+    /// Records a peer that was refused for its release. Returns whether this is the first refusal.
     pub fn note_refused(&self, peer: PeerId) -> bool {
         let mut refused = self.refused.lock();
         refused.len() < EDGES_KNOWN_MAX && refused.insert(peer)
     }
 
-    /// Lets the folder hold what belongs to a level, and takes no node any more that does not know it.
+    /// Raises the data directory's format to a level, and stops accepting peers that do not support it.
     pub async fn hold(&self, level: Level) -> io::Result<()> {
         if self.store.level() < level {
             self.store.hold(level).await?;
@@ -83,12 +83,12 @@ impl Levels {
 }
 
 impl Cluster {
-    /// The level of the cluster, as this node has it.
+    /// The cluster version as this node knows it.
     pub fn level(&self) -> Level {
         self.metadata.current().map_or(Level::FIRST, |state| state.level)
     }
 
-    /// What this node runs and knows of others.
+    /// This node's versions, and those of the edges it knows.
     pub fn versions(&self) -> NodeVersions {
         let levels = self.replicas().filter_map(|replica| replica.level().ok());
         NodeVersions {
@@ -103,7 +103,7 @@ impl Cluster {
     }
 }
 
-/// Holds the level of the cluster whenever that has risen, also where this node was not asked for it.
+/// Raises the data directory's format whenever the cluster version has risen, also if this node missed the request to do so.
 pub(crate) async fn follow_format(cluster: Arc<Cluster>) {
     let mut metadata = cluster.metadata.subscribe();
     loop {

@@ -33,7 +33,7 @@ pub(crate) use reconcile::{follow, watch};
 
 use plan::{Candidate, Survey};
 
-/// Answers what is asked of the nodes of the cluster.
+/// Handles a membership request.
 pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
     let reply = match request {
         NodesRequest::Look => NodesReply::Node(groups(cluster)),
@@ -52,7 +52,7 @@ pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
     Ok(Reply::Nodes(reply))
 }
 
-/// The map, as a quorum has it; refused where another node leads the meta shard.
+/// The map by a linearizable read; refused unless this node leads the meta shard.
 async fn confirmed_map(cluster: &Cluster) -> Result<ClusterMap, Refusal> {
     let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
@@ -89,7 +89,7 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     }
 }
 
-/// Looks at all nodes of a map, and at those that have votes without being in it.
+/// Queries all nodes of a map, and any voters that it does not list.
 async fn survey(cluster: &Cluster, map: ClusterMap) -> Survey {
     let mut nodes = query_nodes(cluster, map.nodes.iter().map(|node| node.id)).await;
     let seen = Survey { map, nodes };
@@ -127,7 +127,7 @@ fn reported(answer: Answer) -> Option<NodeGroups> {
     }
 }
 
-/// Commits another map, unless something is in the way.
+/// Commits the new map if the preconditions hold.
 async fn change_members(
     cluster: &Cluster,
     change: &NodesChange,
@@ -172,7 +172,7 @@ async fn change_members(
     Ok(NodesReply::Cluster(Survey { map, ..seen }.report()))
 }
 
-/// Looks at a node that is in no map, where an operator says that it is.
+/// Queries a node that is not in the map yet, at the address that the operator gave.
 async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
     let answer = cluster
         .peers
@@ -190,7 +190,7 @@ async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
     }
 }
 
-/// Has this node lead nothing until it is started again. Returns the shards that nobody has taken.
+/// Gives up leadership until this node restarts. Returns the shards that no other node took over.
 async fn drain(cluster: &Cluster) -> Vec<ShardId> {
     cluster.abdicate();
     let offers = evacuate_all(cluster).await;

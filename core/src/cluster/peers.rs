@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::limits::ROUND_TRIP_MAX;
 use crate::raft::{SendError, Transport};
 
-/// Why another node gave no answer.
+/// Why a request to a peer got no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PeerError {
     /// The map has no such node.
@@ -52,14 +52,14 @@ pub(crate) struct Peers {
     addresses: RwLock<HashMap<NodeId, NodeAddress>>,
     /// The nodes of the newest map that was seen, and its version.
     members: RwLock<(u64, Arc<BTreeSet<NodeId>>)>,
-    /// When a beat of each of them came last.
+    /// When each peer's last node heartbeat arrived.
     last_heartbeat: Mutex<HashMap<NodeId, Instant>>,
-    /// Those that take no leadership over, as they are stopping or gone; looked at by a node that stops itself.
+    /// Peers that accept no leadership because they are stopping or gone; watched while this node drains.
     leaving: watch::Sender<BTreeSet<NodeId>>,
 }
 
-/// How lately a node must have been heard to be alive at another address: several beats. Connections of one that was killed
-/// count for longer.
+/// How recent a node's heartbeat must be for it to count as alive at another address: several intervals. The connections of a
+/// killed node stay open for longer.
 const LIVENESS_WINDOW: Duration = Duration::from_secs(1);
 
 /// Where a node is.
@@ -71,7 +71,7 @@ struct NodeAddress {
     configured: bool,
     /// Where the stored map had it last.
     stored: Option<String>,
-    /// Where the connections come from that the node has open to this one, the newest last.
+    /// The source addresses of the node's open connections to this one, the newest last.
     sources: Vec<SocketAddr>,
     /// The node was not reached at its address, but is heard: it has moved, and is asked where it connects
     /// from. Nodes connect from where they listen.
@@ -128,7 +128,7 @@ impl Peers {
         }
     }
 
-    /// Takes over where another configuration has the nodes that this one knows. One that it does not know takes no part.
+    /// Adopts reloaded addresses of known nodes; unknown nodes are ignored.
     pub fn configure<'a>(&self, nodes: impl Iterator<Item = (NodeId, &'a String)>) {
         let mut addresses = self.addresses.write();
         for (node, address) in nodes {
@@ -175,7 +175,7 @@ impl Peers {
         }
     }
 
-    /// A map with the addresses at which this node reaches the others.
+    /// A copy of a map with the addresses at which this node currently reaches its peers.
     pub fn with_current_addresses(&self, map: &ClusterMap) -> ClusterMap {
         let (addresses, mut map) = (self.addresses.read(), map.clone());
         for node in &mut map.nodes {
@@ -187,7 +187,7 @@ impl Peers {
         map
     }
 
-    /// Puts the addresses into a map where the nodes are to be, also of those that are found elsewhere for now.
+    /// Puts the permanent addresses into a map, also for nodes that are currently reached elsewhere.
     pub fn use_configured_addresses(&self, map: &mut ClusterMap) {
         let addresses = self.addresses.read();
         for node in &mut map.nodes {
@@ -223,18 +223,18 @@ impl Peers {
         }
     }
 
-    /// A beat of a node has come. Nothing else is noted, as Raft's messages are many and wait for no lock.
+    /// Records a node heartbeat. Raft messages are not recorded: there are too many to take a lock for each.
     pub fn record_heartbeat(&self, node: NodeId) {
         self.last_heartbeat.lock().insert(node, Instant::now());
     }
 
-    /// Whether a beat of a node has come within this time.
+    /// Whether a node heartbeat has arrived within the given time.
     pub fn is_alive(&self, node: NodeId, within: Duration) -> bool {
         let heard = self.last_heartbeat.lock();
         heard.get(&node).is_some_and(|at| at.elapsed() <= within)
     }
 
-    /// A node takes no leadership over, as it is stopping.
+    /// Records that a node is stopping and accepts no leadership.
     pub fn mark_leaving(&self, node: NodeId) {
         self.leaving.send_if_modified(|nodes| nodes.insert(node));
     }
@@ -249,8 +249,7 @@ impl Peers {
         self.pool.path(PeerId::Core(node))
     }
 
-    /// How long to wait for something that takes a node so long by itself: that, and the way there and back twice, since a packet
-    /// may be late or lost.
+    /// Extends a timeout by two round trips to a node, since a packet may be late or lost.
     pub fn timeout_for(&self, node: NodeId, time: Duration) -> Duration {
         let round_trip = self.path(node).and_then(|path| path.round_trip);
         time + 2 * round_trip.unwrap_or_default().min(ROUND_TRIP_MAX)
@@ -322,7 +321,7 @@ impl Peers {
         Ok(client.call(payload, timeout).await?)
     }
 
-    /// Asks a node that may be in no map yet, where somebody says that it is.
+    /// Sends a request to a node that may not be in the map yet, at an explicit address.
     pub async fn request_at(
         &self,
         node: NodeId,
@@ -344,7 +343,7 @@ impl Peers {
         answered.unwrap_or(Err(PeerError::Rpc(RpcError::Timeout)))
     }
 
-    /// Asks a node.
+    /// Sends a request to a node.
     pub async fn request(
         &self,
         node: NodeId,
@@ -385,7 +384,7 @@ impl Transport for Arc<Peers> {
     }
 }
 
-/// Puts a request to a node over a lane, in the version that both speak.
+/// Sends a request over a lane, encoded in the negotiated wire version.
 async fn send_request(
     client: &RpcClient,
     node: NodeId,

@@ -14,13 +14,13 @@ use throng_raft_store::ShardTiming;
 
 use crate::node::config::Timings;
 
-/// Round trips that are kept of each node: five minutes of one whenever clocks are compared.
+/// Samples kept per node: five minutes, at one per clock comparison.
 const SAMPLES_MAX: usize = 150;
 
-/// Fewer than these, three minutes, say nothing yet: a node that catches up keeps the ways to it busy.
+/// Samples needed for a verdict: three minutes, since a node that is catching up saturates its paths.
 const SAMPLES_MIN: usize = 90;
 
-/// The round trips to the other nodes in the last minutes.
+/// The round-trip times to the other core nodes over the last minutes.
 #[derive(Debug)]
 pub(crate) struct RttMonitor {
     timing: ShardTiming,
@@ -41,7 +41,7 @@ impl RttMonitor {
         }
     }
 
-    /// Takes the round trips of a moment, and writes down when the timings do not fit them any more, or do again.
+    /// Adds one sample per node, and logs when the timings stop fitting them or fit again.
     pub fn record(&self, round_trips: impl Iterator<Item = (NodeId, Duration)>) {
         let mut samples = self.samples.lock();
         for (node, round_trip) in round_trips {
@@ -95,7 +95,7 @@ pub(crate) fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// How long nine of ten took at most.
+/// The 90th percentile.
 fn p90(round_trips: &VecDeque<Duration>) -> Duration {
     let mut sorted: Vec<Duration> = round_trips.iter().copied().collect();
     sorted.sort_unstable();

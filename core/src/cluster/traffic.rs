@@ -9,7 +9,7 @@ use throng_transport::{ClusterConnection, PathStats};
 use crate::cluster::Cluster;
 use crate::limits::TRAFFIC_PEERS_MAX;
 
-/// The connections that others have open to this node, and what came and went over those that have ended.
+/// The open inbound connections of each peer, and the byte totals of its closed ones.
 #[derive(Debug, Default)]
 pub(crate) struct PeerTraffic {
     /// `None` stands for whoever came when there was no room.
@@ -35,7 +35,7 @@ impl Connections {
     }
 }
 
-/// A connection that counts until this is dropped.
+/// Adds a connection's bytes to its peer's totals when dropped.
 pub(crate) struct TrafficGuard<'a> {
     traffic: &'a PeerTraffic,
     peer: Option<PeerId>,
@@ -70,7 +70,7 @@ impl PeerTraffic {
         }
     }
 
-    /// What has gone between this node and each other one, whoever connected, and the round trip to those that are there.
+    /// The traffic with each peer over connections in both directions, and the round-trip time to those that are connected.
     pub fn paths(&self, cluster: &Cluster) -> BTreeMap<Option<PeerId>, PathStats> {
         let known = self.known.lock();
         let mut paths: BTreeMap<_, _> = known

@@ -46,7 +46,7 @@ pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantC
     grant::verify(&state.keys, grant, now_ms).map_err(|error| error.refusal())
 }
 
-/// Why the user of a grant may not read a channel.
+/// The refusal, if a grant does not allow reading a channel.
 pub(super) fn read_refusal(
     view: &dyn View,
     channel: ChannelNumber,

@@ -16,7 +16,7 @@ use crate::limits::FENCE_TIMEOUT;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Carries a change out that message shards must hear of.
+/// Commits a change, and waits for the message shards to apply its fence.
 pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: FenceRequest) -> Answer {
     // Members are not told the names of channels that they may not know of.
     let of_member = matches!(
@@ -51,7 +51,7 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
     answer(ctx, &replica, &app, &group, version, of_member, &late)
 }
 
-/// The users who may get into other channels after a change than before it.
+/// The users whose set of accessible channels a change may alter.
 fn affected_users(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
     match request {
         FenceRequest::Kick { user, number, .. } | FenceRequest::AssignRoles { user, number, .. } => {
@@ -150,7 +150,7 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
     }
 }
 
-/// Waits until the targets of outbox records have them; returns those that have not in time.
+/// Waits for the targets to acknowledge outbox records; returns the targets that did not in time.
 async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<ShardId>, Refusal> {
     if planted!("kick_done_early") {
         return Ok(Vec::new());
@@ -190,7 +190,7 @@ async fn await_acks(replica: &Replica, mut waits: Vec<Outgoing>) -> Result<Vec<S
     Ok(waits.into_iter().map(|wait| wait.target).collect())
 }
 
-/// Those of some outbox records that their targets have not taken.
+/// Those of `waits` that their targets have not acknowledged.
 fn unacked(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refusal> {
     replica.read(|view| {
         let mut left = Vec::new();

@@ -22,7 +22,7 @@ use crate::limits::{
 };
 use crate::refusal::refused;
 
-/// Whom a call is for.
+/// The origin of a forwarded request.
 #[derive(Debug, Clone, Copy)]
 enum Caller {
     /// A request of another node or an edge, which this node answers.
@@ -57,12 +57,12 @@ impl Caller {
     }
 }
 
-/// Carries a request out at the leader of `shard`, on this node or another.
+/// Executes a request at the leader of `shard`, on this node or another.
 pub(crate) async fn call(ctx: &Context, shard: ShardId, request: &Request) -> Result<Reply, Refusal> {
     call_as(ctx, Caller::Node, shard, request).await
 }
 
-/// Carries a request of an app's back end out, at the leader of the shard it is for.
+/// Executes a request of an app's back end at the leader of its shard.
 pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
     let shard = shard_for(ctx, request)?;
     call_as(ctx, Caller::BackEnd, shard, request).await

@@ -24,10 +24,10 @@ use super::channel::{ShardChannel, of_another_epoch};
 use super::message::{self, channel_unknown};
 use crate::refusal::refused;
 
-/// Longer records are read anew: those are messages, of which hardly any is looked at twice.
+/// Larger records are not memoized: they are messages, which are rarely read twice.
 const MEMOIZED_BYTES_MAX: usize = 4 * 1024;
 
-/// Reads each record once, however many readers are judged by it.
+/// A view that reads each record once, however many readers are checked against it.
 struct MemoizedView<'a> {
     view: &'a dyn View,
     known: RefCell<HashMap<Vec<u8>, Option<Bytes>>>,
@@ -66,7 +66,7 @@ impl View for MemoizedView<'_> {
     }
 }
 
-/// Answers all questions by the state of one moment that lies after they came.
+/// Answers all questions from one snapshot of the state, taken after they arrived.
 pub(super) async fn revalidate(ctx: &Context, shard: ShardId, questions: Vec<PageQuestion>) -> Answer {
     let readers: usize = questions
         .iter()

@@ -16,7 +16,7 @@ use super::Context;
 use crate::dispatch::forward;
 use crate::limits::LIST_NOTIFICATIONS_MAX;
 
-/// Users who are to be told, by their apps.
+/// The users waiting for a notification, by app.
 #[derive(Debug, Default)]
 pub(crate) struct ListNotifier {
     pending: Mutex<Pending>,
@@ -30,7 +30,7 @@ struct Pending {
 }
 
 impl ListNotifier {
-    /// Takes users over; those that there is no room for are not told.
+    /// Queues users; those beyond the limit are not notified.
     pub fn push(&self, app: &AppId, users: impl IntoIterator<Item = (UserId, UserNumber)>) {
         let mut pending = self.pending.lock();
         let room = LIST_NOTIFICATIONS_MAX.saturating_sub(pending.count);
@@ -49,7 +49,7 @@ impl ListNotifier {
     }
 }
 
-/// Tells them, for ever.
+/// Sends the queued notifications until dropped.
 pub(crate) async fn run(ctx: Arc<Context>) {
     loop {
         ctx.list_notifier.added.notified().await;

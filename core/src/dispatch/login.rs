@@ -16,7 +16,7 @@ use super::user_numbers;
 use crate::dispatch::forward;
 use crate::limits::PREFETCH_TIMEOUT;
 
-/// Says who a user is, and what the shards say of the places that the user is about to open.
+/// Returns a user's number, with the grants and channels that the user is about to open.
 pub(super) async fn arrive(
     ctx: &Context,
     app: AppId,
@@ -51,7 +51,7 @@ pub(super) async fn arrive(
     Ok(Reply::Arrived(arrival))
 }
 
-/// What is asked of management: a grant for each group, and each channel, both once.
+/// The requests to management shards: one grant per group and one lookup per channel.
 fn lookups<'a>(
     app: &AppId,
     user: &UserId,
@@ -82,8 +82,7 @@ fn lookups<'a>(
     grants.chain(channels.into_iter().map(channel)).collect()
 }
 
-/// Asks the management shard of a group; `None` if the answer takes too long for the distance to its leader. The edge asks
-/// again if it matters.
+/// Queries a group's management shard; `None` if that takes too long, in which case the edge queries it when needed.
 async fn lookup(ctx: &Context, app: &AppId, group: &GroupId, request: &Request) -> Option<Reply> {
     let shard = ctx.cluster.shard_of(PlacementKey::Group(app, group)).ok()?;
     let asked = forward::call(ctx, shard, request);

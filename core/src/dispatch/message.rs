@@ -119,8 +119,8 @@ fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, R
     })
 }
 
-/// A refusal of a change to an entry, or of a quote of it, as its sender may hear it: of an entry that is for others not even
-/// that it is no message.
+/// Redacts the refusal of a change or a quote: if the target entry is addressed to other users, the sender learns nothing else
+/// about it.
 pub(super) fn redact_refusal(
     replica: &Replica,
     refusal: Refusal,

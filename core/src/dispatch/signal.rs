@@ -12,7 +12,7 @@ use super::authorization::writer;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
-/// Passes a signal on: to the lanes that follow its channel or channels of its group, or to those whose users it names.
+/// Forwards a signal to the lanes that follow its channel or group, or to those of the users it names.
 pub(super) async fn forward(ctx: &Context, shard: ShardId, signal: Signal) -> Answer {
     signal
         .content
@@ -76,7 +76,7 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     Ok(count_forwarded(ctx, dropped))
 }
 
-/// Refuses whom the grant alone lets signal nothing.
+/// Refuses a sender whose grant alone forbids signals.
 fn check_grant(replica: &Replica, claims: &GrantClaims, now_ms: u64) -> Result<(), Refusal> {
     let judged = replica.read(|view| query::signal_by_grant(view, claims, now_ms))?;
     judged.map_err(refusal)

@@ -28,7 +28,7 @@ const CHANNELS_AT_ONCE: usize = 100;
 /// and not by the time, so that a simulation does the same each time.
 const COUNTED_AT_ONCE: usize = 50;
 
-/// Takes note up to where users have read channels.
+/// Stores read positions.
 pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead>) -> Answer {
     if reads.len() > READS_MAX {
         let text = format!("{} read positions exceed the limit of {READS_MAX}", reads.len());
@@ -58,7 +58,7 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
     }
 }
 
-/// Takes note that a user has read everything that there was at a moment.
+/// Marks everything up to the given log indexes as read.
 pub(super) async fn mark_all_read(
     ctx: &Context,
     of: UserRef<'_>,

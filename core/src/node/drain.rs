@@ -11,8 +11,8 @@ use crate::cluster::placement::evacuate_all;
 use crate::limits::EVACUATE_ROUNDS;
 
 impl CoreNode {
-    /// Hands leadership to other nodes, lets what is under way finish, and stops. Takes at most
-    /// about `limit`; what could not be handed over by then fails over. Returns how often shards were offered to others.
+    /// Transfers leadership to other nodes, lets requests in flight finish, and stops. Takes at most about `limit`; shards not
+    /// transferred by then fail over. Returns the number of transfer offers.
     pub async fn drain(&self, limit: Duration) -> usize {
         let (began, leads) = (Instant::now(), self.claims_to_lead().len());
         let deadline = began + limit;

@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::limits::FAR_BEHIND;
 use crate::text::{NAMED_MAX, list};
 
-/// What a node knows of itself and of the others.
+/// A snapshot of the facts that decide a node's readiness.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Readiness {
     pub draining: bool,
@@ -21,19 +21,19 @@ pub(crate) struct Readiness {
     pub has_map: bool,
     /// Replicas that serve nothing any more, and why.
     pub stopped: Vec<(ShardId, String)>,
-    /// What replicas wait for that do not take part in their shards yet.
+    /// The replicas that are not voters yet, by wait reason.
     pub waiting: BTreeMap<String, Vec<ShardId>>,
-    /// Shards of which this node lacks much, and how many entries at most.
+    /// The shards on which this node lags far behind, and the largest lag in entries.
     pub behind: (Vec<ShardId>, u64),
-    /// Shards that the others are of, and nobody leads with a quorum.
+    /// The remaining shards that have no leader with a quorum.
     pub leaderless: Vec<ShardId>,
     /// How many shards there are.
     pub shards: usize,
-    /// Other nodes that have said nothing for a while.
+    /// The peers whose heartbeats are overdue.
     pub unreachable: Vec<NodeId>,
     /// How many nodes there are, this one among them.
     pub nodes: usize,
-    /// How far this clock is ahead of the majority's, or behind, which is negative, if that is too far.
+    /// This clock minus the majority's, if the skew is too large; 0 otherwise.
     pub clock_skew_ms: i64,
 }
 
@@ -152,8 +152,8 @@ impl Readiness {
         )
     }
 
-    /// A node serves with a wrong clock too, as others lead; but what back ends ask of it is of its time, a mute for instance,
-    /// and whoever balances their requests sends them elsewhere by this.
+    /// A skewed node still serves, since others lead. But it timestamps the requests of back ends, such as mutes, so `/readyz`
+    /// reports the skew and the load balancer routes them elsewhere.
     pub fn clock_skew(&self) -> Option<String> {
         let ahead_ms = self.clock_skew_ms;
         let side = if ahead_ms > 0 { "ahead of" } else { "behind" };

@@ -9,19 +9,19 @@ use tokio::time::Instant;
 use crate::node::readiness::Readiness;
 use crate::text::{NAMED_MAX, list};
 
-/// How long what a node leads must have been the same before it is told: shards change hands together, a moment apart.
+/// How long the set of led shards must be stable before it is logged: shards change leaders together, moments apart.
 const DEBOUNCE: Duration = Duration::from_secs(1);
 
-/// How long a node that starts may be without leaders before it says what it waits for.
+/// How long a starting node may lack leaders before it logs the reason.
 const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
-/// How often a node that is not ready says so again.
+/// How often a node repeats that it is not ready.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What has been told, and since when there is something else.
+/// The status that was last logged, and any pending change.
 #[derive(Debug)]
 pub(crate) struct StatusLog {
-    /// Whether the node was said to be ready, and when; at first that it has begun.
+    /// The readiness last logged, and when; initially `None` and the start time.
     last_logged: (Option<bool>, Instant),
     unreachable: BTreeSet<NodeId>,
     leads: BTreeSet<ShardId>,

@@ -15,7 +15,7 @@ use crate::limits::ONLINE_PER_LANE_MAX;
 /// Users of an edge whom a signal is for, and the group it was sent in.
 pub(super) type ToUsers = (GroupId, Vec<UserNumber>);
 
-/// The users of a shard who are online at one edge, and signals on their way to them.
+/// The users of a shard who are online at one edge, and the events queued for them.
 #[derive(Debug)]
 pub(super) struct EdgePresence {
     edge: PeerId,
@@ -43,7 +43,7 @@ impl EdgePresence {
         }
     }
 
-    /// The edge has said where it is.
+    /// Records the location that the edge reports.
     pub fn set_place(&self, place: EdgePlace) {
         *self.place.lock() = Some(place);
     }
@@ -99,7 +99,7 @@ impl EdgePresence {
         self.signals.lock().take(0, now)
     }
 
-    /// Takes note of users in whose lists something has changed, if they are online there and the edge wants to know.
+    /// Queues list change notifications for the users who are online at this edge, if it supports them.
     fn queue_list_changes(&self, users: &[UserNumber]) {
         if self.place.lock().is_none() {
             return;
@@ -112,7 +112,7 @@ impl EdgePresence {
         }
     }
 
-    /// Takes note of what users have read elsewhere, if they are online there and the edge wants to know.
+    /// Queues read positions from other devices for the users who are online at this edge, if it supports them.
     fn queue_reads(&self, reads: &[DeviceRead]) {
         if self.place.lock().is_none() {
             return;
@@ -186,13 +186,13 @@ impl Presence {
         found.into_values().collect()
     }
 
-    /// Tells users of a shard, wherever they are online, that something in their lists has changed.
+    /// Notifies users, at every edge where they are online, that their channel list has changed.
     pub fn notify_list_changed(&self, shard: ShardId, users: &[UserNumber]) {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
         edges.iter().for_each(|edge| edge.queue_list_changes(users));
     }
 
-    /// Tells users of a shard what they have read at one edge, wherever else they are online.
+    /// Forwards read positions from one edge to the other edges where the same users are online.
     pub(super) fn forward_reads(&self, shard: ShardId, at: &Arc<EdgePresence>, reads: &[DeviceRead]) {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
         let others = edges.iter().filter(|edge| !Arc::ptr_eq(edge, at));

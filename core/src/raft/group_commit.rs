@@ -21,13 +21,13 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Raft;
 use crate::limits::{GROUP_COMMIT_BYTES_MAX, GROUP_COMMIT_DELAY_MAX};
 
-/// What came of a proposal.
+/// The result of a proposal.
 pub(super) type Outcome = Result<ReplyBytes, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-/// Where a proposer that waits hears what came of it. The first one also learns which turn it waits for.
+/// The receiver of a queued proposal's result. The first proposal of a batch also gets the turn that it waits for.
 type Enqueued = (Option<u64>, oneshot::Receiver<Outcome>);
 
-/// The proposals that wait for an append of others.
+/// The proposals that wait for the append in flight.
 #[derive(Default)]
 pub(super) struct GroupCommit {
     queue: Mutex<Queue>,
@@ -35,15 +35,15 @@ pub(super) struct GroupCommit {
 
 #[derive(Default)]
 struct Queue {
-    /// Whatever is proposed waits.
+    /// Whether an append is in flight, so that new proposals are queued.
     is_busy: bool,
     waiting: Vec<Pending>,
     /// The turn of the newest append. Only its end starts the next one. Otherwise each slow append that was overtaken would leave one
     /// more chain of small appends.
     turn: u64,
-    /// How many were answered together lately.
+    /// The recent batch size, which the next append waits for.
     target_batch: usize,
-    /// Who is told when so many wait.
+    /// Notified when the batch reaches its target size.
     batch_full: Option<oneshot::Sender<()>>,
 }
 
@@ -52,7 +52,7 @@ struct Pending {
     answer: oneshot::Sender<Outcome>,
 }
 
-/// Lets those who wait have the next append when this one is over, however it ends.
+/// Flushes the queued proposals when an append ends, however it ends.
 struct BatchGuard {
     proposals: Arc<GroupCommit>,
     raft: Raft,
@@ -66,7 +66,7 @@ impl Drop for BatchGuard {
 }
 
 impl GroupCommit {
-    /// Has a command committed and applied.
+    /// Commits and applies a command.
     pub async fn propose(self: &Arc<Self>, raft: &Raft, command: CommandBytes) -> Outcome {
         match self.enqueue(command) {
             Ok((first_of, answered)) => {
@@ -82,20 +82,20 @@ impl GroupCommit {
                     raft: raft.clone(),
                     number,
                 };
-                // With memory of its own, which those who wait need not bring with them.
+                // Boxed to keep the future of queued proposals small.
                 let written = raft.client_write(command).boxed().await;
                 written.map(|written| written.data)
             }
         }
     }
 
-    /// Lets nobody wait too long for the end of a turn.
+    /// Flushes after the maximum delay, even if the append in flight has not ended.
     async fn schedule_flush(self: Arc<Self>, raft: Raft, turn: u64) {
         sleep(GROUP_COMMIT_DELAY_MAX).await;
         self.flush(&raft, turn);
     }
 
-    /// Adds a command to those that wait. Gives it back with its turn if it need not wait.
+    /// Queues a command, or returns it with its turn if no append is in flight.
     fn enqueue(&self, command: CommandBytes) -> Result<Enqueued, (u64, CommandBytes)> {
         let mut queue = self.queue.lock();
         if !std::mem::replace(&mut queue.is_busy, true) {
@@ -112,8 +112,8 @@ impl GroupCommit {
         Ok(((count == 1).then_some(queue.turn), answered))
     }
 
-    /// What the next appends hold, mostly one. If there is nothing, the next proposal waits no more.
-    /// Only the first call after a turn takes anything.
+    /// Takes the queued proposals as batches, usually one. With none, the next proposal goes out at once. Only the first call
+    /// after a turn takes anything.
     fn take(&self, after: u64) -> Vec<Vec<Pending>> {
         let mut queue = self.queue.lock();
         if queue.turn != after {
@@ -143,7 +143,7 @@ impl GroupCommit {
         batches
     }
 
-    /// After so many were answered: resolves when as many wait as were answered together lately, or after this time.
+    /// After a batch of `answered` proposals: waits until the queue reaches the target size, or for `time`.
     async fn await_target_batch(&self, turn: u64, answered: usize, time: Duration) {
         let (batch_full, is_full) = oneshot::channel();
         {
@@ -151,8 +151,7 @@ impl GroupCommit {
             if queue.turn != turn {
                 return;
             }
-            // Some of those who came too late for the last append wait as well, and soon all go together. Of a crowd that has gone nothing
-            // is expected after a few appends.
+            // Half of the late arrivals count too, so that the batches soon merge. The target halves when load drops.
             let count = answered + queue.waiting.len() / 2;
             queue.target_batch = count.max(queue.target_batch / 2);
             if queue.target_batch < 2 || queue.waiting.len() >= queue.target_batch {
@@ -163,7 +162,7 @@ impl GroupCommit {
         let _ = timeout(time, is_full).await;
     }
 
-    /// Has what waits appended, or lets the next proposal through if nothing does.
+    /// Appends the queued proposals, or lets the next proposal go out at once if there are none.
     fn flush(self: &Arc<Self>, raft: &Raft, after: u64) {
         // Without a runtime the node has ended, and nobody waits.
         let Ok(runtime) = Handle::try_current() else {
@@ -180,7 +179,7 @@ impl GroupCommit {
     }
 }
 
-/// Proposes several commands at once, and tells each proposer what came of its own.
+/// Proposes a batch, and sends each proposer its result.
 async fn append(turn: BatchGuard, batch: Vec<Pending>) {
     let (begun, count) = (Instant::now(), batch.len());
     let (commands, answers): (Vec<_>, Vec<_>) = batch
@@ -202,7 +201,7 @@ async fn append(turn: BatchGuard, batch: Vec<Pending>) {
         .await;
 }
 
-/// Tells each proposer what came of its command. If the group stops, what is written ends early.
+/// Sends each proposer its result. The stream ends early if the group stops.
 async fn answer_all<S>(
     answers: Vec<oneshot::Sender<Outcome>>,
     written: S,
@@ -217,12 +216,12 @@ async fn answer_all<S>(
             Some(Ok(Err(error))) => Err(RaftError::APIError(error)),
             Some(Err(_)) | None => Err(RaftError::Fatal(stop_reason())),
         };
-        // Who has given up does not listen.
+        // The proposer may have given up.
         let _ = answer.send(outcome);
     }
 }
 
-/// Why a group takes no proposals any more.
+/// Why a group accepts no more proposals.
 fn stop_reason(raft: &Raft) -> Fatal<TypeConfig> {
     let state = raft.metrics().borrow_watched().running_state.clone();
     state.err().unwrap_or(Fatal::Stopped)

@@ -86,7 +86,7 @@ pub(crate) struct ShardHandle {
     me: NodeId,
     /// The group, once this replica knows which member of it it is.
     group: Arc<OnceLock<Group>>,
-    /// What it waits for until then, and until it votes.
+    /// Why the replica is not a voter yet.
     wait_reason: Arc<Mutex<Option<String>>>,
     /// Whether it may stand for election.
     may_stand: Arc<AtomicBool>,
@@ -103,7 +103,7 @@ pub(crate) struct ShardHandle {
     low_in_flight: Arc<Semaphore>,
     ticks: Arc<Ticks>,
     liveness: Arc<Liveness>,
-    /// When a proposal without a lease asked for a heartbeat last.
+    /// When a proposal without a lease last triggered a heartbeat.
     expedited: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -118,7 +118,7 @@ pub(super) struct Group {
     _leadership_task: Arc<AbortOnDropHandle<()>>,
 }
 
-/// What a Raft group is started with.
+/// The inputs for starting a Raft group.
 pub(crate) struct GroupParts {
     pub timing: ShardTiming,
 
@@ -219,7 +219,7 @@ impl ShardHandle {
         }
     }
 
-    /// Sends a heartbeat unless that was done a moment ago: thousands may wait for one lease.
+    /// Sends a heartbeat unless one was just triggered: thousands of proposals may wait for the same lease.
     async fn expedite_heartbeat(&self) {
         let due = {
             let (now, mut last) = (Instant::now(), self.expedited.lock());
@@ -240,7 +240,7 @@ impl ShardHandle {
         self.ticks.silences()
     }
 
-    /// Lets the group tick if its leader is silent, and not otherwise.
+    /// Enables the group's ticks while its leader is silent, and disables them otherwise.
     pub fn update_ticking(&self) {
         if let Some(group) = self.group.get()
             && let Some(on) = self.ticks.change(self.leadership().leads, &self.liveness)
@@ -249,7 +249,7 @@ impl ShardHandle {
         }
     }
 
-    /// A node says that it leads this shard in a term, which counts if this replica follows it there.
+    /// A node heartbeat claims this shard in a term; counts only if this replica follows that node in that term.
     pub fn on_node_heartbeat(&self, node: NodeId, term: u64) {
         let known = self.leadership();
         if known.leader == Some(node) && known.term == term {
@@ -257,7 +257,7 @@ impl ShardHandle {
         }
     }
 
-    /// A node does not say that it leads this shard, which counts if this replica follows it.
+    /// A node heartbeat does not claim this shard; counts only if this replica follows that node.
     pub fn on_leadership_unclaimed(&self, node: NodeId) {
         let known = self.leadership();
         if known.leader == Some(node) {
@@ -265,24 +265,25 @@ impl ShardHandle {
         }
     }
 
-    /// How many entries are committed that this replica does not have.
+    /// The number of committed entries that this replica lacks.
     pub fn lag(&self) -> u64 {
         let committed = self.committed.load(Ordering::Relaxed);
         committed.saturating_sub(self.status().last_log)
     }
 
-    /// A leader has said up to where the log is committed.
+    /// Records the leader's commit index.
     pub(super) fn on_leader_commit(&self, index: u64) {
         self.committed.fetch_max(index, Ordering::Relaxed);
     }
 
-    /// A leader has a message for a later life of this node's disk. If it has none for this one for a while, this one has lost its place.
+    /// A leader has addressed a later incarnation of this node's disk. If it sends nothing to this one for a while, this replica
+    /// has been replaced.
     pub(super) fn on_successor_message(&self) {
         let is_replaced = self.accepted.lock().elapsed() > SUPERSEDED_AFTER;
         self.is_replaced.fetch_or(is_replaced, Ordering::Relaxed);
     }
 
-    /// The group has accepted something its leader said.
+    /// The group has accepted a message from its leader.
     pub(super) fn on_leader_message(&self) {
         *self.accepted.lock() = Instant::now();
         self.is_replaced.store(false, Ordering::Relaxed);
@@ -363,7 +364,7 @@ impl ShardHandle {
         members.any(|(id, _)| !cluster.contains(&Member::of(*id).node))
     }
 
-    /// Takes the next step to take nodes out of the group that the map has no more, if this replica leads. Tells whether none is left.
+    /// On the leader, takes the next step to remove nodes that are no longer in the map. Returns whether none is left.
     pub async fn remove_departed(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
         self.group()?.remove_departed(cluster).await
     }
@@ -385,7 +386,7 @@ impl ShardHandle {
         })
     }
 
-    /// What this replica waits for before it takes part, for operators.
+    /// Why this replica is not a voter yet, for operators.
     pub fn wait_reason(&self) -> Option<String> {
         if self.is_replaced.load(Ordering::Relaxed) {
             let text = "this data directory is older than the one that replaced it: start this node with an empty data directory";
@@ -394,7 +395,7 @@ impl ShardHandle {
         self.wait_reason.lock().clone()
     }
 
-    /// Says what it waits for from now on.
+    /// Sets or clears the wait reason.
     pub fn set_wait_reason(&self, what: Option<String>) {
         *self.wait_reason.lock() = what;
     }
@@ -476,9 +477,9 @@ impl ShardHandle {
         self.confirm(ReadPolicy::ReadIndex).await
     }
 
-    /// Makes sure that this replica leads by its lease, without a message to anybody: no other leader has committed
-    /// anything yet, as far as clocks run alike and all nodes have the same timings. They have not while an operator changes
-    /// them, so nothing that lasts may depend on this.
+    /// A lease read: confirms leadership without a message. No other leader has committed anything, provided that clocks run at
+    /// the same rate and all nodes have the same timings. They do not while an operator changes the timings, so nothing durable
+    /// may depend on this.
     pub async fn check_lease(&self) -> Result<(), ProposeError> {
         self.confirm(ReadPolicy::LeaseRead).await
     }

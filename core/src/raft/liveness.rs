@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::limits::LEASES_WITHOUT_LEADER;
 
-/// When a replica last heard its leader, and last knew of one that a quorum follows.
+/// When a replica last heard from its leader, and last knew of a leader with a quorum.
 #[derive(Debug)]
 pub(super) struct Liveness {
     timing: ShardTiming,
@@ -49,7 +49,7 @@ impl Liveness {
         }
     }
 
-    /// The leader's node says that it leads in a term.
+    /// The leader's node heartbeat claims the shard.
     pub fn on_node_heartbeat(&self) {
         let (now, mut contact) = (Some(Instant::now()), self.contact.lock());
         (contact.heard, contact.led, contact.given_up) = (now, now, None);
@@ -65,7 +65,7 @@ impl Liveness {
         }
     }
 
-    /// The leader of a term has said something to the group.
+    /// The leader of a term has sent a Raft message.
     pub fn on_group_message(&self, term: u64) {
         let (now, mut contact) = (Some(Instant::now()), self.contact.lock());
         (contact.heard, contact.heard_group) = (now, now);
@@ -74,7 +74,7 @@ impl Liveness {
         }
     }
 
-    /// Whether somebody leads, or did a moment ago: an election changes nothing.
+    /// Whether the shard has a leader, or had one within the time that an election takes.
     pub fn has_leader(&self) -> bool {
         let led = self.contact.lock().led;
         led.is_some_and(|at| at.elapsed() <= leaderless_timeout(self.timing))
@@ -88,7 +88,7 @@ impl Liveness {
     }
 }
 
-/// How long nobody may be heard before that counts.
+/// How long a shard may have no known leader before it counts as leaderless.
 pub(crate) fn leaderless_timeout(timing: ShardTiming) -> Duration {
     timing.election_max * LEASES_WITHOUT_LEADER
 }

@@ -54,8 +54,8 @@ struct Requests<S> {
     is_over: bool,
 }
 
-/// The same requests without those that only tell of a commit which the next one tells of as well. The caller asks for the next
-/// request when the follower has answered the one before.
+/// Paces a stream of requests, and drops empty ones whose commit index the next request carries too. The caller polls for the
+/// next request once the follower has responded to the previous one.
 pub(super) fn paced<S>(input: S, committed: Committed) -> impl Stream<Item = Request> + Send + Unpin + 'static
 where
     S: Stream<Item = Request> + Send + Unpin + 'static,

@@ -14,10 +14,10 @@ use tokio::time::Instant;
 
 type Request = VoteRequest<TypeConfig>;
 
-/// The last pre-vote that a replica has asked for or granted.
+/// The last pre-vote that a replica requested or granted.
 #[derive(Debug)]
 pub(super) struct TieBreaker {
-    /// For how long that counts.
+    /// How long that pre-vote suppresses others.
     window: Duration,
     last: Mutex<Option<PreVote>>,
 }
@@ -37,12 +37,13 @@ impl TieBreaker {
         }
     }
 
-    /// Whether this replica asks for a pre-vote: not if it has just granted one for the same term.
+    /// Whether this replica may request a pre-vote: not if it has just granted one for the same term.
     pub fn may_request(&self, own: &Request) -> bool {
         self.admit(own, true, |last| !last.is_own)
     }
 
-    /// Whether this replica grants a pre-vote that Raft would grant: not if it has just asked itself, with the same log and a lower id.
+    /// Whether this replica grants a pre-vote that Raft would grant: not if it has just requested one itself, with the same log
+    /// and a lower id.
     pub fn may_grant(&self, rival: &Request) -> bool {
         let id = |request: &Request| request.vote.leader_id.voted_for;
         self.admit(rival, false, |last| {

@@ -23,7 +23,7 @@ use super::{ShardHandle, Transport};
 use crate::counters::Counters;
 use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
 
-/// The groups of this node.
+/// The Raft groups of this node, as targets of RPCs.
 pub(crate) struct RaftServer {
     groups: RwLock<HashMap<ShardId, Arc<Group>>>,
     draining: CancellationToken,
@@ -74,7 +74,7 @@ impl RaftServer {
         self.groups.read().get(&shard).cloned()
     }
 
-    /// Answers one message, on a connection of a version of the wire.
+    /// Handles one RPC, and encodes the response for the connection's wire version.
     pub async fn answer(
         &self,
         transport: &impl Transport,
@@ -93,7 +93,7 @@ impl RaftServer {
                         RaftBody::Append(append) => {
                             group.append(request.life, append, self.heartbeat_timeout).await
                         }
-                        // With memory of its own, which entries need not bring with them.
+                        // Boxed to keep the future of an append small.
                         RaftBody::Join { life } => {
                             Box::pin(group.admit(from, life, &transport.cluster_nodes())).await
                         }
@@ -128,7 +128,7 @@ impl Group {
         } else {
             APPEND_TIMEOUT
         };
-        // With memory of its own: the future of an answer is moved about until it runs.
+        // Boxed to keep the future small: it is moved several times before it runs.
         let answer = tokio::time::timeout(limit, raft.append_entries(request).boxed()).await;
         let answer = answer.map_err(|_| "the disk did not sync in time".to_owned())?;
         let answer = answer.map_err(text)?;

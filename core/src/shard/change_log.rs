@@ -12,7 +12,7 @@ use throng_state::ListChange;
 
 use crate::limits::CHANGE_LOG_MAX;
 
-/// What a change was about.
+/// The subject of a change.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     /// Something in the channel.
@@ -40,7 +40,7 @@ impl Scope {
     }
 }
 
-/// What a notice is about.
+/// The subjects of a notice.
 fn scopes(notice: &Notice) -> Vec<Scope> {
     match notice {
         Notice::Advanced { channel, .. } => vec![Scope::Channel(*channel)],
@@ -62,7 +62,7 @@ fn scopes(notice: &Notice) -> Vec<Scope> {
     }
 }
 
-/// The last changes.
+/// The most recent changes of one replica.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeLog(Mutex<Recent>);
 
@@ -70,9 +70,9 @@ pub(crate) struct ChangeLog(Mutex<Recent>);
 struct Recent {
     /// By the log index at which they could be read.
     changes: VecDeque<(u64, Scope)>,
-    /// What came up to here is not known any more; `None` before the first entry.
+    /// Changes up to this index are no longer known; `None` before the first entry.
     truncated_at: Option<u64>,
-    /// Up to where it is known.
+    /// The index up to which changes are known.
     applied_index: u64,
 }
 
@@ -107,7 +107,7 @@ impl ChangeLog {
         };
     }
 
-    /// What has changed after a log index, and up to where that is known; `None` if too much has, or nobody knows.
+    /// The index up to which changes are known, and the changes after `index`; `None` if the log does not cover that index.
     pub fn since(&self, index: u64) -> (u64, Option<BTreeSet<Scope>>) {
         let recent = self.0.lock();
         let known = recent

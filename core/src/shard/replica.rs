@@ -20,7 +20,7 @@ use crate::refusal::refused;
 use crate::shard::change_log::ChangeLog;
 use crate::shard::outbox::OutboxSignals;
 
-/// How far a replica's Raft group is, for whoever watches a cluster from inside its process.
+/// The progress of a replica's Raft group, for in-process observers such as the simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// The shard.
@@ -64,7 +64,7 @@ pub(crate) struct Replica {
     newest: AtomicBool,
     is_transfer_only: AtomicBool,
     failed: OnceLock<String>,
-    /// Told when `failed` is set.
+    /// Notified when `failed` is set.
     failing: Notify,
     /// Whether the host stopped the replica on purpose.
     retired: AtomicBool,
@@ -126,7 +126,7 @@ impl Replica {
             .map_err(|error| self.fail(&error.to_string()))
     }
 
-    /// Whether this replica may lead for no more than to give the log to another, as the clock here is wrong.
+    /// Whether this replica may lead only to replicate its log to another, because this node's clock is skewed.
     pub fn is_transfer_only(&self) -> bool {
         self.is_transfer_only.load(Ordering::Relaxed)
     }
@@ -194,7 +194,7 @@ impl Replica {
         self.handle.linearize().await.map_err(|error| self.refusal(error))
     }
 
-    /// Refuses unless this replica leads by its lease, which costs no message: for what nobody writes down.
+    /// Refuses unless this replica holds the leader lease. This costs no message, and suits only requests that store nothing.
     pub async fn check_lease(&self) -> Result<(), Refusal> {
         self.may_serve()?;
         self.handle
@@ -218,7 +218,7 @@ impl Replica {
         }
     }
 
-    /// Stops serving for a reason outside the replica.
+    /// Stops serving because of a failure outside the replica.
     pub fn abort(&self, reason: &str) {
         self.fail(reason);
     }
@@ -244,7 +244,7 @@ impl Replica {
         self.fail(&reason);
     }
 
-    /// Waits for the turn to lease user numbers.
+    /// Serialises the leasing of user numbers.
     pub async fn lock_number_lease(&self) -> MutexGuard<'_, ()> {
         self.leasing.lock().await
     }
@@ -279,7 +279,7 @@ impl Replica {
         }
     }
 
-    /// What has changed lately.
+    /// The recent changes.
     pub fn changes(&self) -> &ChangeLog {
         &self.observed.changes
     }
@@ -301,7 +301,7 @@ impl Replica {
         }
     }
 
-    /// The replica, for metrics.
+    /// The replica's gauges.
     pub fn gauges(&self) -> ReplicaGauges {
         ReplicaGauges {
             shard: self.shard(),

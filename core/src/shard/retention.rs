@@ -38,14 +38,14 @@ async fn lead(context: &ShardContext, replica: &Replica) {
     }
 }
 
-/// When a round of sweeps began to wait.
+/// The time at which a retention pass began to wait.
 struct PassStart {
     unix_ms: u64,
     at: Instant,
 }
 
 impl PassStart {
-    /// Whether its time is good still: it is not long ago, and the clock was not set since.
+    /// Whether the timestamp is still usable: it is recent, and the clock has not been stepped since.
     fn is_recent(&self, context: &ShardContext) -> bool {
         let passed = self.at.elapsed();
         let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);

@@ -18,7 +18,7 @@ use crate::cluster::peers::PeerError;
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
 use crate::refusal::refused;
 
-/// What a core node has said, or why it has not.
+/// A core node's versions, or the reason they are unknown.
 #[derive(Debug)]
 enum SurveyAnswer {
     Versions(NodeVersions),
@@ -27,7 +27,7 @@ enum SurveyAnswer {
     Unreachable,
 }
 
-/// Asks all core nodes what they run and know. Edges in `without` keep nothing from rising while they are away.
+/// Collects the versions of all core nodes and their edges. Edges in `without` do not block the upgrade while they are absent.
 pub(crate) async fn survey(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
     let state = cluster.state()?;
     let nodes = state.map.nodes.iter().map(|node| node.id);
@@ -58,7 +58,7 @@ async fn send(cluster: &Cluster, node: NodeId, request: UpgradeRequest) -> Resul
         .await
 }
 
-/// What is known of all nodes, and who keeps the level from rising.
+/// Merges the replies, and marks the nodes that block the upgrade.
 fn summarize(level: Level, replies: Vec<(NodeId, SurveyAnswer)>, without: &[EdgeId]) -> ClusterVersions {
     let mut edges: BTreeMap<EdgeId, EdgeVersions> = BTreeMap::new();
     // These say nothing of edges, which may be at them alone.
@@ -138,7 +138,8 @@ fn core_node(node: NodeId, reply: SurveyAnswer) -> KnownNode {
     }
 }
 
-/// Raises the level of the cluster if nobody keeps it from that; for the leader of the meta shard. Tells what all nodes run then.
+/// Raises the cluster version unless a node blocks it, and returns the versions of all nodes. Runs on the leader of the meta
+/// shard.
 pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
     let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;

@@ -11,14 +11,14 @@ use throng_raft_store::NODE_MAX;
 
 use crate::text::{NAMED_MAX, list};
 
-/// The map, and what nodes say of their groups; `None` for those that do not answer.
+/// The map, and each node's report of its Raft groups; `None` for unreachable nodes.
 #[derive(Debug, Clone)]
 pub(super) struct Survey {
     pub map: ClusterMap,
     pub nodes: BTreeMap<NodeId, Option<NodeGroups>>,
 }
 
-/// A node that is to come, as it was found.
+/// The result of querying a node that is to be added.
 #[derive(Debug)]
 pub(super) enum Candidate {
     Answers(NodeGroups),
@@ -26,7 +26,7 @@ pub(super) enum Candidate {
     Unreachable(String),
 }
 
-/// The new map; `None` where it is as wanted already.
+/// The new map; `None` if the change is already in effect.
 type Planned = Result<Option<ClusterMap>, Hindrance>;
 
 fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
@@ -122,7 +122,7 @@ impl Survey {
         }
     }
 
-    /// The map after a change, or what is in its way.
+    /// The map after a change, or the obstacle to it.
     pub fn plan(&self, change: &NodesChange, candidate: &Candidate, force: bool) -> Planned {
         match change {
             NodesChange::Add(new) => self.add(new, candidate),
@@ -210,7 +210,7 @@ impl Survey {
         self.map.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// Those of some nodes on which nobody can count: they do not answer, or do not have all of their data yet.
+    /// Those of `nodes` that cannot vote: they are unreachable, or do not have all their data yet.
     fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let takes_part = |reported: &NodeGroups| reported.takes_part;
         let answers = |node: &NodeId| {
@@ -229,7 +229,7 @@ impl Survey {
         )
     }
 
-    /// Whether the groups are as the map says, apart from what concerns one node.
+    /// Checks that every Raft group matches the map, ignoring a pending change of the node `except`.
     fn check_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
         let report = self.report();
         let groups = self.groups();
@@ -286,7 +286,7 @@ impl Survey {
         }
     }
 
-    /// Whether more than half of some nodes answer.
+    /// Checks that a majority of `nodes` is available.
     fn check_quorum(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
         let silent = self.unavailable(nodes);
         let (answer, needed) = (nodes.len() - silent.len(), majority(nodes.len()));
@@ -313,7 +313,7 @@ impl Survey {
     }
 }
 
-/// Whether a new node is there and has nothing yet.
+/// Checks that a new node is reachable and has no data.
 fn check_candidate(new: &NewNode, candidate: &Candidate) -> Result<(), Hindrance> {
     let node = new.node;
     if node > NODE_MAX {

@@ -11,13 +11,13 @@ use tokio::time::Instant;
 
 use super::Leaders;
 
-/// How often the pause of a shard is doubled at most: from half a minute to sixteen minutes.
+/// How often a shard's backoff doubles at most: from half a minute to sixteen minutes.
 const DOUBLINGS_MAX: u32 = 5;
 
-/// After so many of the longest pauses without a fall, the next one counts as the first again.
+/// After this many maximum backoffs without a failure, the failure count resets.
 const RESET_AFTER: u32 = 4;
 
-/// What a node remembers of the others and of who has led.
+/// The recent leadership history of each shard, and the uptime of each peer.
 #[derive(Debug)]
 pub(super) struct Backoff {
     quiet: Duration,
@@ -27,11 +27,11 @@ pub(super) struct Backoff {
     steady: BTreeMap<NodeId, Instant>,
 }
 
-/// Who leads a shard.
+/// A shard's current leader and recent failures.
 #[derive(Debug, Clone, Copy)]
 struct ShardHistory {
     by: NodeId,
-    /// When it went to a node that is not preferred to the one before, which is how a failure looks.
+    /// When leadership last moved to a node that is not preferred to the previous one, which indicates a failure.
     failed_at: Instant,
     failures: u32,
 }
@@ -46,7 +46,7 @@ impl Backoff {
         }
     }
 
-    /// Notes which other nodes are heard.
+    /// Records which peers are alive.
     pub fn record_nodes(&mut self, now: Instant, heard: &BTreeSet<NodeId>) {
         self.steady.retain(|node, _| heard.contains(node));
         for node in heard {
@@ -54,7 +54,7 @@ impl Backoff {
         }
     }
 
-    /// Notes who leads a shard. An election in between says nothing: the next leader does.
+    /// Records a shard's leader. A leaderless period in between is ignored.
     pub fn record_leader(&mut self, now: Instant, shard: ShardId, leader: NodeId, leaders: &Leaders) {
         let led = self.shards.entry(shard).or_insert(ShardHistory {
             by: leader,
@@ -71,7 +71,7 @@ impl Backoff {
         }
     }
 
-    /// A shard was lost, or could not be handed over: it is left alone, longer each time.
+    /// Records that a shard was lost or could not be transferred, which doubles its backoff.
     pub fn record_failure(&mut self, now: Instant, shard: ShardId) {
         let reset_after = self.pause(DOUBLINGS_MAX + 1).saturating_mul(RESET_AFTER);
         if let Some(led) = self.shards.get_mut(&shard) {

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::limits::{CATCH_UP_TIMEOUT, EVACUATE_ROUNDS, EVACUATE_TIMEOUT, TAKE_OVER_TIMEOUT};
 use crate::shard::replica::Replica;
 
-/// Hands a shard that this node leads to another node, and waits until this one has let go. Says why it did not, for people.
+/// Transfers a shard that this node leads, and waits until it has stepped down. The error is a message for operators.
 pub(crate) async fn transfer_leadership(
     cluster: &Cluster,
     replica: &Replica,
@@ -41,7 +41,7 @@ pub(crate) async fn transfer_leadership(
     }
 }
 
-/// Why a node can be given no shard at the moment.
+/// Why a node cannot take over a shard at the moment.
 pub(super) fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {
     if node == cluster.id() {
         return Some("this node leads it already".to_owned());
