@@ -39,7 +39,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use throng_protocol::cluster::{
     Answer, Append, AppendChange, By, ChannelRequest, FenceRequest, GroupRequest, MetaRequest, NodeRequest,
-    NodesRequest, PeerId, Refusal, Request, ShardRequest, Signal, UserRequest,
+    NodesRequest, PeerId, Request, ShardRequest, Signal, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;

@@ -9,7 +9,7 @@ use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::{ClusterMap, FIRST_MAP, META_SHARD, Plane};
 use throng_raft_store::{NodeStore, OpenError, StoreOptions};
-use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
+use throng_transport::{ClusterPool, ClusterTls};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

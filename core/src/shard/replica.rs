@@ -1,7 +1,7 @@
 //! One shard's replica on this node: its Raft group, its applied state, and its failure state.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use throng_protocol::cluster::{Refusal, ShardStatus};
