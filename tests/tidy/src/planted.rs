@@ -35,7 +35,7 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
     for (name, path) in &planted {
         if !listed.contains(name) {
             found.push(format!(
-                "{path}: plants `{name}`, which the table of planted mistakes in {TABLE} does not list"
+                "{path}: plants `{name}`, which the table of injected bugs in {TABLE} does not list"
             ));
         }
     }
@@ -68,9 +68,9 @@ fn names(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The first cells of the table under the heading about planted mistakes.
+/// The first cells of the table under the heading "Injected bugs".
 fn rows(text: &str) -> Vec<&str> {
-    let Some((_, section)) = text.split_once("## Planted mistakes") else {
+    let Some((_, section)) = text.split_once("## Injected bugs") else {
         return Vec::new();
     };
     let section = section.split("\n## ").next().unwrap_or(section);
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     const DOCS: &str =
-        "## Planted mistakes\n\n| name | mistake |\n|---|---|\n| `forgets` | it forgets |\n\n## Other\n";
+        "## Injected bugs\n\n| name | mistake |\n|---|---|\n| `forgets` | it forgets |\n\n## Other\n";
 
     fn judged(source: &str, docs: &str) -> Vec<Finding> {
         findings(&Tree::of(&[("core/src/a.rs", source), (TABLE, docs)]))
