@@ -10,6 +10,7 @@ pub mod frozen;
 pub mod homes;
 pub mod length;
 pub mod licences;
+pub mod links;
 pub mod lock;
 pub mod manifest;
 pub mod manifests;

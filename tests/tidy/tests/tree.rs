@@ -2,7 +2,7 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, arrows, clauses, frozen, homes, length, licences, lock, manifest, manifests, map, metrics,
+    Finding, Tree, arrows, clauses, homes, length, licences, links, lock, manifest, manifests, map, metrics,
     places, planted, purity, source, spec, tree, waits, words,
 };
 
@@ -73,6 +73,11 @@ fn planted_mistakes_are_listed_with_what_notices_them() {
 #[test]
 fn the_architecture_names_every_package() {
     none(map::findings(&files(), &packages()));
+}
+
+#[test]
+fn links_resolve_and_named_pages_exist() {
+    none(links::findings(&files()));
 }
 
 #[test]
