@@ -2,8 +2,8 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, arrows, clauses, homes, length, licences, links, lock, manifest, manifests, map, metrics,
-    places, planted, purity, source, spec, tree, waits, words,
+    Finding, Tree, arrows, clauses, frozen, homes, length, licences, links, lock, manifest, manifests, map,
+    metrics, places, planted, purity, source, spec, tree, waits, words,
 };
 
 #[test]
