@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds what operators install: a Debian package, and an archive for other systems. Both hold the program, its manual pages, completions
-# for shells, units for systemd, and rules and a dashboard for Prometheus and Grafana.
+# Builds a Debian package, and a tar archive for other systems. Both contain the binary, man pages, shell completions, systemd units,
+# Prometheus alerts and a Grafana dashboard.
 #
 #   deploy/package.sh [--binary PATH] [--out FOLDER]
 #
@@ -26,7 +26,7 @@ if [ -z "$binary" ]; then
     binary=${CARGO_TARGET_DIR:-target}/dist/throng
 fi
 
-# What is installed is for everybody to read, whoever builds it.
+# Installed files are world-readable, regardless of the builder's umask.
 umask 022
 version=$("$binary" --version | cut -d ' ' -f 2)
 work=$(mktemp -d)
@@ -46,7 +46,7 @@ for page in README.md CHANGELOG.md LICENSE-* docs/*.md docs/*/*.md; do
     install -D -m 644 "$page" "$root/usr/share/doc/throng/$page"
 done
 
-# The examples that the program prints, with the folders of the units: operators use these files from wherever they are.
+# The example configurations, with the units' absolute paths, so that they work from any working directory.
 for kind in core gateway; do
     "$binary" config "$kind" |
         sed -e 's|"throng-data-by-hand/core-{id}"|"/var/lib/throng/core-{id}"|' -e 's|"throng-data/tls"|"/var/lib/throng/tls"|' >"$root/usr/share/throng/$kind.toml"
@@ -62,12 +62,12 @@ if ! command -v dpkg-deb >/dev/null; then
     exit
 fi
 architecture=$(dpkg --print-architecture)
-# Where dpkg keeps what an operator has changed, and where Debian's zsh looks.
+# Debian's locations for conffiles and zsh completions.
 mkdir -p "$root/etc/throng" "$root/usr/share/zsh/vendor-completions"
 mv "$root/usr/share/throng/"*.toml "$root/etc/throng"
 mv "$root/usr/share/zsh/site-functions/_throng" "$root/usr/share/zsh/vendor-completions"
 rmdir "$root/usr/share/zsh/site-functions"
-# The newest version of the C library whose functions the program calls.
+# The newest glibc symbol version that the binary requires.
 libc=$(grep --text --only-matching 'GLIBC_2\.[0-9.]*' "$binary" | sort --version-sort --unique | tail -n 1 | cut -d _ -f 2)
 mkdir "$root/DEBIAN"
 cat >"$root/DEBIAN/control" <<END

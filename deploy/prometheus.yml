@@ -1,4 +1,4 @@
-# Alerts for Prometheus: name this file in rule_files. Scrape the `observe` address of each process in jobs whose names begin with `throng`.
+# Prometheus alerting rules: add this file to rule_files. Scrape the `observe` address of each process in jobs whose names begin with `throng`.
 groups:
   - name: throng
     rules:
@@ -9,8 +9,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          description: "Look whether the process runs: systemctl status 'throng-*'. While more than half of the core nodes run, everything serves."
+          summary: "{{ $labels.instance }} is down"
+          description: "Check the process: systemctl status 'throng-*'. The cluster keeps serving while a majority of core nodes is up."
       - alert: ThrongNotReady
         expr: |-
           throng_core_ready == 0 or throng_gateway_ready == 0
@@ -18,16 +18,16 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} cannot serve"
-          description: "Run throng ctl status: it says what is missing and what to do."
+          summary: "{{ $labels.instance }} is not ready"
+          description: "Run throng ctl status: it lists each problem with a suggested fix."
       - alert: ThrongReplicaStopped
         expr: |-
           throng_core_failed_shards > 0
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has replicas that have stopped"
-          description: "Read the log of the node. The reason is mostly its disk; correct it and start the node again."
+          summary: "{{ $labels.instance }} has stopped replicas"
+          description: "Read the node's log. The cause is usually a disk error; fix it and restart the node."
       - alert: ThrongShardsOutOfReach
         expr: |-
           throng_gateway_unreached_shards > 0
@@ -35,8 +35,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} reaches no leader of {{ $value }} shards"
-          description: "Run throng ctl status. If these shards have leaders, repair the network between the core nodes and this edge."
+          summary: "{{ $labels.instance }} cannot reach the leaders of {{ $value }} shards"
+          description: "Run throng ctl status. If these shards have leaders, fix the network between the core nodes and this edge."
       - alert: ThrongCoreNodeOutOfReach
         expr: |-
           throng_gateway_core_reached == 0
@@ -44,8 +44,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not reach a core node"
-          description: "If no edge reaches the node, start it; if only this one does not, repair the network between the two."
+          summary: "{{ $labels.instance }} cannot reach a core node"
+          description: "If no edge reaches the node, start it. If only this edge is affected, fix the network between the two."
       - alert: ThrongDiskSlow
         expr: |-
           rate(throng_core_store_synced_seconds_total[5m]) / rate(throng_core_store_synced_transactions_total[5m]) > 0.05
@@ -53,8 +53,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the disk of {{ $labels.instance }} takes {{ $value }} s for a sync"
-          description: "Look what else uses the disk, and replace it if nothing does. Messages wait for a majority of these disks."
+          summary: "fsync latency on {{ $labels.instance }} is {{ $value }} s"
+          description: "Check for other load on the disk, and replace it if there is none. Every ack waits for fsync on a quorum."
       - alert: ThrongClockWrong
         expr: |-
           abs(throng_core_clock_ahead_seconds) > 0.1
@@ -62,8 +62,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "the clock of {{ $labels.instance }} is wrong by {{ $value }} s"
-          description: "Set the clock by NTP. A node that is half a second ahead leads no shard any more."
+          summary: "clock skew on {{ $labels.instance }} is {{ $value }} s"
+          description: "Check NTP. A node that is more than 0.5 s ahead of the majority stops leading shards."
       - alert: ThrongCertificateEnds
         expr: |-
           throng_core_certificate_end_timestamp_seconds{renews="by hand"} - time() < 14 * 86400
@@ -72,7 +72,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "a certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Replace the files, and send the process a SIGHUP."
       - alert: ThrongAcksSlow
         expr: |-
@@ -81,8 +81,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "one send in a hundred waits for longer than {{ $value | humanizeDuration }}"
-          description: "Look at the disks of the core nodes, and at where the leaders are: throng ctl leaders."
+          summary: "p99 ack latency is {{ $value | humanizeDuration }}"
+          description: "Check fsync latency on the core nodes, and leader placement with throng ctl leaders."
       - alert: ThrongEdgeNearlyFull
         expr: |-
           throng_gateway_connections > 0.9 * throng_gateway_connections_max
@@ -91,4 +91,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} clients"
-          description: "Add an edge, or raise connections_max if the machine has room."
+          description: "Add an edge, or raise connections_max if the machine has enough memory."
