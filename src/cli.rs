@@ -1,4 +1,4 @@
-//! The command line. Its contract is stable: scripts rely on names, flags, JSON and exit codes.
+//! The command line. Command names, flags, JSON output and exit codes are a stable interface.
 
 mod about;
 mod admin;
@@ -45,7 +45,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 10, level 2)");
 
 /// Group chat without a member limit.
 ///
-/// Exit codes: 0 everything holds, 1 a checked promise does not hold, 2 usage, 3 could not run.
+/// Exit codes: 0 success, 1 a check failed, 2 usage or configuration error, 3 could not run.
 #[derive(Debug, Parser)]
 #[command(name = "throng", version = VERSION, propagate_version = true)]
 struct Cli {
@@ -55,42 +55,42 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the whole system on this machine
+    /// Run a complete cluster on this machine
     Up(up::UpArgs),
-    /// Run one core node
+    /// Run a core node
     Core(nodes::NodeArgs),
-    /// Run one edge
+    /// Run an edge
     Gateway(nodes::NodeArgs),
     /// Print a commented example of a configuration
     Config {
         /// Whose configuration
         kind: ConfigKind,
     },
-    /// Write pages for `man` and completions for shells
+    /// Generate man pages and shell completions
     Manual {
-        /// A folder laid out like /usr/share, such as ~/.local/share
+        /// Output directory, laid out like /usr/share, such as ~/.local/share
         dir: PathBuf,
     },
     /// Operate a cluster
     #[command(subcommand)]
     Ctl(ctl::CtlCommand),
-    /// Print a token for a user
+    /// Sign and print a token for a user
     Token {
-        /// Folder of a running cluster
+        /// Directory that contains cluster.json
         #[arg(long)]
         cluster: PathBuf,
-        /// The user
+        /// User name
         #[arg(long)]
         user: String,
-        /// Seconds until it expires
+        /// Token lifetime in seconds
         #[arg(long, default_value_t = token::LIFETIME.as_secs())]
         seconds: u64,
     },
-    /// Chat in a channel, line by line
+    /// Chat in a channel from the terminal
     Chat(chat::ChatArgs),
-    /// Print the committed log of a channel, read from a quorum, as JSON lines
+    /// Print a channel's committed log as JSON lines, using quorum reads
     Export(export::ExportArgs),
-    /// Play a trace of real chat through a cluster and audit every delivery
+    /// Replay a chat trace against a cluster and audit every delivery
     Replay(Box<replay::ReplayArgs>),
 }
 
@@ -119,7 +119,7 @@ pub fn run() -> ExitCode {
     let runtime = match runtime.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            tell::note(format_args!("error: no threads could be started: {error}"));
+            tell::note(format_args!("error: cannot start the runtime: {error}"));
             return ExitCode::from(Exit::CouldNotRun as u8);
         }
     };
@@ -138,9 +138,9 @@ fn threads() -> Result<Option<usize>, Failure> {
     match threads {
         None | Some(Some(1..)) => Ok(threads.flatten()),
         Some(_) => Err(Failure::usage(
-            "the value is no number of threads",
+            "invalid thread count",
             format!("environment variable {THREADS}"),
-            "give it a number from 1, or unset it",
+            "set it to 1 or more, or unset it",
         )),
     }
 }

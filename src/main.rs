@@ -1,7 +1,7 @@
-//! The one binary of throng: every role, and every tool an operator needs.
+//! The throng binary: all server roles and operator tools.
 //!
-//! Thin on purpose: it parses the command line, assembles the packages of the workspace, and turns
-//! what they report into text, JSON and an exit code. It refuses to hold any logic of the product.
+//! It only parses the command line, assembles the workspace's packages, and turns their results into text, JSON and exit codes.
+//! Product logic does not belong here.
 
 mod cli;
 

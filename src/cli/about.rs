@@ -1,4 +1,4 @@
-//! What the metrics of a process say of it: where it stands, and when its certificates end.
+//! Parses a process's region, release and certificate expiry from its Prometheus metrics.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

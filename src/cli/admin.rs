@@ -1,4 +1,4 @@
-//! Operator's access to a cluster: requests on the cluster wire with the certificate of an admin.
+//! The admin client: cluster wire requests, authenticated with the operator's certificate.
 
 mod access;
 mod nodes;
@@ -310,9 +310,9 @@ impl Admin {
         {
             Reply::Online(Some(edges)) => Ok(Some(edges)),
             Reply::Online(None) => Err(Failure::new(
-                "this cluster has no session shards, and no others know who is online",
+                "this cluster has no session shards, so it does not track presence",
                 "the cluster",
-                "look into the metrics of its edges; clusters that begin now have session shards",
+                "check the metrics of its edges; new clusters have session shards by default",
             )),
             other => Err(surprise(&other)),
         }
@@ -360,7 +360,7 @@ impl Admin {
 
     async fn ask_patiently(&self, request: Request) -> Result<Reply, Failure> {
         let deadline = Instant::now() + PATIENCE;
-        let mut last = "no node answered".to_owned();
+        let mut last = "no node responded".to_owned();
         let (mut hint, mut places) = (None, self.nodes.clone());
         // In the middle of an upgrade other nodes know the question.
         let mut older = HashSet::new();
@@ -394,7 +394,7 @@ impl Admin {
                         (answered, last) = (true, text);
                     }
                     Ok(Err(Refusal::GrantStale | Refusal::NoAccess)) => {
-                        "a node judged a grant where none was given".clone_into(&mut last);
+                        "a node rejected a grant, but the request had none".clone_into(&mut last);
                     }
                     Err(Silence::Untrusted(why)) => (untrusted, last) = (untrusted + 1, why),
                     Err(Silence::Older) => {
@@ -422,7 +422,7 @@ impl Admin {
     }
 
     fn failure(&self, why: &str, next: &str) -> Failure {
-        Failure::new(format!("the cluster did not answer: {why}"), self.places(), next)
+        Failure::new(format!("the cluster did not respond: {why}"), self.places(), next)
     }
 
     fn places(&self) -> String {
@@ -468,16 +468,12 @@ pub async fn ask_node<E>(
 }
 
 fn name(what: &str, error: &throng_protocol::ids::NameError) -> Failure {
-    Failure::usage(
-        error.to_string(),
-        format!("the {what}'s name"),
-        "give another name",
-    )
+    Failure::usage(error.to_string(), format!("the {what} name"), "use another name")
 }
 
 fn surprise(reply: &Reply) -> Failure {
     Failure::new(
-        format!("a node answered something else: {reply:?}"),
+        format!("unexpected reply from a node: {reply:?}"),
         "the cluster wire",
         "upgrade nodes and tools together",
     )

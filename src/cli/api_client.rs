@@ -1,4 +1,4 @@
-//! Asks the Server API of a running cluster, with the addresses, the key and the certificate that `cluster.json` has.
+//! A Server API client that takes its addresses, API key and CA from `cluster.json`.
 
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ pub async fn ask_once(
         .header(HOST, addr.as_str())
         .header(AUTHORIZATION, format!("Bearer {key}"))
         .body(Full::new(Bytes::from(body)))
-        .map_err(|error| Failure::usage(error.to_string(), path, "write it as /v1/groups/town"))?;
+        .map_err(|error| Failure::usage(error.to_string(), path, "use a path such as /v1/groups/town"))?;
     let asked = async {
         let shaken = http1::handshake(TokioIo::new(link)).await;
         let (mut sender, connection) = shaken.map_err(|error| error.to_string())?;
@@ -77,7 +77,7 @@ pub async fn ask_once(
     match waiting::or_say_why(file, timeout(PATIENCE, asked)).await {
         Ok(answered) => answered.map_err(|why| no_answer(why, &addr)),
         Err(_) => Err(no_answer(
-            format!("no answer within {} s", PATIENCE.as_secs()),
+            format!("no response within {} s", PATIENCE.as_secs()),
             &addr,
         )),
     }
@@ -102,7 +102,7 @@ async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {
         match timeout(CONNECT_PATIENCE, trust.connect_to_host(addr.as_str())).await {
             Ok(Ok(link)) => return Ok((addr, link)),
             Ok(Err(error)) => failed = no_answer(error.to_string(), &addr),
-            Err(_) => failed = no_answer("it cannot be reached".to_owned(), &addr),
+            Err(_) => failed = no_answer("the node is unreachable".to_owned(), &addr),
         }
     }
     Err(failed)
@@ -110,9 +110,9 @@ async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {
 
 fn nowhere(what: &str) -> Failure {
     Failure::usage(
-        format!("cluster.json does not name {what} of the Server API"),
+        format!("cluster.json lacks {what} for the Server API"),
         "cluster.json",
-        "write it anew with `throng ctl adopt --server-api HOST:PORT`, or ask with curl (docs/backend/server-api.md)",
+        "regenerate it with `throng ctl adopt --server-api HOST:PORT`, or use curl (docs/backend/server-api.md)",
     )
 }
 

@@ -1,4 +1,4 @@
-//! How a person calls this program: a command that is printed runs as it stands, from the folder the person is in.
+//! Reconstructs how this program was invoked, so that printed commands run unchanged in the user's working directory.
 
 use std::env;
 use std::path::PathBuf;

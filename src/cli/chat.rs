@@ -1,4 +1,4 @@
-//! `throng chat`: a channel, line by line.
+//! `throng chat`: a line-based terminal client.
 
 mod commands;
 mod entering;
@@ -38,19 +38,19 @@ const TYPING: &str = "typing";
 /// The arguments of `throng chat`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ChatArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// Who speaks
+    /// User name to sign in as
     #[arg(long)]
     user: String,
-    /// The group; made if it is not there
+    /// Group to join; created if missing
     #[arg(long)]
     group: String,
-    /// The channel, made if it is not there; the group's default channel if not given
+    /// Channel to open; created if missing. Default: the group's default channel
     #[arg(long)]
     channel: Option<String>,
-    /// A token to use instead of one signed with the cluster's secret
+    /// Use this token instead of signing one with the app secret
     #[arg(long)]
     token: Option<String>,
 }
@@ -85,7 +85,7 @@ pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
         Ok(talk) => {
             if talk.user() != &user {
                 note(format_args!(
-                    "the token is for {}: that is who speaks",
+                    "signed in as {}, the user in the token",
                     names::piece(talk.user().as_str())
                 ));
             }

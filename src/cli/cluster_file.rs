@@ -1,4 +1,4 @@
-//! `DIR/cluster.json`: how tools find a running cluster. Holds the app's secret, so its mode is 0600.
+//! `DIR/cluster.json`, through which tools find a running cluster. It contains the app secret, so its mode is 0600.
 
 use std::fs;
 use std::io::{self, Write};
@@ -86,9 +86,9 @@ impl ClusterFile {
         let text = text::read("reading", &path)?;
         json::parse(text.as_bytes()).map_err(|error| {
             Failure::new(
-                format!("the file is not a cluster file: {error}"),
+                format!("invalid cluster file: {error}"),
                 path.display().to_string(),
-                "stop `throng up` and start it again on this folder; it writes the file anew",
+                "restart `throng up` on this directory to regenerate the file",
             )
         })
     }
@@ -109,7 +109,7 @@ impl ClusterFile {
         let path = dir.join(NAME);
         let text = serde_json::to_vec_pretty(self).map_err(|error| {
             // A path: JSON has no other way to write one.
-            let next = "give the folders names in UTF-8";
+            let next = "use directory names that are valid UTF-8";
             Failure::usage(
                 format!("the file cannot be written: {error}"),
                 path.display().to_string(),
@@ -283,7 +283,7 @@ mod tests {
             ClusterFile::read(dir.path())
                 .expect_err("broken")
                 .what
-                .starts_with("the file is not")
+                .starts_with("invalid cluster file")
         );
     }
 }

@@ -1,4 +1,4 @@
-//! `throng ctl`: operate a cluster.
+//! `throng ctl`: cluster administration.
 
 mod adopt;
 mod api;
@@ -25,72 +25,71 @@ use super::{nodes, server_api, tell};
 pub(super) use status::look;
 pub(super) use verify::{Counts, whole_store};
 
-/// What can be done.
+/// The subcommands of `throng ctl`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum CtlCommand {
-    /// Tell whether everything serves, and what to do if not; then a line for each process
+    /// Show cluster health, suggested fixes and the state of each process
     Status(status::StatusArgs),
-    /// Tell whether a user is online, and at which edges
+    /// Show whether a user is online, and at which edges
     User(user::UserArgs),
-    /// Show what edges keep of history, and what that saves the core
+    /// Show each edge's clients and history cache statistics
     Edge(edge::EdgeArgs),
-    /// Show which core node leads which shard, or move some
+    /// Show or transfer shard leadership
     Leaders(leaders::LeadersArgs),
-    /// Show the core nodes, add, replace or remove one, or prepare one to be stopped
+    /// List, add, replace, remove or drain core nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
-    /// Show what all nodes run and what keeps an upgrade from its end, or finish one
+    /// Show the progress of a rolling upgrade, or finish it
     Upgrade(upgrade::UpgradeArgs),
-    /// Copy a core node's store to this machine while the node serves
+    /// Back up a running core node to a directory or an S3-compatible store
     Backup(backup::BackupArgs),
-    /// Get a copy back from an S3-compatible store, and look whether it is whole
+    /// Download a backup from an S3-compatible store and verify it
     Fetch(fetch::FetchArgs),
-    /// Tell whether a copy, or the data of nodes that do not run, is whole, and what it holds
+    /// Check the integrity of a backup or of a stopped node's data
     Verify(verify::VerifyArgs),
-    /// Go on with the only core node that is left of a cluster, or with a copy, as a cluster of one node
+    /// Disaster recovery: create a single-node cluster from a backup or from a surviving core node
     Recover(nodes::RecoverArgs),
-    /// Remove a member from a group: nothing of theirs is taken and nothing reaches them any more
+    /// Remove a member from a group, which ends their sending and receiving
     Kick(members::MemberArgs),
-    /// Let a member of a group send nothing for a while
+    /// Temporarily stop a member from sending in a group
     Mute {
         #[command(flatten)]
         member: members::MemberArgs,
-        /// For how long; 0 ends a mute
+        /// Duration in seconds; 0 unmutes
         #[arg(long)]
         seconds: u64,
     },
-    /// Ask the Server API: everything that a back end may do with groups, channels, members, roles and messages
+    /// Send a request to the Server API
     Api(api::ApiArgs),
-    /// Keys that back ends of an app use the Server API with
+    /// Manage an app's Server API keys
     #[command(subcommand)]
     ApiKey(ApiKeyCommand),
-    /// Write cluster.json for nodes that were started by hand, and register an app with them
+    /// Write cluster.json for manually started nodes, and register an app
     Adopt(adopt::AdoptArgs),
 }
 
-/// What can be done with keys of the Server API. To rotate one, add a new one, give it to the back end, and
-/// remove the old one.
+/// Server API key management. To rotate a key, add a new one, deploy it to the back end, and remove the old one.
 #[derive(Debug, Clone, Subcommand)]
 pub enum ApiKeyCommand {
-    /// Make a key and print it: it is shown this once only
+    /// Create a key and print it; it is shown only once
     Add {
-        /// Folder of a running cluster
+        /// Directory that contains cluster.json
         #[arg(long)]
         cluster: PathBuf,
-        /// Its id among the keys of the app: letters, digits, - and _
+        /// Key id, unique within the app: letters, digits, - and _
         id: String,
     },
-    /// Remove a key; requests with it are refused within moments
+    /// Revoke a key; takes effect within moments
     Remove {
-        /// Folder of a running cluster
+        /// Directory that contains cluster.json
         #[arg(long)]
         cluster: PathBuf,
-        /// Its id
+        /// Key id
         id: String,
     },
-    /// Show the ids of all keys
+    /// List the key ids
     List {
-        /// Folder of a running cluster
+        /// Directory that contains cluster.json
         #[arg(long)]
         cluster: PathBuf,
     },
@@ -108,16 +107,16 @@ async fn api_key(command: ApiKeyCommand) -> Result<Exit, Failure> {
         ApiKeyCommand::Add { id, .. } => {
             if known(id) {
                 return Err(Failure::usage(
-                    format!("the app has a key {id:?}"),
+                    format!("the app already has a key {id:?}"),
                     "the id",
-                    "choose another, or remove that one first",
+                    "choose another id, or remove that key first",
                 ));
             }
             if tell::is_thrown_away() {
                 return Err(Failure::usage(
-                    "a key is shown this once only, and the output is closed or /dev/null; none was made",
+                    "no key was created: it is shown only once, and stdout is closed or /dev/null",
                     "stdout",
-                    "send it where it stays, as into a file of your own",
+                    "print it to a terminal, or redirect it to a private file",
                 ));
             }
             let key = server_api::new_key(&file.app_id, id)?;
@@ -132,7 +131,7 @@ async fn api_key(command: ApiKeyCommand) -> Result<Exit, Failure> {
                 return Err(Failure::usage(
                     format!("the app has no key {id:?}"),
                     "the id",
-                    "`throng ctl api-key list` shows them",
+                    "`throng ctl api-key list` lists the keys",
                 ));
             }
             admin.remove_api_key(&file.app_id, id).await?;
@@ -147,18 +146,15 @@ async fn take_back(admin: &Admin, app: &str, id: &str, lost: &Failure) -> Failur
     let why = &lost.what;
     match admin.remove_api_key(app, id).await {
         Ok(()) => Failure::new(
-            format!("the key could not be shown, so it was removed again: {why}"),
+            format!("the key could not be printed, so it was removed: {why}"),
             &lost.place,
-            "send the output where there is room, and add the key again",
+            "redirect the output to a writable destination, and add the key again",
         ),
         Err(error) => Failure::new(
-            format!(
-                "the key could not be shown ({why}), nor be removed again: {}",
-                error.what
-            ),
+            format!("the key could not be printed ({why}) or removed: {}", error.what),
             &lost.place,
             format!(
-                "nobody knows its secret: `throng ctl api-key remove --cluster DIR {id}`, and add it again"
+                "its secret is lost: run `throng ctl api-key remove --cluster DIR {id}`, and add it again"
             ),
         ),
     }

@@ -1,4 +1,4 @@
-//! `throng export`: the committed log of a channel, read from a quorum, as JSON lines in order.
+//! `throng export`: prints a channel's committed log as ordered JSON lines, using quorum reads.
 
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
@@ -16,13 +16,13 @@ use super::tell;
 /// The arguments of `throng export`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ExportArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// The group
+    /// Group name
     #[arg(long)]
     group: String,
-    /// The channel
+    /// Channel name
     #[arg(long)]
     channel: String,
 }

@@ -1,4 +1,4 @@
-//! What a person is told when a command cannot go on: what happened, where, and what to do next.
+//! Command errors (problem, location, cause and suggested fix) and exit codes.
 
 use std::fmt;
 use std::io;
@@ -66,23 +66,23 @@ impl Failure {
         Self::new(
             "the address is in use by another process",
             format!("{addr} ({key})"),
-            "stop that process, or choose another address with the same key",
+            "stop that process, or set this key to another address",
         )
     }
 
     /// A second process on one folder.
     pub fn locked(dir: &Path) -> Self {
         Self::new(
-            "another throng process is running on this folder",
+            "another throng process is using this directory",
             dir.display().to_string(),
-            "stop it first (Ctrl-C or SIGTERM drains it), or give this one a folder of its own with --dir",
+            "stop it first (Ctrl-C or SIGTERM drains it), or choose another directory with --dir",
         )
     }
 
     /// A folder written by a later version.
     pub fn newer_format(dir: &Path, found: u32, known: u32) -> Self {
         Self::new(
-            format!("the folder is of format {found}, this build knows formats up to {known}"),
+            format!("the directory has format {found}, but this build supports formats up to {known}"),
             dir.display().to_string(),
             "run the version that wrote it or a later one; nothing was changed",
         )
@@ -93,7 +93,7 @@ impl Failure {
         Self::new(
             "the disk is full; nothing that was not stored has been acknowledged",
             place.display().to_string(),
-            "free space on that file system and start again; the data is intact",
+            "free space on that file system and restart; the data is intact",
         )
     }
 
@@ -109,18 +109,18 @@ impl Failure {
     /// A node that does not know what was asked, since it is of a version before this one.
     pub fn older(place: impl Into<String>) -> Self {
         Self::new(
-            "that node runs an older version, which does not know this",
+            "the node runs an older version that does not support this request",
             place,
-            "upgrade it and ask again",
+            "upgrade it and retry",
         )
     }
 
     /// No cluster where one was named.
     pub fn no_cluster(dir: &Path) -> Self {
         Self::new(
-            "there is no cluster at this folder",
+            "there is no cluster in this directory",
             dir.join("cluster.json").display().to_string(),
-            "start one with `throng up --dir DIR`, or name the folder of one that runs",
+            "start one with `throng up --dir DIR`, or pass the directory of a running cluster",
         )
     }
 
@@ -134,7 +134,7 @@ impl Failure {
         Self::new(
             what,
             format!("edge {edge}"),
-            "make a new one with `throng token --cluster DIR --user U`, or correct what the back end signs",
+            "create a new one with `throng token --cluster DIR --user U`, or fix the back end's token signing",
         )
         .because(why)
     }
@@ -144,7 +144,7 @@ impl Failure {
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::disk_full(path),
             io::ErrorKind::PermissionDenied => Self::new(
-                format!("{doing} was refused"),
+                format!("{doing} failed: permission denied"),
                 path.display().to_string(),
                 "check the owner and the mode of that path",
             ),
@@ -181,22 +181,22 @@ mod tests {
             (
                 Failure::port_in_use("127.0.0.1:7101", "nodes.addr"),
                 "error: the address is in use by another process\n   at: 127.0.0.1:7101 (nodes.addr)\n next: stop that \
-                 process, or choose another address with the same key",
+                 process, or set this key to another address",
             ),
             (
                 Failure::locked(dir),
-                "error: another throng process is running on this folder\n   at: throng-data\n next: stop it first \
-                 (Ctrl-C or SIGTERM drains it), or give this one a folder of its own with --dir",
+                "error: another throng process is using this directory\n   at: throng-data\n next: stop it first \
+                 (Ctrl-C or SIGTERM drains it), or choose another directory with --dir",
             ),
             (
                 Failure::newer_format(dir, 9, 1),
-                "error: the folder is of format 9, this build knows formats up to 1\n   at: throng-data\n next: run \
+                "error: the directory has format 9, but this build supports formats up to 1\n   at: throng-data\n next: run \
                  the version that wrote it or a later one; nothing was changed",
             ),
             (
                 Failure::io("writing", dir, &io::Error::from(io::ErrorKind::StorageFull)),
                 "error: the disk is full; nothing that was not stored has been acknowledged\n   at: throng-data\n \
-                 next: free space on that file system and start again; the data is intact",
+                 next: free space on that file system and restart; the data is intact",
             ),
             (
                 Failure::certificate(Path::new("edge.pem"), "no certificate in it"),
@@ -205,18 +205,18 @@ mod tests {
             ),
             (
                 Failure::no_cluster(dir),
-                "error: there is no cluster at this folder\n   at: throng-data/cluster.json\n next: start one with \
-                 `throng up --dir DIR`, or name the folder of one that runs",
+                "error: there is no cluster in this directory\n   at: throng-data/cluster.json\n next: start one with \
+                 `throng up --dir DIR`, or pass the directory of a running cluster",
             ),
             (
                 Failure::token(true, "it ended at noon", "127.0.0.1:7443"),
-                "error: the token has expired\n   at: edge 127.0.0.1:7443\n  why: it ended at noon\n next: make a new one \
-                 with `throng token --cluster DIR --user U`, or correct what the back end signs",
+                "error: the token has expired\n   at: edge 127.0.0.1:7443\n  why: it ended at noon\n next: create a new one \
+                 with `throng token --cluster DIR --user U`, or fix the back end's token signing",
             ),
             (
                 Failure::token(false, "its signature is wrong", "127.0.0.1:7443"),
-                "error: the token was refused\n   at: edge 127.0.0.1:7443\n  why: its signature is wrong\n next: make a new \
-                 one with `throng token --cluster DIR --user U`, or correct what the back end signs",
+                "error: the token was refused\n   at: edge 127.0.0.1:7443\n  why: its signature is wrong\n next: create a new \
+                 one with `throng token --cluster DIR --user U`, or fix the back end's token signing",
             ),
         ];
         for (failure, golden) in cases {

@@ -1,4 +1,4 @@
-//! What a process says of itself over its `observe` address.
+//! Queries `/readyz` and `/metrics` at a process's `observe` address.
 
 use std::time::Duration;
 

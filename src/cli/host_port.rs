@@ -1,4 +1,4 @@
-//! Where something listens or is reached: `HOST:PORT`. The host is an IP address or a name.
+//! `HOST:PORT` addresses, whose host is an IP address or a DNS name.
 
 use std::fmt;
 use std::io;
@@ -24,7 +24,7 @@ impl fmt::Display for NoHostPort {
         let Self(text) = self;
         write!(
             f,
-            "`{text}` is no address; write HOST:PORT, as in 127.0.0.1:7101, [::1]:7101 or core-1.example:7101"
+            "`{text}` is not an address; use HOST:PORT, as in 127.0.0.1:7101, [::1]:7101 or core-1.example:7101"
         )
     }
 }
@@ -56,7 +56,7 @@ impl HostPort {
         let mut found = tokio::net::lookup_host(&self.0).await?;
         found
             .next()
-            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the name has no address"))
+            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Logs go to stderr; `RUST_LOG` chooses what.
+//! Logging to stderr, filtered by `RUST_LOG`.
 
 use std::ffi::OsStr;
 use std::io::IsTerminal;
@@ -18,7 +18,7 @@ pub fn to_stderr() {
     let chosen = std::env::var_os("RUST_LOG");
     let filter = chosen.map_or_else(|| Ok(EnvFilter::new(USUAL)), |chosen| filter(&chosen));
     let filter = filter.unwrap_or_else(|why| {
-        tell::note(format_args!("RUST_LOG is not heeded: {why}"));
+        tell::note(format_args!("ignoring RUST_LOG: {why}"));
         EnvFilter::new(USUAL)
     });
     tracing_subscriber::fmt()
@@ -42,7 +42,7 @@ fn filter(chosen: &OsStr) -> Result<EnvFilter, String> {
     });
     if let Some(word) = unknown {
         return Err(format!(
-            "`{word}` is none of off, error, warn, info, debug and trace"
+            "`{word}` is not one of off, error, warn, info, debug and trace"
         ));
     }
     EnvFilter::builder()
@@ -70,9 +70,9 @@ mod tests {
             assert!(filter(OsStr::new(chosen)).is_ok(), "{chosen}");
         }
         for (chosen, why) in [
-            ("verbose", "`verbose` is none of"),
+            ("verbose", "`verbose` is not one of"),
             ("throng=loud", "expected one of"),
-            ("info,all", "`all` is none of"),
+            ("info,all", "`all` is not one of"),
         ] {
             let told = filter(OsStr::new(chosen)).expect_err("refused");
             assert!(told.contains(why), "{told}");

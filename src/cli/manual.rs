@@ -1,4 +1,4 @@
-//! `throng manual`: pages for `man` and completions for shells, made from the command line itself.
+//! `throng manual`: generates man pages and shell completions from the command definitions.
 
 use std::fs;
 use std::io;
@@ -20,7 +20,7 @@ const COMPLETIONS: [(Shell, &str); 3] = [
 /// Writes them into a folder that is laid out like `/usr/share`.
 pub fn run(dir: &Path, command: Command) -> Result<(), Failure> {
     write(dir, command).map_err(|(path, error)| {
-        let next = "name a folder that this user may write to";
+        let next = "choose a directory that this user can write to";
         Failure::new("the manual cannot be written", path.display().to_string(), next)
             .because(error.to_string())
     })?;

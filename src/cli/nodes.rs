@@ -515,7 +515,7 @@ mod tests {
         };
         assert_eq!(told("core-1.example:7101").as_deref(), Ok("core-1.example:7101"));
         for (address, why) in [
-            ("core-1.example", "`core-1.example` is no address"),
+            ("core-1.example", "`core-1.example` is not an address"),
             ("0.0.0.0:7101", "others cannot reach core node 1 at 0.0.0.0:7101"),
         ] {
             let refused = told(address).expect_err("refused");

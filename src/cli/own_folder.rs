@@ -1,4 +1,4 @@
-//! Folders that throng fills keep themselves out of version control: keys and secrets lie in them.
+//! Writes a `.gitignore` into throng's directories, which contain keys and secrets.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -43,7 +43,7 @@ pub fn is_among(names: &[&str], name: &str) -> bool {
 pub fn ignore_itself(dir: &Path, ours: &[&str]) {
     if let Some(lacks) = lacking(dir, ours) {
         tell::note(format_args!(
-            "git may take up what throng keeps in this folder, secrets too: add to {} the lines {lacks}",
+            "git could commit secrets from this directory: add to {} the lines {lacks}",
             dir.join(IGNORE_FILE).display()
         ));
         return;
@@ -60,7 +60,7 @@ pub fn ignore_itself(dir: &Path, ours: &[&str]) {
     let written =
         File::create_new(dir.join(IGNORE_FILE)).and_then(|mut file| file.write_all(text.as_bytes()));
     if let Err(error) = written {
-        tracing::debug!(%error, dir = %dir.display(), "the folder does not tell git to ignore it");
+        tracing::debug!(%error, dir = %dir.display(), "cannot write .gitignore");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The SDK as the tools use it: development tokens, the cluster's CA, a few shared sockets.
+//! Creates SDK clients for the tools, with development tokens, the cluster's CA and a shared pool of sockets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -126,27 +126,27 @@ impl Sdk {
             ConnectError::Closed(CloseReason::Refused { code, text, .. }) => match code {
                 Some(Code::TokenExpired) => Failure::token(true, text, &edges),
                 Some(Code::TokenInvalid | Code::AppUnknown) => Failure::token(false, text, &edges),
-                _ => Failure::new("the edge refuses the client", edges, "look into its log").because(text),
+                _ => Failure::new("the edge rejected the client", edges, "check the edge's log").because(text),
             },
             ConnectError::Closed(CloseReason::Untrusted(why)) => Failure::new(
-                "no edge can be trusted",
+                "no edge has a trusted certificate",
                 edges,
-                "check that `ca_cert` in cluster.json is the CA that signed the edges' certificates; if those are for another \
-                 name than `edges` has, write it there as `server_name`",
+                "check that `ca_cert` in cluster.json is the CA that signed the edges' certificates; if their name differs from the hosts \
+                 in `edges`, set `server_name`",
             )
             .because(why),
             ConnectError::Closed(CloseReason::Token(error)) => {
-                Failure::new(error.to_string(), "throng token", "correct the name of the user")
+                Failure::new(error.to_string(), "throng token", "correct the user name")
             }
             ConnectError::Unreachable { seconds: 0, last, .. } => Failure::usage(
                 last,
                 "`edges` in cluster.json",
-                "correct it; `throng up` writes the file anew when it starts",
+                "correct it; `throng up` regenerates the file when it starts",
             ),
             _ => Failure::new(
-                format!("no edge takes the client: {error}"),
+                format!("cannot connect to any edge: {error}"),
                 edges,
-                "check that it runs (`throng ctl status --cluster DIR`) and look into its log",
+                "check that the edge runs (`throng ctl status --cluster DIR`), and read its log",
             ),
         }
     }
@@ -158,7 +158,7 @@ pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
         Ok(()) => return Ok(()),
         // Where back ends alone create groups, it may be there all the same.
         Err(error) if matches!(error.code, Some(Code::AlreadyExists | Code::Forbidden)) => {}
-        Err(error) => return Err(refused("the group cannot be made", group.as_str(), &error)),
+        Err(error) => return Err(refused("the group cannot be created", group.as_str(), &error)),
     }
     client
         .join(group)
@@ -185,8 +185,8 @@ pub fn channel(text: &str) -> Result<ChannelId, Failure> {
 pub fn refused(what: &str, place: &str, error: &throng_client::RequestError) -> Failure {
     // A log says nothing of what somebody has decided.
     let next = match error.code {
-        Some(Code::Forbidden | Code::NotMember | Code::GroupLimit) => "ask whoever runs the app",
-        _ => "look into the edge's log",
+        Some(Code::Forbidden | Code::NotMember | Code::GroupLimit) => "contact the app's administrator",
+        _ => "check the edge's log",
     };
     Failure::new(
         format!("{what}: {}", when::readable(&error.text)),
@@ -198,7 +198,7 @@ pub fn refused(what: &str, place: &str, error: &throng_client::RequestError) -> 
 fn name(what: &str, text: &str, error: &throng_client::NameError) -> Failure {
     Failure::usage(
         error.to_string(),
-        format!("the {what}'s name `{text}`"),
-        "give another name",
+        format!("the {what} name `{text}`"),
+        "use another name",
     )
 }

@@ -1,4 +1,4 @@
-//! The Server API at a core node, and the keys that back ends use it with.
+//! Serves the Server API on a core node, and generates API keys.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub const KEY_OF_UP: &str = "up";
 pub fn new_key(app: &str, kid: &str) -> Result<Key, Failure> {
     let app = AppId::new(app).map_err(|error| {
         Failure::usage(
-            format!("{app:?} is no name of an app: {error}"),
+            format!("{app:?} is not a valid app id: {error}"),
             "the app",
             "choose another",
         )

@@ -1,5 +1,4 @@
-//! What comes from outside: reasons to stop, which are Ctrl-C, SIGTERM, and for supervised children the end of stdin; and
-//! SIGHUP, at which a process reads its files anew.
+//! Signal handling: SIGINT and SIGTERM request a shutdown, and SIGHUP a reload. A supervised child also exits when its stdin closes.
 
 use tokio::io::AsyncReadExt;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -23,7 +22,7 @@ impl Signals {
             tokio::spawn(async {
                 let mut byte = [0];
                 while matches!(tokio::io::stdin().read(&mut byte).await, Ok(read) if read > 0) {}
-                super::tell::note("the supervisor is gone; ending");
+                super::tell::note("the supervisor is gone; exiting");
                 std::process::exit(super::failure::Exit::CouldNotRun as i32);
             });
         }
@@ -56,6 +55,11 @@ impl Hangups {
 }
 
 fn listen_to(kind: SignalKind) -> Result<Signal, Failure> {
-    signal(kind)
-        .map_err(|error| Failure::new(format!("signals cannot be heard: {error}"), "throng", "report it"))
+    signal(kind).map_err(|error| {
+        Failure::new(
+            format!("cannot install signal handlers: {error}"),
+            "throng",
+            "report this as a bug",
+        )
+    })
 }

@@ -1,8 +1,7 @@
-//! Lines for people and programs, on stdout and stderr.
+//! Output to stdout and stderr.
 //!
-//! What a command says on stdout is its result, so a line that cannot be written is a failure. It is
-//! remembered here and reckoned in at the end ([`outcome`]), as C's `ferror(stdout)` is, so that nobody
-//! who says a line can forget it. A process that serves goes on whatever becomes of its lines.
+//! Stdout carries a command's result, so a failed write fails the command. The error is recorded here and checked once at exit
+//! ([`outcome`]), like C's `ferror(stdout)`, so no caller can forget it. Servers keep running when their output fails.
 
 use std::fmt;
 use std::fs::File;
@@ -70,7 +69,7 @@ fn lost(why: &str) -> Failure {
     Failure::new(
         format!("the output could not be written: {why}"),
         "stdout",
-        "send it where there is room; nothing but the output is lost",
+        "redirect it to a writable destination; only the output was lost",
     )
 }
 

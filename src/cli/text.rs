@@ -1,5 +1,4 @@
-//! Text files as people save them: a byte order mark, or UTF-16, as Windows' editors and shells write it, is text like any
-//! other.
+//! Reads text files in UTF-8 or UTF-16, with or without a byte order mark, as Windows editors and shells write them.
 
 use std::fs;
 use std::io::{self, BufRead, Cursor, Read};
@@ -59,7 +58,7 @@ pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
     let broken = || {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            "it begins as UTF-16 and does not go on so",
+            "the file starts as UTF-16 but is not valid UTF-16",
         )
     };
     let (pairs, []) = start.as_chunks() else {

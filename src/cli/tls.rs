@@ -1,4 +1,4 @@
-//! Where the certificates of a process come from: files, or the development CA of this machine.
+//! Resolves a process's certificates: configured files, or else the local development CA.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ pub fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files, Failur
         });
         Ok(())
     })?;
-    files.ok_or_else(|| Failure::certificate(dir, "the development CA gave none"))
+    files.ok_or_else(|| Failure::certificate(dir, "the development CA issued no certificate"))
 }
 
 /// The certificate clients see. Files that are named win over a development CA.
@@ -78,7 +78,7 @@ pub fn public(tls: &TlsFiles) -> Result<(PathBuf, PathBuf), Failure> {
         files = Some((leaf.cert, leaf.key));
         Ok(())
     })?;
-    files.ok_or_else(|| Failure::certificate(dir, "the development CA gave none"))
+    files.ok_or_else(|| Failure::certificate(dir, "the development CA issued no certificate"))
 }
 
 /// What to do where core nodes and an operator's command do not take each other's certificates.
@@ -117,9 +117,9 @@ fn together<const N: usize>(files: [(&str, &Option<PathBuf>); N]) -> Result<Opti
     let missing = files.iter().find(|(_, path)| path.is_none());
     match (given, missing) {
         (Some((given, _)), Some((missing, _))) => Err(Failure::usage(
-            format!("`tls.{given}` is set, and `tls.{missing}`, which belongs to it, is not"),
+            format!("`tls.{given}` is set, but `tls.{missing}`, which it requires, is not"),
             "the configuration",
-            format!("name both files, or leave `tls.{given}` out for a certificate of `tls.development_ca`"),
+            format!("set both, or remove `tls.{given}` to use `tls.development_ca`"),
         )),
         (Some(_), None) => Ok(Some(files.map(|(_, path)| path.clone().unwrap_or_default()))),
         (None, _) => Ok(None),
@@ -131,13 +131,13 @@ fn neither(key: &str) -> Failure {
     Failure::usage(
         what,
         "the configuration",
-        "name the file, or a folder for a development CA",
+        "set the file, or a directory for a development CA",
     )
 }
 
 /// Opens the CA of a folder while nobody else does: processes started side by side share it.
 fn with_ca(dir: &Path, issue: impl FnOnce(&DevCa) -> Result<(), DevCaError>) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).map_err(|error| Failure::io("making the folder", dir, &error))?;
+    std::fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     let path = dir.join("lock");
     let lock = File::options()
         .create(true)
@@ -192,7 +192,7 @@ mod tests {
             client_cert: Some("api.pem".into()),
             ..TlsFiles::default()
         };
-        let missing = "`tls.client_cert` is set, and `tls.client_key`, which belongs to it, is not";
+        let missing = "`tls.client_cert` is set, but `tls.client_key`, which it requires, is not";
         assert_eq!(public(&tls).expect_err("half").what, missing);
         let refused = node(&tls, PeerId::Core(NodeId(1)), "throng");
         assert_eq!(refused.expect_err("half").what, missing);

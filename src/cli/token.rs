@@ -1,4 +1,4 @@
-//! `throng token`: a development token for a user, signed with the app's secret.
+//! `throng token`: signs a development token with the app secret.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -29,9 +29,11 @@ pub fn sign(cluster: &ClusterFile, user: &str, lifetime: Duration) -> Result<Str
 fn sign_at(cluster: &ClusterFile, user: &str, seconds: u64, now: u64) -> Result<String, Failure> {
     if !(1..=TOKEN_SECONDS_MAX).contains(&seconds) {
         return Err(Failure::usage(
-            format!("edges take no token for {seconds} seconds: it is good for 1 to {TOKEN_SECONDS_MAX}"),
+            format!(
+                "a token lifetime of {seconds} seconds is out of range: edges accept 1 to {TOKEN_SECONDS_MAX}"
+            ),
             "--seconds",
-            "give another number; whoever stays for longer fetches a fresh token for each connection",
+            "use a value in that range; long-lived clients fetch a new token for each connection",
         ));
     }
     let user = super::sdk::user(user)?;
@@ -39,7 +41,7 @@ fn sign_at(cluster: &ClusterFile, user: &str, seconds: u64, now: u64) -> Result<
         Failure::new(
             format!("the token cannot be signed: {why}"),
             format!("the app `{}` of {}", cluster.app_id, super::cluster_file::NAME),
-            "stop `throng up` and start it again on this folder; it writes the file anew",
+            "restart `throng up` on this directory to regenerate the file",
         )
     };
     let app = super::cluster_file::app_id(&cluster.app_id)?;

@@ -1,5 +1,4 @@
-//! `throng up`: the whole system on this machine, every node a child process with its own folder
-//! and port.
+//! `throng up`: a local cluster in which every node is a supervised child process with its own data directory and ports.
 
 mod layout;
 mod page;
@@ -35,22 +34,22 @@ const STARTS_MAX: usize = 3;
 /// The arguments of `throng up`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct UpArgs {
-    /// Where everything is kept; made if absent
+    /// Directory for all data, logs and certificates; created if missing
     #[arg(long, default_value = "throng-data")]
     pub dir: PathBuf,
-    /// Core nodes
+    /// Number of core nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     pub core_nodes: u8,
-    /// Edges
+    /// Number of edges
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=16))]
     pub edges: u8,
-    /// Relays: edges that follow other edges; this version runs none
+    /// Number of relays (edges fed by other edges); not supported yet, must be 0
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=0))]
     pub relays: u8,
-    /// Remove what an earlier run left in the folder
+    /// Delete the data of earlier runs first
     #[arg(long)]
     pub fresh: bool,
-    /// End when stdin closes (used by tools that start this one)
+    /// Exit when stdin closes (for tools that start this process)
     #[arg(long, hide = true)]
     pub supervised: bool,
 }
@@ -61,7 +60,7 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
     let unused = super::config::for_nodes(std::env::vars_os().map(|(name, _)| name));
     if !unused.is_empty() {
         tell::note(format_args!(
-            "{} say nothing to `up`, whose nodes have configurations of their own",
+            "ignoring {}: `up` generates its nodes' configurations",
             unused.join(", ")
         ));
     }
@@ -125,7 +124,7 @@ async fn pass_on(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &Loc
         hangups.next().await;
         to_nodes.send_replace(());
         tell::note(format_args!(
-            "SIGHUP: the nodes read their configurations and certificates anew; what they did is in {}",
+            "SIGHUP: the nodes reload their configurations and certificates; see their logs in {}",
             held.dir.join("logs").display()
         ));
     }
@@ -145,7 +144,7 @@ async fn raise_level(admin: &Admin) {
         Err(failure) => failure.what,
     };
     tell::note(format_args!(
-        "all goes on as in the release before: {why}. The next start tries it again, and so does `throng ctl upgrade finish`"
+        "the cluster version was not raised: {why}. The next start retries, as does `throng ctl upgrade finish`"
     ));
 }
 
@@ -212,7 +211,7 @@ impl System {
                     waiting.join(", ")
                 ),
                 held.dir.join("logs").display().to_string(),
-                "look into the logs there",
+                "check the logs in that directory",
             )
         })??;
         let admin = Admin::connect(&self.file).await?;
@@ -416,7 +415,7 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
 fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
     let layout = &held.layout;
     let logs = held.dir.join("logs");
-    fs::create_dir_all(&logs).map_err(|error| Failure::io("making the folder", &logs, &error))?;
+    fs::create_dir_all(&logs).map_err(|error| Failure::io("creating the directory", &logs, &error))?;
     let tls = TlsFiles {
         development_ca: Some(tls.to_owned()),
         ..TlsFiles::default()
@@ -490,13 +489,13 @@ fn plan(
     text: &Result<String, toml::ser::Error>,
 ) -> Result<Plan, Failure> {
     let dir = held.dir.join(name);
-    fs::create_dir_all(&dir).map_err(|error| Failure::io("making the folder", &dir, &error))?;
+    fs::create_dir_all(&dir).map_err(|error| Failure::io("creating the directory", &dir, &error))?;
     let path = dir.join("config.toml");
     let text = text.as_ref().map_err(|error| {
         Failure::new(
             format!("the configuration cannot be written: {error}"),
             path.display().to_string(),
-            "report it",
+            "report this as a bug",
         )
     })?;
     fs::write(&path, text).map_err(|error| Failure::io("writing", &path, &error))?;

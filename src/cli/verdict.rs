@@ -1,4 +1,4 @@
-//! Whether a cluster serves, from what its processes say, and what to do if not. Pure.
+//! Diagnoses cluster health from the processes' reports and suggests fixes. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -67,7 +67,7 @@ impl fmt::Display for Core {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(status) = &self.status else {
             return f.write_str(match self.untrusted {
-                Some(_) => "cannot be asked: the certificates do not fit",
+                Some(_) => "cannot be queried: certificate mismatch",
                 None => "does not answer",
             });
         };
@@ -87,7 +87,7 @@ impl fmt::Display for Core {
 impl fmt::Display for Edge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.health {
-            Health::Unasked => f.write_str("was not asked: cluster.json has no `observe` address of it"),
+            Health::Unasked => f.write_str("not checked: cluster.json has no `observe` address for it"),
             Health::Silent => f.write_str("does not answer"),
             Health::Told { missing, clients, .. } => {
                 f.write_str(if missing.is_none() { "ready" } else { "not ready" })?;

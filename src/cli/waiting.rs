@@ -1,4 +1,4 @@
-//! Waiting for a cluster, and saying why: a command that waits without a word looks like one that hangs.
+//! Prints a diagnosis while a command waits for the cluster, so that it does not appear to hang.
 
 use std::time::Duration;
 

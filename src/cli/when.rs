@@ -1,4 +1,4 @@
-//! Times as people say them.
+//! Human-readable durations and timestamps.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

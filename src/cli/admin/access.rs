@@ -1,4 +1,4 @@
-//! Who gets into a channel, and how long it keeps what was said.
+//! Admin requests for channel access lists and retention.
 
 use throng_protocol::cluster::{FenceRequest, Retention};
 use throng_protocol::ids::{AppId, ChannelId, GroupId};

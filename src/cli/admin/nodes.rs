@@ -1,4 +1,4 @@
-//! What operators ask about the core nodes of a cluster, and changes of them.
+//! Admin requests for cluster membership and draining.
 
 use throng_protocol::cluster::{
     ClusterNodes, Hindrance, MetaRequest, NodeRequest, NodesChange, NodesReply, NodesRequest, Reply, Request,
@@ -41,9 +41,9 @@ impl Admin {
         let place = format!("core-{node}");
         let silent = || {
             Failure::new(
-                "that core node does not answer, and it is not known whether it still leads shards",
+                "the core node does not answer, and may still lead shards",
                 &place,
-                "run this again, or look with `throng ctl leaders`",
+                "retry, or check with `throng ctl leaders`",
             )
         };
         let (_, addr) = self.nodes.iter().find(|(id, _)| *id == node).ok_or_else(silent)?;

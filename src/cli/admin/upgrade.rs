@@ -1,4 +1,4 @@
-//! What operators ask about an upgrade, and copies of the data.
+//! Admin requests for upgrades and backups.
 
 use std::collections::BTreeMap;
 
@@ -25,14 +25,14 @@ impl BackupLane {
     /// What comes next.
     pub async fn next(&mut self) -> Result<BackupEvent, Failure> {
         let lost = |why: String| {
-            let next = "try again: what is in the folder is no copy, and is written anew";
-            Failure::new("the copy did not come to its end", &self.place, next).because(why)
+            let next = "retry; the incomplete backup in the directory will be overwritten";
+            Failure::new("the backup is incomplete", &self.place, next).because(why)
         };
         let frame = match tokio::time::timeout(PATIENCE, self.reader.next()).await {
             Ok(Ok(Some(frame))) => frame,
-            Ok(Ok(None)) => return Err(lost("the node has ended it".to_owned())),
+            Ok(Ok(None)) => return Err(lost("the node closed the stream".to_owned())),
             Ok(Err(error)) => return Err(lost(error.to_string())),
-            Err(_) => return Err(lost(format!("nothing has come for {} s", PATIENCE.as_secs()))),
+            Err(_) => return Err(lost(format!("no data received for {} s", PATIENCE.as_secs()))),
         };
         cluster::decode(&frame).map_err(|error| lost(error.to_string()))
     }
@@ -53,7 +53,7 @@ impl Admin {
         let mut asked: FuturesUnordered<_> = nodes
             .map(|(id, addr)| self.ask_node(*id, addr, &request, ANSWER_TIMEOUT))
             .collect();
-        let (mut older, mut last) = (0, "no node answered".to_owned());
+        let (mut older, mut last) = (0, "no node responded".to_owned());
         while let Some(answer) = asked.next().await {
             match answer {
                 Ok(Ok(Reply::Upgrade(UpgradeReply::Cluster(versions)))) => return Ok(versions),
@@ -69,9 +69,9 @@ impl Admin {
                 "check that its core nodes run (`throng ctl status --cluster DIR`)",
             )),
             _ => Err(Failure::new(
-                "every core node that answers runs an older release, which does not know this",
+                "all reachable core nodes run an older release that does not support this command",
                 self.places(),
-                "start the core nodes with the newer release, one after the other",
+                "restart the core nodes with the newer release, one at a time",
             )),
         }
     }
@@ -105,14 +105,14 @@ impl Admin {
             return Err(Failure::usage(
                 "the cluster has no such core node",
                 place,
-                "`throng ctl status --cluster DIR` shows them all",
+                "`throng ctl status --cluster DIR` lists the core nodes",
             ));
         };
         let unreached = |why: String| {
             Failure::new(
-                "that core node cannot be reached",
+                "the core node is unreachable",
                 &place,
-                "start it, or name another one",
+                "start it, or choose another node",
             )
             .because(why)
         };

@@ -1,4 +1,4 @@
-//! The commands of a chat: how they are written, and what they do.
+//! The slash commands: syntax, help text and spelling suggestions.
 
 use super::names::piece;
 
@@ -20,66 +20,58 @@ const COMMANDS: &[Command] = &[
     command(
         "quote",
         &["N TEXT", "CHANNEL N TEXT"],
-        "answers message N, here or of another channel",
+        "reply to message N, in this or another channel",
     ),
-    command("react", &["N REACTION"], "reacts to message N, as in /react 7 👍"),
+    command("react", &["N REACTION"], "react to message N, as in /react 7 👍"),
     command(
         "modify",
         &["N TEXT"],
-        "another text for message N; after /all or /mention USER, other mentions too",
+        "edit message N; after /all or /mention USER, also replace its mentions",
     ),
-    command("recall", &["N"], "takes message N back"),
-    command("delete", &["N"], "deletes message N for all"),
-    command("hide", &["N"], "hides message N from you alone, for good"),
-    command("all", &["TEXT"], "a message that mentions everybody"),
-    command("mention", &["USER,USER TEXT"], "a message that mentions users"),
+    command("recall", &["N"], "recall message N"),
+    command("delete", &["N"], "delete message N for everyone"),
+    command("hide", &["N"], "hide message N permanently, for you only"),
+    command("all", &["TEXT"], "send a message that mentions everyone"),
     command(
-        "role",
-        &["ROLE TEXT"],
-        "a message that mentions whoever has a role",
+        "mention",
+        &["USER,USER TEXT"],
+        "send a message that mentions users",
     ),
+    command("role", &["ROLE TEXT"], "send a message that mentions a role"),
     command(
         "usergroup",
         &["NAME TEXT"],
-        "a message that mentions a user group",
+        "send a message that mentions a user group",
     ),
     command(
         "to",
         &["USER,USER TEXT", "USER,USER /signal TYPE TEXT"],
-        "a message for these users alone, or a signal to them",
+        "send a message or signal to these users only",
     ),
-    command("low", &["TEXT"], "a message of low priority"),
-    command("uncounted", &["TEXT"], "a message that does not count as unread"),
+    command("low", &["TEXT"], "send a low-priority message"),
+    command(
+        "uncounted",
+        &["TEXT"],
+        "send a message that does not count as unread",
+    ),
     command(
         "signal",
         &["TYPE TEXT"],
-        "tells who is online in the channel, and is not stored",
+        "send an ephemeral signal to online members",
     ),
-    command(
-        "typing",
-        &[""],
-        "tells who is online in the channel that you write",
-    ),
-    command("mentions", &[""], "where you were mentioned"),
-    command("channels", &[""], "the channels of the group"),
-    command("groups", &[""], "the groups that you are in"),
-    command("list", &[""], "all your channels, the newest first"),
-    command("readall", &[""], "you have read everything, on all your devices"),
-    command(
-        "unread",
-        &[""],
-        "how many messages of the group you have not read, by channel",
-    ),
-    command("read", &[""], "you have read the channel, on all your devices"),
-    command("kick", &["USER"], "ends the membership of a user"),
-    command(
-        "mute",
-        &["USER SECONDS"],
-        "a user may not write for so long; 0 ends it",
-    ),
-    command("set", &["N KEY VALUE"], "sets a key of message N"),
-    command("unset", &["N KEY"], "removes a key of message N"),
-    command("help", &["", "COMMAND"], "the commands, or one of them"),
+    command("typing", &[""], "send a typing indicator"),
+    command("mentions", &[""], "list your mentions"),
+    command("channels", &[""], "list the group's channels"),
+    command("groups", &[""], "list your groups"),
+    command("list", &[""], "list all your channels, most recent first"),
+    command("readall", &[""], "mark all channels as read, on all your devices"),
+    command("unread", &[""], "show the group's unread counts by channel"),
+    command("read", &[""], "mark this channel as read, on all your devices"),
+    command("kick", &["USER"], "remove a user from the group"),
+    command("mute", &["USER SECONDS"], "mute a user; 0 seconds unmutes"),
+    command("set", &["N KEY VALUE"], "set a key on message N"),
+    command("unset", &["N KEY"], "remove a key from message N"),
+    command("help", &["", "COMMAND"], "show help for all commands, or for one"),
 ];
 
 fn find(name: &str) -> Option<&'static Command> {
@@ -96,7 +88,7 @@ impl Command {
 /// How a command is written, for one that was not understood.
 pub(super) fn usage(name: &str) -> String {
     let ways: Vec<String> = find(name).into_iter().flat_map(Command::ways).collect();
-    format!("write {}", ways.join(" or "))
+    format!("usage: {}", ways.join(" or "))
 }
 
 /// What to say of a command that there is not.
@@ -115,7 +107,7 @@ pub(super) fn unknown(name: &str) -> String {
         piece(name)
     };
     format!(
-        "there is no command /{written}; {near}/help lists them, and a message that begins with a slash is written with two"
+        "unknown command /{written}; {near}/help lists the commands, and // sends a message that begins with a slash"
     )
 }
 
@@ -128,9 +120,8 @@ pub(super) fn help(name: Option<&str>) -> Option<Vec<String>> {
             line(way, command.what)
         });
         let notes = [
-            "N is the number before a message. A name with spaces stands in quotes: /kick \"Ann Lee\""
-                .to_owned(),
-            "A message that begins with a slash is written with two: //like this".to_owned(),
+            "N is the number before a message. Quote names that contain spaces: /kick \"Ann Lee\"".to_owned(),
+            "To send a message that begins with a slash, double the slash: //like this".to_owned(),
         ];
         return Some(lines.chain(notes).collect());
     };
@@ -167,6 +158,6 @@ mod tests {
         for far in ["etc", "tmp", "x", ""] {
             assert!(!unknown(far).contains("did you mean"), "{far}");
         }
-        assert_eq!(usage("quote"), "write /quote N TEXT or /quote CHANNEL N TEXT");
+        assert_eq!(usage("quote"), "usage: /quote N TEXT or /quote CHANNEL N TEXT");
     }
 }

@@ -1,5 +1,5 @@
-//! From a name to a conversation. Most who start a chat are in its channel already: so everything that is shown at first is asked
-//! for at once, and only who is not there yet becomes a member, makes the channel and asks again.
+//! Opens a channel optimistically: the subscription and the first reads are sent together, because most users are already members.
+//! Joining the group and creating the channel is the fallback.
 
 use std::pin::pin;
 
@@ -75,7 +75,7 @@ async fn make(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Res
         return default_of(group, channels);
     };
     let made = client.create_channel(group, &channel).await;
-    made.map_err(|error| sdk::refused("the channel cannot be made", channel.as_str(), &error))?;
+    made.map_err(|error| sdk::refused("the channel cannot be created", channel.as_str(), &error))?;
     Ok(channel)
 }
 
@@ -88,9 +88,9 @@ fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure>
             .map(|listed| listed.channel.as_str())
             .collect();
         Failure::new(
-            "the group names no default channel",
+            "the group has no default channel",
             group.as_str(),
-            format!("name one with --channel; there are: {}", names.join(", ")),
+            format!("choose one with --channel: {}", names.join(", ")),
         )
     })
 }

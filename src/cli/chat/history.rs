@@ -1,4 +1,4 @@
-//! What a chat begins with: the newest messages that there are to see.
+//! Loads the initial history: the newest messages visible to the user.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -88,9 +88,7 @@ impl History {
         let mut hides = true;
         while history.messages().count() < MESSAGES {
             if history.entries.len() >= ENTRIES_MAX {
-                note(format_args!(
-                    "what was written before {before} is not looked through"
-                ));
+                note(format_args!("history before {before} was not searched"));
                 break;
             }
             let page = match early.take_up_to(start) {
@@ -114,7 +112,7 @@ impl History {
                     Ok(hidden) => history.hidden.extend(hidden),
                     Err(why) => {
                         hides = false;
-                        note(format_args!("what you have hidden is shown as well: {why}"));
+                        note(format_args!("hidden messages may be shown: {why}"));
                     }
                 }
             }
@@ -174,7 +172,7 @@ pub(super) async fn hidden(
 
 /// Why it is not known what is hidden.
 pub(super) fn late() -> String {
-    format!("no answer within {} s", PATIENCE.as_secs())
+    format!("no response within {} s", PATIENCE.as_secs())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What is typed, pasted or piped into a chat, line by line.
+//! Reads bounded input lines from a terminal, file or pipe.
 
 use std::io;
 
@@ -87,13 +87,12 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
         };
         if self.is_terminal && bytes >= TERMINAL_BYTES_MAX {
             let why = format!(
-                "a terminal gives {TERMINAL_BYTES_MAX} bytes of a line and drops the rest; write the line into a file, and send that \
-                 with `throng chat … <FILE`"
+                "the terminal truncates lines at {TERMINAL_BYTES_MAX} bytes; put the line in a file and send it with `throng chat … <FILE`"
             );
             return Typed::Spoilt(beginning(&line), why);
         }
         if bytes > LINE_BYTES_MAX {
-            let why = format!("it has {bytes} bytes, and a message at most {BODY_BYTES_MAX}");
+            let why = format!("the line has {bytes} bytes, and the message limit is {BODY_BYTES_MAX}");
             return Typed::Spoilt(beginning(&line), why);
         }
         line.pop_if(|last| *last == b'\r');
@@ -155,7 +154,11 @@ mod tests {
         let cut = [&cut[..TERMINAL_BYTES_MAX], b"\nnext\n"].concat();
         let typed = all(&cut, true).await;
         assert_eq!(spoilt(&typed[0]).0, TOLD_CHARS + 1);
-        assert!(spoilt(&typed[0]).1.starts_with("a terminal gives 4095 bytes"));
+        assert!(
+            spoilt(&typed[0])
+                .1
+                .starts_with("the terminal truncates lines at 4095 bytes")
+        );
         assert!(matches!(&typed[1], Typed::Line(line) if line == "next"));
         let piped = "x".repeat(TERMINAL_BYTES_MAX).into_bytes();
         assert!(matches!(&all(&piped, false).await[0], Typed::Line(line) if line.len() == piped.len()));
@@ -165,7 +168,7 @@ mod tests {
         assert!(
             spoilt(&typed[0])
                 .1
-                .starts_with(&format!("it has {} bytes", 3 * LINE_BYTES_MAX))
+                .starts_with(&format!("the line has {} bytes", 3 * LINE_BYTES_MAX))
         );
         assert_eq!(spoilt(&typed[1]), (4, "it is not UTF-8".to_owned()));
     }

@@ -1,4 +1,4 @@
-//! What people type in a chat: a message, or a command after a slash.
+//! Parses an input line into a message or a slash command.
 
 use std::time::Duration;
 
@@ -171,7 +171,7 @@ fn names(rest: &str) -> (Vec<String>, &str) {
 
 /// A name of a kind, or that it is none.
 fn called<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
-    name.map_err(|error| format!("that is no name of a {of}: {error}"))
+    name.map_err(|error| format!("invalid {of} name: {error}"))
 }
 
 /// Reads a signal for some users, or for everybody.

@@ -1,4 +1,4 @@
-//! The list of all channels of the user, on the terminal.
+//! Renders the user's channel list for `/list`, and implements `/readall`.
 
 use throng_client::{ChannelList, Client, GroupId, ListRow, RequestError};
 
@@ -19,7 +19,7 @@ pub(super) async fn read_all(client: &Client) -> Result<String, RequestError> {
     let mut list = ChannelList::default();
     client.refresh_list(&mut list).await?;
     client.mark_all_read(&list).await?;
-    Ok("you have read everything".to_owned())
+    Ok("all channels marked as read".to_owned())
 }
 
 fn lines(list: &ChannelList) -> Vec<String> {

@@ -1,8 +1,8 @@
-//! Names in the terminal, so that nobody looks like somebody else.
+//! Renders user names so that they cannot be spoofed.
 //!
-//! An ordinary name is printed as it is, any other in quotes with what cannot be seen written out. Parentheses, brackets,
-//! quotes and colons are in no ordinary name, nor what looks like them: whatever chat itself says of somebody stands in
-//! them, outside of quotes, where no name can reach. Two users whose names look alike are told apart by their numbers.
+//! An ordinary name is printed as is; any other is quoted, with invisible characters escaped. Ordinary names contain no parentheses,
+//! brackets, quotes, colons or their homoglyphs, so a name cannot imitate the annotations that use them. Users with confusable names
+//! are distinguished by their user numbers.
 
 use std::collections::HashMap;
 

@@ -1,7 +1,6 @@
-//! How entries and signals look in a terminal.
+//! Renders entries and signals as terminal lines.
 //!
-//! What chat says of a message stands before the colon, what its sender says after it. So no text looks like another line,
-//! or like something that chat says.
+//! Annotations come before the colon and the sender's text after it, so a message cannot imitate another line or an annotation.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,8 @@
-//! The conversation: what comes is shown, and what is typed is carried out in its order.
+//! The chat event loop: prints deliveries and executes input lines in order.
 //!
 //! ```text
-//!  stdin ─► lines (at most LINES_MAX) ─► one at a time ─► the cluster
-//!              └─ what only reads goes beside: /mentions, /channels, /groups, /unread, quoted messages
+//!  stdin ─► queue (at most LINES_MAX) ─► one at a time ─► the cluster
+//!              └─ reads run concurrently: /mentions, /channels, /groups, /unread, quoted messages
 //! ```
 
 use std::collections::{BTreeSet, VecDeque};
@@ -105,7 +105,7 @@ impl Talk {
         let Room { group, channel } = &talk.place;
         let (group, channel) = (piece(group.as_str()), piece(channel.as_str()));
         note(format_args!(
-            "{group}/{channel}: a line is a message; /help lists the commands; Ctrl-D ends"
+            "{group}/{channel}: type a message and press Enter; /help lists the commands; Ctrl-D exits"
         ));
         Ok(talk)
     }
@@ -168,7 +168,7 @@ impl Talk {
             never = waiting.tell() => match never {},
             () = ask_now_and_then(&client, &place.group, &place.channel) => Ok(()),
             () = signals.next() => {
-                self.give_up("chat was ended");
+                self.give_up("chat was interrupted");
                 return Ok(());
             }
         };
@@ -179,13 +179,13 @@ impl Talk {
             0 => Ok(()),
             _ if is_terminal => Ok(()),
             lines => Err(Failure::new(
-                format!("{lines} of the lines were not carried out"),
+                format!("{lines} of the input lines failed"),
                 format!(
                     "{}/{}",
                     piece(place.group.as_str()),
                     piece(place.channel.as_str())
                 ),
-                "read above which and why, and send them again",
+                "see the reasons above, and send those lines again",
             )),
         }
     }
@@ -215,7 +215,7 @@ impl Talk {
                     // What was typed before the end is still carried out.
                     Ok(Typed::End) => has_ended = true,
                     Err(error) => {
-                        note(format_args!("no more lines can be read: {error}"));
+                        note(format_args!("cannot read input: {error}"));
                         has_ended = true;
                     }
                 },
@@ -258,7 +258,7 @@ impl Talk {
         for seq in seqs {
             if epoch == self.epoch && self.hidden.insert(*seq) && self.on_screen.contains(seq) {
                 note(format_args!(
-                    "{seq} is hidden from you, and is not shown to you again"
+                    "{seq} is hidden from you, and will not be shown again"
                 ));
             }
         }
@@ -272,18 +272,18 @@ impl Talk {
                 self.show(&entry);
             }
             Event::Reset { from, to } if from.epoch == to.epoch => note(format_args!(
-                "you were out of the channel: nothing is shown between {} and {}",
+                "you were out of the channel: messages between {} and {} are not shown",
                 from.seq, to.seq
             )),
             Event::Reset { to, .. } => {
-                note("the channel was made anew; from here on it is another one");
+                note("the channel was recreated; its log starts again here");
                 self.epoch = to.epoch;
                 self.on_screen.clear();
                 self.shown.forget_before(Seq(u64::MAX));
                 self.show_history(to, Early::default()).await?;
             }
             Event::Gone { from, to } => note(format_args!(
-                "what was written between {} and {} is not kept any more",
+                "messages between {} and {} are no longer retained",
                 from.seq, to.seq
             )),
         }
@@ -355,7 +355,7 @@ impl Talk {
                         .lines
                         .partition_point(|waits| waits.since.elapsed() >= GIVEN_UP_AFTER);
                     let later = self.lines.split_off(later);
-                    self.give_up("the line before it had no answer");
+                    self.give_up("the previous line got no response");
                     self.lines = later;
                 }
             }
@@ -381,7 +381,7 @@ impl Talk {
         }
         if let Some(more @ 1..) = lines.len().checked_sub(GIVEN_UP_SHOWN) {
             self.not_done += more;
-            note(format_args!("not done: {more} more lines after that"));
+            note(format_args!("not done: {more} more lines"));
         }
     }
 
@@ -392,7 +392,7 @@ impl Talk {
                 epoch: self.epoch,
                 seq,
             }),
-            false => Err("no message of that number is shown here".to_owned()),
+            false => Err("no message with that number is shown here".to_owned()),
         };
         Ok(match line {
             Line::Message(text) => Asked::Message(text.into()),
@@ -425,7 +425,7 @@ impl Talk {
             Line::Read => Asked::Read,
             Line::Wrong(why) => return Err(why),
             Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
-                return Err("it is done at once".to_owned());
+                return Err("this command is not queued".to_owned());
             }
         })
     }
@@ -434,7 +434,7 @@ impl Talk {
         match read {
             Read::Told(lines) => note(lines.join("\n")),
             Read::Original(place, entry) => note(format_args!("{place}: {}", self.shown.line_of(&entry))),
-            Read::Mentions(mentions) if mentions.is_empty() => note("nobody has mentioned you"),
+            Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
             // The newest last, as everything on the screen.
             Read::Mentions(mentions) => mentions.iter().rev().for_each(|mention| {
                 let sender = self.shown.known_as(&mention.sender, mention.sender_number);
@@ -453,20 +453,20 @@ impl Talk {
         let because = |failure: Failure, error: &RequestError| failure.because(&error.text);
         match self.live.ended() {
             Some(error) if error.code == Some(Code::NotMember) => {
-                let what = "you are no member of the group any more";
+                let what = "you are no longer a member of the group";
                 because(
                     Failure::new(what, group.as_str(), "start chat again to join"),
                     error,
                 )
             }
             Some(error) if error.code == Some(Code::ChannelUnknown) => {
-                let what = "the channel is not open to you any more, or was deleted";
+                let what = "you lost access to the channel, or it was deleted";
                 because(
-                    Failure::new(what, channel.as_str(), "ask whoever runs the app"),
+                    Failure::new(what, channel.as_str(), "contact the app's administrator"),
                     error,
                 )
             }
-            Some(error) => sdk::refused("the channel is delivered no more", channel.as_str(), error),
+            Some(error) => sdk::refused("the subscription has ended", channel.as_str(), error),
             None => {
                 let ended = Failure::new("the session has ended", channel.as_str(), "start chat again");
                 match &*self.client.state().borrow() {

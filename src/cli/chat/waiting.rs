@@ -1,4 +1,4 @@
-//! What a chat waits for, told once it has lasted, and that it is over.
+//! Reports connection problems that persist, and their recovery.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -72,16 +72,14 @@ impl Waiting {
     /// Tells that a trouble is over which was told.
     fn tell_end(&mut self) {
         if self.trouble.borrow().is_none() && self.told.take().is_some() {
-            note(format_args!("the cluster answers"));
+            note(format_args!("the cluster responds again"));
         }
     }
 
     fn say(&mut self, why: &str) {
         let readable = when::readable(why);
         match *self.state.borrow() {
-            State::Open { .. } => note(format_args!(
-                "waiting: the cluster cannot answer at the moment ({readable})"
-            )),
+            State::Open { .. } => note(format_args!("waiting: the cluster is unavailable ({readable})")),
             _ => note(format_args!(
                 "waiting for an edge, one of {} ({readable})",
                 self.edges

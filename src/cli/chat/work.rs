@@ -1,4 +1,4 @@
-//! What lines ask for, carried out one after the other.
+//! Executes chat commands through the SDK.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -123,7 +123,7 @@ async fn try_to(client: &Client, Room { group, channel }: &Room, asked: Asked) -
         Asked::Unread => Done::Told(unread(client, group).await?),
         Asked::Read => {
             read_all(client, group, channel).await?;
-            Done::Told(format!("you have read {}", piece(channel.as_str())))
+            Done::Told(format!("{} marked as read", piece(channel.as_str())))
         }
         Asked::Kick(user) => {
             let what = format!("{} is kicked", piece(user.as_str()));

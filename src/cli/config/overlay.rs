@@ -352,7 +352,7 @@ mod tests {
         let place = format!("core.toml, line {}", line.expect("there") + 1);
         let (what, at) = refused(&CORE_EXAMPLE.replace(address, "addr = \"127.0.0.1\""));
         assert!(
-            what.contains("`nodes[2].addr` is invalid: `127.0.0.1` is no address"),
+            what.contains("`nodes[2].addr` is invalid: `127.0.0.1` is not an address"),
             "{what}"
         );
         assert_eq!(at, place);

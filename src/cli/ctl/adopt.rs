@@ -1,4 +1,4 @@
-//! `throng ctl adopt`: writes down how to reach nodes that were started by hand, with an app and a key for its back end.
+//! `throng ctl adopt`: writes `cluster.json` for manually started nodes, registers an app and creates its Server API key.
 
 use std::path::PathBuf;
 
@@ -15,33 +15,33 @@ use crate::cli::{own_folder, server_api, tell, token};
 /// The arguments of `throng ctl adopt`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct AdoptArgs {
-    /// Where to write cluster.json; made if absent
+    /// Directory for cluster.json; created if missing
     #[arg(long)]
     cluster: PathBuf,
-    /// The cluster's name, as in the nodes' configuration
+    /// Cluster name, as in the nodes' configuration
     #[arg(long, default_value = "throng")]
     name: String,
-    /// Folder of the development CA the nodes use, or one with ca.pem, admin.pem and admin.key of another CA
+    /// Directory of the nodes' development CA, or one with ca.pem, admin.pem and admin.key from your own CA
     #[arg(long, default_value = "throng-data/tls")]
     tls: PathBuf,
-    /// A core node, `id=host:port`; give all of them
+    /// A core node, as `id=host:port`; repeat for every node
     #[arg(long = "core", required = true)]
     cores: Vec<String>,
-    /// An edge where clients reach it, `host:port`; give all of them
+    /// An edge's client address, as `host:port`; repeat for every edge
     #[arg(long = "edge", required = true)]
     edges: Vec<HostPort>,
-    /// The name on the edges' certificate, if it is neither the host given with --edge nor localhost
+    /// Name in the edges' certificate, if it is neither the --edge host nor localhost
     #[arg(long)]
     server_name: Option<String>,
-    /// The Server API of a core node, `host:port`; give all of them. `ctl api`, `kick` and `mute` ask there, with a
-    /// key that is made now
+    /// A core node's Server API, as `host:port`; repeat for every node. Also creates the API key that `ctl api`, `kick` and `mute`
+    /// use
     #[arg(long = "server-api")]
     server_apis: Vec<HostPort>,
-    /// Where a node tells of its health, `edge-1=host:port` or `core-1=host:port`; edges count in the order they are
-    /// given. `ctl status` asks edges there
+    /// A node's health and metrics address for `ctl status`, as `edge-1=host:port` or `core-1=host:port`. Edges are numbered in the
+    /// order of --edge
     #[arg(long = "observe", value_name = "NODE=ADDRESS")]
     observes: Vec<String>,
-    /// The app to register
+    /// Id of the app to register
     #[arg(long, default_value = "demo")]
     app: String,
 }
@@ -60,7 +60,7 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     };
     file.api_key = key.as_ref().map(Key::reveal);
     let dir = &args.cluster;
-    std::fs::create_dir_all(dir).map_err(|error| Failure::io("making the folder", dir, &error))?;
+    std::fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     own_folder::ignore_itself(dir, own_folder::OF_CLUSTER);
     let admin = Admin::connect(&file).await?;
     let (secret, new_keys) = secret_of(admin.app_keys(&file.app_id).await?, &file.app_secret)?;
@@ -77,11 +77,11 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     written.put()?;
     if let Some(edge) = args.edges.iter().find(|edge| !edge.is_a_place()) {
         tell::note(format_args!(
-            "other machines do not find an edge at {edge}; give --edge the address that `advertise` in its configuration says"
+            "other machines cannot reach an edge at {edge}; pass its `advertise` address to --edge"
         ));
     }
     tell::say(format_args!(
-        "{} says how to reach {} core nodes and {} edges",
+        "wrote {} with {} core nodes and {} edges",
         dir.join(cluster_file::NAME).display(),
         args.cores.len(),
         args.edges.len()
@@ -103,11 +103,11 @@ fn secret_of(mut keys: Vec<AppKey>, new: &str) -> Result<(String, Option<Vec<App
         (TokenAlgorithm::Hs256, Ok(secret)) => Ok((secret.to_owned(), None)),
         _ => Err(Failure::usage(
             format!(
-                "the app's key {:?} is no secret that tools can sign with",
+                "the app's key {:?} is not a secret that tools can sign with",
                 key.kid
             ),
             "--app",
-            "name another app; nothing was changed",
+            "choose another app; nothing was changed",
         )),
     }
 }
@@ -138,9 +138,9 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
             .and_then(|(id, addr)| Some((id.parse::<u64>().ok()?, addr.parse().ok()?)));
         let (id, addr) = parsed.ok_or_else(|| {
             Failure::usage(
-                "a core node is named as id=host:port",
+                "expected a core node as id=host:port",
                 format!("--core {core}"),
-                "write --core 1=127.0.0.1:7101",
+                "use the form --core 1=127.0.0.1:7101",
             )
         })?;
         nodes.push(NodeRecord {
@@ -154,10 +154,15 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
     for argument in &args.observes {
         observe(argument, &mut nodes)?;
     }
-    throng_transport::cluster::check_cluster_name(&args.name)
-        .map_err(|why| Failure::usage(why, "--name", "give the `cluster` of the nodes' configuration"))?;
+    throng_transport::cluster::check_cluster_name(&args.name).map_err(|why| {
+        Failure::usage(
+            why,
+            "--name",
+            "use the `cluster` value of the nodes' configuration",
+        )
+    })?;
     throng_protocol::ids::AppId::new(&args.app)
-        .map_err(|why| Failure::usage(why.to_string(), "--app", "give another name"))?;
+        .map_err(|why| Failure::usage(why.to_string(), "--app", "use another name"))?;
     let secret: [u8; 32] = rand::random();
     Ok(ClusterFile {
         edges: args.edges.iter().map(ToString::to_string).collect(),
@@ -186,10 +191,10 @@ fn observe(argument: &str, nodes: &mut [NodeRecord]) -> Result<(), Failure> {
     }
     let known: Vec<&str> = nodes.iter().map(|node| &*node.id).collect();
     Err(Failure::usage(
-        "an address to ask for health is given as node=host:port",
+        "expected a health address as node=host:port",
         format!("--observe {argument}"),
         format!(
-            "write --observe edge-1=127.0.0.1:7301; the nodes are {}",
+            "use the form --observe edge-1=127.0.0.1:7301; the nodes are {}",
             known.join(", ")
         ),
     ))

@@ -1,4 +1,4 @@
-//! `throng ctl api`: one request to the Server API.
+//! `throng ctl api`: sends one request to the Server API.
 
 use std::path::PathBuf;
 
@@ -11,16 +11,16 @@ use crate::cli::{api_client, tell};
 /// The arguments of `throng ctl api`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ApiArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// GET, POST, PUT or DELETE
+    /// HTTP method: GET, POST, PUT or DELETE
     method: Method,
-    /// The path, as /v1/groups/town; `GET /openapi.json` says what there is
+    /// Request path, such as /v1/groups/town; `GET /openapi.json` lists the routes
     path: String,
-    /// The body, JSON
+    /// JSON request body
     body: Option<String>,
-    /// Makes a message or a change to one repeatable for 48 hours
+    /// Idempotency key: a repeated send or change is deduplicated for 48 hours
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! `throng ctl backup`: a copy of a core node's store, made while it serves.
+//! `throng ctl backup`: an online backup of a core node's store.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,16 +22,15 @@ use crate::cli::tell;
 /// The arguments of `throng ctl backup`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct BackupArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// The core node, as `2` or `core-2`
+    /// Core node to back up, as `2` or `core-2`
     #[arg(value_parser = core_node)]
     node: u64,
-    /// A new folder on this machine for the copy, or s3://BUCKET/NAME for an S3-compatible store: the copy is then made in the folder for
-    /// temporary files (TMPDIR) first
+    /// New local directory, or s3://BUCKET/NAME; an S3 backup is staged in TMPDIR first
     folder: PathBuf,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -51,10 +50,7 @@ impl fmt::Display for Copied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (node, folder) = (&self.node, self.folder.display());
         let megabytes = self.bytes.div_ceil(1_000_000);
-        write!(
-            f,
-            "the store of {node}, as it was a moment ago, is in {folder} ({megabytes} MB)"
-        )?;
+        write!(f, "backed up {node} to {folder} ({megabytes} MB)")?;
         self.holds
             .as_ref()
             .map_or(Ok(()), |holds| write!(f, "\n  {}", Counts(holds)))
@@ -70,7 +66,7 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     if place.is_none() {
         target::refuse_url(
             &args.folder,
-            "write s3://BUCKET/NAME, and name a store other than Amazon S3 in AWS_ENDPOINT_URL",
+            "use s3://BUCKET/NAME, with AWS_ENDPOINT_URL for a store other than Amazon S3",
         )?;
     }
     let file = ClusterFile::read(&args.cluster)?;
@@ -92,9 +88,9 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
 async fn copy_away(admin: &Admin, node: NodeId, place: &str, object: &Object) -> Result<Copied, Failure> {
     if object.exists().await? {
         return Err(Failure::usage(
-            "there is an object of this name",
+            "an object of this name already exists",
             place,
-            "choose another name: a copy never takes the place of another one",
+            "choose another name: backups are never overwritten",
         ));
     }
     // Before the copy is made, which takes long: a key that may not write is found out now.
@@ -102,7 +98,7 @@ async fn copy_away(admin: &Admin, node: NodeId, place: &str, object: &Object) ->
     let mut signals = Signals::listen(false)?;
     let copied = tokio::select! {
         copied = copy_and_send(admin, node, &upload) => copied,
-        () = signals.next() => Err(Failure::new("the copy was interrupted", place, "give the command again")),
+        () = signals.next() => Err(Failure::new("the backup was interrupted", place, "run the command again")),
     };
     if copied.is_err() {
         upload.abort().await;
@@ -117,7 +113,7 @@ async fn copy_and_send(admin: &Admin, node: NodeId, upload: &Upload<'_>) -> Resu
     let temporary = std::env::temp_dir();
     // Removed when this is over, however it ends.
     let here = tempfile::Builder::new().prefix("throng-copy-").tempdir();
-    let here = here.map_err(|error| Failure::io("making the copy", &temporary, &error))?;
+    let here = here.map_err(|error| Failure::io("staging the backup", &temporary, &error))?;
     let folder = here.path().join("copy");
     let copied = copy(admin, node, &folder).await?;
     let reader = CopyReader::open(&folder);
@@ -132,13 +128,13 @@ async fn copy_and_send(admin: &Admin, node: NodeId, upload: &Upload<'_>) -> Resu
 pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
     // The secrets of all apps are in it.
     let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| Failure::io("writing the copy", folder, &error))?;
+    made.map_err(|error| Failure::io("writing the backup", folder, &error))?;
     BackupFolder::create(folder).map_err(|error| match error {
-        OpenError::Io { path, error } => Failure::io("writing the copy", &path, &error),
+        OpenError::Io { path, error } => Failure::io("writing the backup", &path, &error),
         error => Failure::usage(
             error.to_string(),
             folder.display().to_string(),
-            "name a new folder",
+            "choose a new directory",
         ),
     })
 }
@@ -147,17 +143,17 @@ pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
 pub async fn look_at(folder: &Path) -> Result<Holding, Failure> {
     let copied = folder.to_owned();
     let looked = tokio::task::spawn_blocking(move || verify::apart(&copied)).await;
-    let found = looked.map_err(|error| Failure::io("looking at the copy", folder, &error.into()))??;
+    let found = looked.map_err(|error| Failure::io("verifying the backup", folder, &error.into()))??;
     found.holds.ok_or_else(|| {
-        let next = "the store of this node is damaged: copy that of another one; this one gets its data from the others when it is started again";
+        let next = "this node's store is corrupt: back up another node, and restart this one to rebuild it from its peers";
         let why = found.damage.unwrap_or_default();
-        Failure::new(format!("the copy is not whole: {why}"), folder.display().to_string(), next)
+        Failure::new(format!("the backup is corrupt: {why}"), folder.display().to_string(), next)
     })
 }
 
 /// Copies a node's store into a new folder.
 pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, Failure> {
-    let failed = |error: std::io::Error| Failure::io("writing the copy", folder, &error);
+    let failed = |error: std::io::Error| Failure::io("writing the backup", folder, &error);
     let wanted = admin.carried_out().await;
     let mut lane = admin.backup(node).await?;
     let mut written = begin(folder)?;
@@ -171,9 +167,9 @@ pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, 
             BackupEvent::Done => break,
             BackupEvent::Failed(why) => {
                 return Err(Failure::new(
-                    format!("core-{node} gave the copy up: {why}"),
+                    format!("core-{node} aborted the backup: {why}"),
                     folder.display().to_string(),
-                    "try again: what is in the folder is no copy, and is written anew",
+                    "retry; the incomplete backup in the directory will be overwritten",
                 ));
             }
         }
@@ -182,9 +178,11 @@ pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, 
     let holds = look_at(folder).await?;
     if let Some(missing) = missing(&wanted, &holds.ends) {
         return Err(Failure::new(
-            format!("core-{node} was late, and the copy lacks what others had before it: {missing}"),
+            format!(
+                "core-{node} is lagging, and the backup lacks entries that other nodes had applied: {missing}"
+            ),
             folder.display().to_string(),
-            "copy another core node, or this one again when `throng ctl status` says that everything serves",
+            "back up another core node, or retry when `throng ctl status` reports that everything serves",
         ));
     }
     Ok(Copied {

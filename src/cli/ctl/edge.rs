@@ -1,4 +1,4 @@
-//! `throng ctl edge`: what edges keep of history, and what that saves the core.
+//! `throng ctl edge`: client counts and history cache statistics of the edges.
 
 use std::path::PathBuf;
 
@@ -13,10 +13,10 @@ use crate::cli::tell;
 /// The arguments of `throng ctl edge`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct EdgeArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -108,12 +108,12 @@ fn text(edges: &[EdgeLine]) -> String {
         let Some(clients) = edge.clients else {
             let why = match edge.observed {
                 true => "does not answer",
-                false => "has no `observe` address to ask",
+                false => "has no `observe` address",
             };
             return format!("{id:<8} {address}: {why}");
         };
         let history = match &edge.history {
-            None => "an older release, which keeps no history".to_owned(),
+            None => "older release without a history cache".to_owned(),
             Some(history) => said(history),
         };
         format!("{id:<8} {address}: {clients} clients; {history}")
@@ -124,9 +124,9 @@ fn text(edges: &[EdgeLine]) -> String {
 fn said(history: &History) -> String {
     let megabytes = |bytes: u64| bytes as f64 / 1_000_000.0;
     let kept = match history.kept_ratio {
-        None => "no history was read yet".to_owned(),
+        None => "no history read yet".to_owned(),
         Some(ratio) => format!(
-            "{} pages of history, {:.0} % of {:.1} MB without the core",
+            "{} pages of history, {:.0} % of {:.1} MB from the cache",
             history.pages,
             ratio * 100.0,
             megabytes(history.bytes)
@@ -161,7 +161,7 @@ mod tests {
         let told = history(&Figures::of(metrics.to_owned())).expect("all is counted");
         assert_eq!(
             text(&[line(Some(3), Some(told))]),
-            "edge-1   127.0.0.1:7443: 3 clients; 50 pages of history, 95 % of 2.0 MB without the core; \
+            "edge-1   127.0.0.1:7443: 3 clients; 50 pages of history, 95 % of 2.0 MB from the cache; \
              0.3 MB in memory, 2 evictions"
         );
         assert_eq!(history(&Figures::of(String::new())), None);
@@ -175,7 +175,7 @@ mod tests {
         };
         assert_eq!(
             text(&[unobserved]),
-            "edge-1   127.0.0.1:7443: has no `observe` address to ask"
+            "edge-1   127.0.0.1:7443: has no `observe` address"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! `throng ctl fetch`: a copy comes back from an S3-compatible store.
+//! `throng ctl fetch`: downloads and verifies a backup from an S3-compatible store.
 
 use std::path::{Path, PathBuf};
 
@@ -11,10 +11,10 @@ use crate::cli::tell;
 /// The arguments of `throng ctl fetch`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct FetchArgs {
-    /// Where `throng ctl backup` has put the copy
+    /// URL of the backup, as passed to `throng ctl backup`
     #[arg(value_name = "s3://BUCKET/NAME")]
     place: String,
-    /// A new folder on this machine for the copy
+    /// New local directory for the backup
     folder: PathBuf,
 }
 
@@ -22,10 +22,10 @@ pub struct FetchArgs {
 pub async fn run(args: FetchArgs) -> Result<Exit, Failure> {
     target::refuse_url(
         &args.folder,
-        "write s3://BUCKET/NAME first, and then a folder on this machine",
+        "pass s3://BUCKET/NAME first, then a local directory",
     )?;
     let (object, folder): (Object, &Path) = (Object::at(&args.place)?, &args.folder);
-    let failed = |error: std::io::Error| Failure::io("writing the copy", folder, &error);
+    let failed = |error: std::io::Error| Failure::io("writing the backup", folder, &error);
     let mut written = begin(folder)?;
     let bytes = object.read(|data| written.write(data).map_err(failed)).await?;
     written.finish().map_err(|error| match error.kind() {
@@ -39,7 +39,7 @@ pub async fn run(args: FetchArgs) -> Result<Exit, Failure> {
     })?;
     let holds = look_at(folder).await?;
     tell::say(format!(
-        "the copy is in {} ({} MB), and whole\n  {}",
+        "downloaded and verified the backup in {} ({} MB)\n  {}",
         folder.display(),
         bytes.div_ceil(1_000_000),
         Counts(&holds)

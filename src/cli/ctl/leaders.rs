@@ -1,4 +1,4 @@
-//! `throng ctl leaders`: who leads which shard, and handing shards to another core node.
+//! `throng ctl leaders`: lists shard leaders and transfers leadership.
 
 mod spread;
 
@@ -30,38 +30,38 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct LeadersArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long, required = true)]
     cluster: Option<PathBuf>,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
     #[command(subcommand)]
     command: Option<LeadersCommand>,
 }
 
-/// What else can be done.
+/// The subcommands of `throng ctl leaders`.
 #[derive(Debug, Clone, Subcommand)]
 enum LeadersCommand {
-    /// Hand shards to another core node, and wait until it leads them
+    /// Transfer shard leadership to a core node and wait for completion
     Move(MoveArgs),
-    /// Move as many shards as it takes for all core nodes to lead about as many
+    /// Balance shard leadership across the core nodes
     Spread(SpreadArgs),
 }
 
 /// The arguments of `throng ctl leaders move`.
 #[derive(Debug, Clone, Args)]
 struct MoveArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// A shard; may be given several times
+    /// Shard to move; may be repeated
     #[arg(long, required_unless_present = "all", conflicts_with = "all")]
     shard: Vec<u32>,
-    /// All shards
+    /// Move all shards
     #[arg(long)]
     all: bool,
-    /// The core node that is to lead, as `2` or `core-2`
+    /// Core node that becomes leader, as `2` or `core-2`
     #[arg(long, value_parser = core_node)]
     to: u64,
 }
@@ -69,7 +69,7 @@ struct MoveArgs {
 pub(super) fn core_node(text: &str) -> Result<u64, String> {
     let id = text.strip_prefix("core-").unwrap_or(text);
     id.parse()
-        .map_err(|_| "a core node is named by its id, as 2 or core-2".to_owned())
+        .map_err(|_| "expected a core node id, such as 2 or core-2".to_owned())
 }
 
 /// Shows leaders, or moves some.
@@ -170,12 +170,12 @@ impl Seen {
             .collect();
         let unled = self.unled();
         if !unled.is_empty() {
-            lines.push(format!("nobody leads {}", named(&unled)));
+            lines.push(format!("no leader for {}", named(&unled)));
         }
         lines.push(self.wish());
         if !self.agrees() {
             lines.push(
-                "the core nodes are configured differently: give `leaders.prefer` and `region` the same values on all of them"
+                "the core nodes are configured differently: set the same `leaders.prefer` and `region` values on all of them"
                     .to_owned(),
             );
         }
@@ -189,7 +189,7 @@ impl Seen {
         let says = match told {
             NodeAnswer::Nothing => "does not answer".to_owned(),
             NodeAnswer::Older => format!(
-                "leads {} shards; it runs an older version and cannot tell more",
+                "leads {} shards; its older version reports no details",
                 leads.len()
             ),
             NodeAnswer::This(_) if leads.is_empty() => "leads no shard".to_owned(),
@@ -329,8 +329,7 @@ async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId)
             .collect();
         if !preferred.is_empty() {
             tell::say(format!(
-                "not for long: `leaders.prefer` of the core nodes names {} before it, and takes them back when all has been quiet \
-                 for half a minute",
+                "this is temporary: `leaders.prefer` ranks {} higher, so leadership returns after 30 s of stability",
                 preferred.join(" and ")
             ));
         }
@@ -352,16 +351,16 @@ fn can_lead(seen: &Seen, to: NodeId) -> Result<(), Failure> {
         Some(NodeAnswer::This(_)) => Ok(()),
         Some(NodeAnswer::Older) => Err(Failure::older(place)),
         Some(NodeAnswer::Nothing) => Err(Failure::new(
-            "that core node does not answer, so it can lead nothing",
+            "the core node does not answer, so it cannot lead",
             place,
-            "start it again, or name another one",
+            "restart it, or choose another node",
         )),
         None => {
             let known: Vec<String> = seen.told.keys().map(|node| format!("core-{node}")).collect();
             Err(Failure::usage(
                 format!("the cluster has no such core node, only {}", known.join(", ")),
                 place,
-                "name one of these with --to",
+                "pass one of these to --to",
             ))
         }
     }
@@ -377,7 +376,7 @@ fn wanted(seen: &Seen, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
         Some(unknown) => Err(Failure::usage(
             format!("there is no shard {unknown}"),
             "--shard",
-            "`throng ctl leaders --cluster DIR` shows them all",
+            "`throng ctl leaders --cluster DIR` lists the shards",
         )),
     }
 }
@@ -395,7 +394,7 @@ async fn ask_leaders(
         match seen.shards.get(shard).copied().flatten() {
             Some(leader) if leader == to => {}
             Some(leader) => led.entry(leader).or_default().push(*shard),
-            None => drop(stay.insert(*shard, "nobody leads it at the moment".to_owned())),
+            None => drop(stay.insert(*shard, "it currently has no leader".to_owned())),
         }
     }
     let asked = led.into_iter().map(|(leader, shards)| async move {
@@ -404,9 +403,9 @@ async fn ask_leaders(
         match told {
             NodeAnswer::This(status) => status.kept,
             NodeAnswer::Older => all(format!(
-                "core-{leader} leads it, and runs an older version that is not to be asked"
+                "its leader core-{leader} runs an older version without leadership transfer"
             )),
-            NodeAnswer::Nothing => all(format!("core-{leader} leads it, and does not answer")),
+            NodeAnswer::Nothing => all(format!("its leader core-{leader} does not answer")),
         }
     });
     stay.extend(join_all(asked).await.into_iter().flatten());
@@ -468,7 +467,7 @@ mod tests {
                 "core-1   eu           leads 1 of 3 shards: 0",
                 "core-2   eu           leads no shard",
                 "core-3   us           leads 1 of 3 shards: 1",
-                "nobody leads shard 2",
+                "no leader for shard 2",
                 "preferred: core-1 and core-2, then core-3",
             ]
         );
@@ -480,7 +479,7 @@ mod tests {
     fn nodes_that_are_away_or_older_or_configured_differently_are_named() {
         let text = seen([status(&[2, 2], true), NodeAnswer::Older, status(&[2, 2], false)]).text();
         assert!(
-            text.contains("core-2   eu           leads 2 shards; it runs an older version"),
+            text.contains("core-2   eu           leads 2 shards; its older version reports no details"),
             "{text}"
         );
         assert!(

@@ -1,4 +1,4 @@
-//! `throng ctl kick` and `mute`: what an operator does at night about a member, by the Server API.
+//! `throng ctl kick` and `mute`: moderation through the Server API.
 
 use std::path::PathBuf;
 
@@ -10,19 +10,19 @@ use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{api_client, tell};
 
-/// Which member is meant, and how the answer is told.
+/// The arguments shared by `throng ctl kick` and `mute`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct MemberArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// The group
+    /// Group name
     #[arg(long)]
     group: String,
-    /// The member
+    /// User name of the member
     #[arg(long)]
     user: String,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -49,7 +49,7 @@ struct Detail {
 
 /// Removes a member from a group.
 pub async fn kick(args: MemberArgs) -> Result<Exit, Failure> {
-    let what = format!("{} is out of {}", args.user, args.group);
+    let what = format!("{} is removed from {}", args.user, args.group);
     fence(&args, Method::DELETE, "", String::new(), &what).await
 }
 
@@ -94,7 +94,7 @@ async fn fence(
         tell::say(format_args!("{what}, in every channel"));
     } else {
         tell::say(format_args!(
-            "{what}; channels whose shard has not heard of it yet: {} and {} more. It holds there once the shard has a quorum",
+            "{what}; pending in channels {} and {} more. It takes effect there once their shard has a quorum",
             fenced.pending.join(", "),
             fenced.more
         ));
@@ -108,7 +108,7 @@ fn refused(answer: &[u8], path: &str) -> Failure {
             format!("{} ({})", error.text, error.name),
             path,
             match error.retryable {
-                true => "ask again in a moment; `throng ctl status` tells which shards have a leader",
+                true => "retry shortly; `throng ctl status` shows which shards have a leader",
                 false => "correct the request",
             },
         ),
@@ -117,6 +117,6 @@ fn refused(answer: &[u8], path: &str) -> Failure {
 }
 
 fn strange(error: &serde_json::Error, path: &str) -> Failure {
-    let what = format!("the Server API answered something else: {error}");
+    let what = format!("unexpected response from the Server API: {error}");
     Failure::new(what, path, "upgrade nodes and tools together")
 }

@@ -1,4 +1,4 @@
-//! `throng ctl node`: core nodes come and go while the cluster serves.
+//! `throng ctl node`: online membership changes and draining of core nodes.
 
 mod file;
 
@@ -21,50 +21,50 @@ use crate::cli::tell;
 /// Between two looks at how far a change is.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// What can be done.
+/// The subcommands of `throng ctl node`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum NodeCommand {
-    /// Show the core nodes, and how far a change of them is
+    /// List the core nodes and the progress of a membership change
     List(ListArgs),
-    /// Add a core node that runs and waits for it, and wait until it has all the data
+    /// Add a started, empty core node and wait until it has replicated all data
     Add(AddArgs),
-    /// Put a new core node in the place of another, which may be dead
+    /// Replace a core node, which may be dead, with a new one
     Replace(ReplaceArgs),
-    /// Take a core node out of the cluster
+    /// Remove a core node from the cluster
     Remove(RemoveArgs),
-    /// Have a core node lead nothing until it is started again, if the others can go on without it: then it may be stopped
+    /// Prepare a core node to be stopped: if the cluster can spare it, transfer its leadership away until its next start
     Drain(DrainArgs),
 }
 
 /// The arguments of `throng ctl node list`.
 #[derive(Debug, Clone, Args)]
 pub struct ListArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
 
-/// What all changes take.
+/// The arguments shared by all membership changes.
 #[derive(Debug, Clone, Args)]
 struct Common {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// Only say whether it can be done now, and what to do first if not
+    /// Only check whether the operation is possible now
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Where a new core node is.
+/// The addresses of a new core node.
 #[derive(Debug, Clone, Args)]
 struct Place {
-    /// Where it listens for other nodes, HOST:PORT
+    /// The new node's cluster address, HOST:PORT
     #[arg(long)]
     address: HostPort,
-    /// Where it serves HTTP for health and metrics, for `throng ctl status`
+    /// The new node's health and metrics address, for `throng ctl status`
     #[arg(long)]
     observe: Option<HostPort>,
 }
@@ -86,10 +86,10 @@ pub struct AddArgs {
 pub struct ReplaceArgs {
     #[command(flatten)]
     common: Common,
-    /// The core node that goes, as `3` or `core-3`
+    /// Core node to replace, as `3` or `core-3`
     #[arg(value_parser = core_node)]
     node: u64,
-    /// The new one, as `4` or `core-4`
+    /// The new core node, as `4` or `core-4`
     #[arg(long, value_parser = core_node)]
     with: u64,
     #[command(flatten)]
@@ -101,10 +101,10 @@ pub struct ReplaceArgs {
 pub struct RemoveArgs {
     #[command(flatten)]
     common: Common,
-    /// The core node that goes, as `3` or `core-3`
+    /// Core node to remove, as `3` or `core-3`
     #[arg(value_parser = core_node)]
     node: u64,
-    /// Also where the cluster then bears the loss of no node
+    /// Remove it even if the cluster then tolerates no node failure
     #[arg(long)]
     force: bool,
 }
@@ -114,7 +114,7 @@ pub struct RemoveArgs {
 pub struct DrainArgs {
     #[command(flatten)]
     common: Common,
-    /// The core node, as `2` or `core-2`
+    /// Core node to drain, as `2` or `core-2`
     #[arg(value_parser = core_node)]
     node: u64,
 }
@@ -126,7 +126,7 @@ pub async fn run(command: NodeCommand) -> Result<Exit, Failure> {
         NodeCommand::Add(AddArgs { common, node, place }) => {
             let change = NodesChange::Add(new_node(node, &place));
             let done = format!(
-                "core-{node} has all the data, and decides with the others; `throng ctl leaders spread` has it lead its part"
+                "core-{node} has all the data and is a voter; run `throng ctl leaders spread` to give it shards to lead"
             );
             Order::new(common, node, change, done)
                 .carry_out(false, Some(place))
@@ -143,8 +143,8 @@ pub async fn run(command: NodeCommand) -> Result<Exit, Failure> {
                 new: new_node(with, &place),
             };
             let done = format!(
-                "core-{with} has all the data, and the place of core-{node}: stop that one if it runs; nothing needs its data folder \
-                 any more"
+                "core-{with} has all the data and replaces core-{node}: stop the old node if it runs; its data directory is no longer \
+                 needed"
             );
             Order::new(common, with, change, done)
                 .carry_out(false, Some(place))
@@ -153,8 +153,8 @@ pub async fn run(command: NodeCommand) -> Result<Exit, Failure> {
         NodeCommand::Remove(RemoveArgs { common, node, force }) => {
             let change = NodesChange::Remove(NodeId(node));
             let done = format!(
-                "core-{node} is out of the cluster: stop it, take it out of `nodes` of the other nodes and edges; nothing needs its data \
-                 folder any more"
+                "core-{node} is removed from the cluster: stop it, and delete it from `nodes` of the other nodes and edges; its data \
+                 directory is no longer needed"
             );
             Order::new(common, node, change, done)
                 .carry_out(force, None)
@@ -200,7 +200,7 @@ impl Order {
             Failure::usage(hindrance.what, format!("core-{}", self.node), hindrance.next)
         })?;
         if dry_run {
-            tell::say("nothing is in the way; nothing was done");
+            tell::say("dry run: the operation is possible; nothing was changed");
             return Ok(Exit::Holds);
         }
         let comes = place.is_some();
@@ -258,7 +258,7 @@ fn progress(node: &NodeStanding, shards: u32) -> String {
     let silent = if *answers { "" } else { ", and does not answer" };
     match address {
         Some(_) => format!("core-{node} comes: it has a vote in {votes} of {shards} shards{silent}"),
-        None => format!("core-{node} goes: it has a vote in {votes} of {shards} shards yet"),
+        None => format!("core-{node} is leaving: it still has a vote in {votes} of {shards} shards"),
     }
 }
 
@@ -306,29 +306,26 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     let problems = super::look(&file, &admin).await.core_problems();
     if !problems.is_empty() {
         return Err(Failure::usage(
-            format!(
-                "the other core nodes cannot do without it now: {}",
-                problems.join("; ")
-            ),
+            format!("the cluster cannot spare this node now: {}", problems.join("; ")),
             name,
-            "do this first",
+            "fix these problems first",
         ));
     }
     if dry_run {
-        tell::say("nothing is in the way; nothing was done");
+        tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
     }
     let kept = admin.drain(node).await?;
     if !kept.is_empty() {
         let shards: Vec<String> = kept.iter().map(ToString::to_string).collect();
         tell::say(format!(
-            "nobody has taken {} over yet: run this again",
+            "leadership of {} was not transferred yet: run this again",
             shards.join(", ")
         ));
         return Ok(Exit::Broken);
     }
     tell::say(format!(
-        "{name} leads nothing, and may be stopped; it leads again after its next start"
+        "{name} is drained and may be stopped; it can lead again after its next start"
     ));
     Ok(Exit::Holds)
 }
@@ -338,17 +335,18 @@ fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
     if !seen.nodes.iter().any(|known| known.node == node) {
         return Some((
             "the cluster has no such core node".to_owned(),
-            "`throng ctl node list` shows them all".to_owned(),
+            "`throng ctl node list` lists the core nodes".to_owned(),
         ));
     }
     if seen.nodes.len() == 1 {
         return Some((
-            "it is the only core node: nothing is served without it".to_owned(),
-            "add others with `throng ctl node add`, or stop it all the same".to_owned(),
+            "it is the only core node: stopping it stops the service".to_owned(),
+            "add others with `throng ctl node add`, or stop it anyway".to_owned(),
         ));
     }
     if let Some(changing) = seen.changing().next() {
-        let next = "wait until that is over: `throng ctl node list` shows it".to_owned();
+        let next = "wait for the membership change to complete: `throng ctl node list` shows its progress"
+            .to_owned();
         return Some((progress(changing, seen.shards), next));
     }
     let silent = seen
@@ -357,7 +355,7 @@ fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
         .find(|known| known.node != node && !known.answers)?;
     Some((
         format!(
-            "core-{} does not answer, and one more would be missing",
+            "core-{} does not answer, and a second node would be down",
             silent.node
         ),
         format!("start core-{} first, or replace it", silent.node),
@@ -437,7 +435,7 @@ mod tests {
             ),
             (
                 node(3, false, 7, true),
-                "core-3   -                        goes: it has a vote in 7 of 15 shards yet",
+                "core-3   -                        is leaving: it still has a vote in 7 of 15 shards",
             ),
         ];
         for (node, text) in lines {

@@ -1,4 +1,4 @@
-//! `throng ctl status`: whether a cluster serves, and what to do if not.
+//! `throng ctl status`: cluster health and suggested fixes.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -18,13 +18,13 @@ use crate::cli::verdict::{Core, Edge, Seen};
 /// The arguments of `throng ctl status`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct StatusArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// Show every replica too: leader, term, log, applied, and why one has stopped
+    /// Also list every replica: leader, term, last log index, applied index and any failure
     #[arg(long)]
     shards: bool,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -241,7 +241,7 @@ fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
         .find_map(|(version, wire)| Some(((*version)?, (*wire)?)))?;
     // The first release says nothing of itself.
     if runs.len() > 1 {
-        return Some("they may run different releases: `throng ctl upgrade` shows them".to_owned());
+        return Some("the nodes may run different releases: see `throng ctl upgrade`".to_owned());
     }
     let level = level.map_or_else(String::new, |level| format!(", at level {level}"));
     Some(format!("all run throng {version} (wire {wire}){level}"))

@@ -1,4 +1,4 @@
-//! `throng ctl upgrade`: what all nodes run, and raising the level of the cluster when all of them know as much.
+//! `throng ctl upgrade`: reports each node's release and anything that blocks raising the cluster version (`level`).
 
 mod finish;
 
@@ -18,20 +18,20 @@ use crate::cli::tell;
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct UpgradeArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long, required = true)]
     cluster: Option<PathBuf>,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
     #[command(subcommand)]
     command: Option<UpgradeCommand>,
 }
 
-/// What else can be done.
+/// The subcommands of `throng ctl upgrade`.
 #[derive(Debug, Clone, Subcommand)]
 enum UpgradeCommand {
-    /// Let the cluster do what only the newer release can: from then on older ones take no part, and no step back is left
+    /// Raise the cluster version (level). Irreversible: older releases can no longer join or open the data
     Finish(finish::FinishArgs),
 }
 
@@ -120,13 +120,13 @@ fn verdict(seen: &ClusterVersions) -> String {
     // Where the last attempt was interrupted, some folders are ahead.
     let is_begun = seen.nodes.iter().any(|node| node.format > Some(*level));
     let back = match is_begun {
-        true => "That has begun: older releases refuse some folders already",
-        false => "Until it has risen, a step back is a start of the older release",
+        true => "Finishing has begun: older releases already reject some data directories",
+        false => "Until then, you can roll back by starting the older release",
     };
     match (is_finished(seen), seen.holding_back().next()) {
         (true, _) => {
             format!(
-                "The cluster is at level {level}, the highest that its release knows: nothing is left to do."
+                "The cluster is at level {level}, the highest that its release supports: nothing is left to do."
             )
         }
         (false, None) => {
@@ -135,7 +135,7 @@ fn verdict(seen: &ClusterVersions) -> String {
             )
         }
         (false, Some(_)) => {
-            format!("The cluster is at level {level}. {back}. What keeps it from rising to {newest}:")
+            format!("The cluster is at level {level} and cannot rise to {newest} yet. {back}. Blocked by:")
         }
     }
 }
@@ -159,7 +159,7 @@ fn line(node: &KnownNode) -> String {
         is_away.then(|| "is away".to_owned()),
         Some(runs).filter(|runs| !runs.is_empty()),
         wire.map(|wire| format!("wire {wire}")),
-        format.map(|format| format!("folder of format {format}")),
+        format.map(|format| format!("data format {format}")),
         level.map(|level| format!("level {level}")),
     ];
     let known: Vec<String> = known.into_iter().flatten().collect();
@@ -268,12 +268,12 @@ mod tests {
         assert_eq!(
             text(&seen(1, nodes)).lines().collect::<Vec<_>>(),
             [
-                "core-1   runs 0.2.0, wire 9, folder of format 1, level 1",
+                "core-1   runs 0.2.0, wire 9, data format 1, level 1",
                 "core-2   runs an older release, wire 1",
                 "core-3   is away",
                 "edge-1   runs 0.2.0, wire 9",
                 "edge-2   is away, runs 0.2.0, wire 9",
-                "The cluster is at level 1. Until it has risen, a step back is a start of the older release. What keeps it from rising to 2:",
+                "The cluster is at level 1 and cannot rise to 2 yet. Until then, you can roll back by starting the older release. Blocked by:",
                 "  core-2 runs an older release: stop it, and start it with the newer one",
                 "  core-3 does not answer: start it, or mend the way to it",
                 "  edge-2 is away: start it; if it never comes back, say `--without-edge 2` to `throng ctl upgrade finish`",
@@ -288,7 +288,7 @@ mod tests {
         interrupted.nodes[0].format = Some(2);
         let interrupted = text(&interrupted);
         assert!(
-            interrupted.ends_with("older releases refuse some folders already."),
+            interrupted.ends_with("older releases already reject some data directories."),
             "{interrupted}"
         );
         let finished = text(&seen(2, vec![node(core(3), None, Some(HoldsBack::Away))]));

@@ -1,4 +1,4 @@
-//! `throng ctl user`: whether a user is online, and at which edges.
+//! `throng ctl user`: a user's presence, by edge.
 
 use std::path::PathBuf;
 
@@ -13,12 +13,12 @@ use crate::cli::tell;
 /// The arguments of `throng ctl user`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct UserArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// The user's name, as tokens have it; write -- before one that begins with -
+    /// User name, as in tokens; put -- before a name that begins with -
     name: String,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -45,9 +45,9 @@ pub async fn run(args: UserArgs) -> Result<Exit, Failure> {
     let admin = Admin::connect(&file).await?;
     let Some(edges) = admin.edges_of(&file.app_id, &args.name).await? else {
         return Err(Failure::usage(
-            format!("no user of the app {:?} is called {:?}", file.app_id, args.name),
+            format!("the app {:?} has no user {:?}", file.app_id, args.name),
             "the name",
-            "check its spelling, capitals too; a user is known once an edge has taken a token of theirs",
+            "check the spelling and case; a user exists once an edge has accepted their token",
         ));
     };
     let user = User {

@@ -1,4 +1,4 @@
-//! `throng ctl verify`: whether the data of nodes that do not run, or a copy, is whole.
+//! `throng ctl verify`: an offline integrity check of a backup or of a stopped node's store.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -13,12 +13,12 @@ use crate::cli::tell;
 /// The arguments of `throng ctl verify`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct VerifyArgs {
-    /// A copy that `throng ctl backup` has made, the data folder of a node that does not run, or the folder of `throng up`
+    /// A backup, the data directory of a stopped node, or the directory of `throng up`
     folder: PathBuf,
-    /// One JSON object a store on stdout
+    /// Print one JSON object per store
     #[arg(long)]
     json: bool,
-    /// Looks at one store, in this process
+    /// Check a single store in this process
     #[arg(long, hide = true)]
     here: bool,
 }
@@ -59,11 +59,11 @@ impl fmt::Display for Found {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let store = self.store.display();
         match (&self.damage, &self.holds) {
-            (None, Some(holds)) => write!(f, "{store} is whole: {}", Counts(holds)),
+            (None, Some(holds)) => write!(f, "{store} is intact: {}", Counts(holds)),
             (damage, _) => write!(
                 f,
-                "{store} is damaged: {}\n  Never give it to a node. A node gets its data from the others if it starts on an empty folder; a copy can be made \
-                 again.",
+                "{store} is corrupt: {}\n  Do not start a node on it. Rebuild the node by starting it on an empty data directory, or take \
+                 a new backup.",
                 damage.as_deref().unwrap_or("it cannot be read")
             ),
         }
@@ -108,9 +108,9 @@ fn stores(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     found.sort();
     if found.is_empty() {
         return Err(Failure::usage(
-            "there is no store in it",
+            "the directory contains no store",
             folder.display().to_string(),
-            "name a copy of `throng ctl backup`, the data folder of a node, or the folder of `throng up`",
+            "pass a backup, the data directory of a node, or the directory of `throng up`",
         ));
     }
     Ok(found)
@@ -121,22 +121,22 @@ pub fn whole_store(store: &Path) -> Result<Holding, Failure> {
     let place = store.display().to_string();
     if !is_store(store) {
         return Err(Failure::usage(
-            "there is no store in it",
+            "the directory contains no store",
             place,
-            "name a copy with --copy, or correct `data` and --id",
+            "pass a backup with --copy, or correct `data` and --id",
         ));
     }
     let Found { damage, holds, .. } = apart(store)?;
     holds.ok_or_else(|| {
         let why = damage.unwrap_or_default();
-        let next = "take the data of another node, or a copy with --copy";
-        Failure::new("the store is damaged", place, next).because(why)
+        let next = "use another node's data, or pass a backup with --copy";
+        Failure::new("the store is corrupt", place, next).because(why)
     })
 }
 
 /// Looks at a store in a process of its own: a damaged file may end whoever reads it.
 pub fn apart(store: &Path) -> Result<Found, Failure> {
-    let failed = |error: std::io::Error| Failure::io("looking at the store", store, &error);
+    let failed = |error: std::io::Error| Failure::io("verifying the store", store, &error);
     let program = std::env::current_exe().map_err(failed)?;
     let mut command = Command::new(program);
     let output = command
@@ -154,9 +154,8 @@ pub fn apart(store: &Path) -> Result<Found, Failure> {
             Some(why) => why.to_owned(),
             None => format!("{} (exit code {code})", said.trim()),
         };
-        let next =
-            "stop the node first, or verify a copy: `throng ctl backup` makes one while the node serves";
-        let failure = Failure::new("the store cannot be looked at", store.display().to_string(), next);
+        let next = "stop the node first, or verify a backup: `throng ctl backup` works while the node runs";
+        let failure = Failure::new("the store cannot be verified", store.display().to_string(), next);
         return Err(failure.because(why));
     }
     Ok(Found {
@@ -178,7 +177,7 @@ fn here(store: &Path) -> Result<Found, Failure> {
         Err(error) => Err(Failure::new(
             error.to_string(),
             store.display().to_string(),
-            "see what is said there",
+            "fix the reported error and retry",
         )),
     }
 }

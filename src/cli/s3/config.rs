@@ -82,8 +82,9 @@ pub struct Config {
 impl Config {
     /// The settings for `s3://BUCKET/KEY`.
     pub fn read(place: &str, variables: Variables<'_>) -> Result<Self, Failure> {
-        let (bucket, key) = split(place)
-            .ok_or_else(|| Failure::usage("this names no object", place, "write it as s3://BUCKET/NAME"))?;
+        let (bucket, key) = split(place).ok_or_else(|| {
+            Failure::usage("the URL names no object", place, "use the form s3://BUCKET/NAME")
+        })?;
         let region = variables
             .get("AWS_REGION")
             .or_else(|| variables.get("AWS_DEFAULT_REGION"))

@@ -55,7 +55,8 @@ enum Source {
 /// The credentials that the environment configures. Sends no request.
 pub fn provider(config: &Config, variables: Variables<'_>) -> Result<AwsCredentialProvider, Failure> {
     let is_enabled = variables.flag(INSTANCE_CREDENTIALS)?.unwrap_or(false);
-    let missing = |next: String| Failure::usage("there is no key for the store", "the environment", next);
+    let missing =
+        |next: String| Failure::usage("no credentials are set for the store", "the environment", next);
     let header = |name: &str| match variables.get(name) {
         Some(value) if !is_header_safe(&value) => {
             Err(invalid(name, "remove line breaks and other control characters"))
@@ -157,7 +158,7 @@ fn source(config: &Config, variables: Variables<'_>) -> Result<(Source, Url), Fa
     }
     if variables.flag("AWS_EC2_METADATA_DISABLED")? == Some(true) {
         return Err(Failure::usage(
-            "there is no key for the store, and AWS_EC2_METADATA_DISABLED forbids instance credentials",
+            "no credentials are set for the store, and AWS_EC2_METADATA_DISABLED forbids instance credentials",
             "the environment",
             "unset it, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
         ));

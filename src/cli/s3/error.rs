@@ -163,11 +163,11 @@ impl Refusal {
             StatusCode::NOT_FOUND => ("the store has no such object or bucket", "check the name"),
             StatusCode::PRECONDITION_FAILED => EXISTS,
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => (
-                "the store refuses",
+                "the store denied the request",
                 "check the name, the credentials and their permissions",
             ),
             _ => (
-                "the store refuses",
+                "the store rejected the request",
                 "look the error up in the documentation of the store",
             ),
         };
@@ -176,7 +176,7 @@ impl Refusal {
 }
 
 const EXISTS: (&str, &str) = (
-    "there is an object of this name by now",
+    "an object of this name appeared during the upload",
     "if the connection broke at the end, it is this backup: `throng ctl fetch` verifies it",
 );
 
@@ -215,7 +215,7 @@ impl Error {
             Self::EtagMismatch => failure(
                 "a part arrived damaged: its checksum does not match",
                 &format!(
-                    "check the network and any proxy; if the ETags of this store are no MD5 digests, set {VERIFY_ETAG}=false"
+                    "check the network and any proxy; if this store's ETags are not MD5 digests, set {VERIFY_ETAG}=false"
                 ),
             ),
             Self::Certificate(_) => failure(

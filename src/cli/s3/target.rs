@@ -1,4 +1,4 @@
-//! Distinguishes the URL of an object from a local folder on the command line.
+//! Distinguishes an object URL from a local directory on the command line.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ pub fn refuse_url(folder: &Path, next: &str) -> Result<(), Failure> {
     Err(Failure::usage(
         "this looks like a URL that cannot be used here",
         text,
-        format!("{next}; for a local folder of this name, put ./ before it"),
+        format!("{next}; for a local directory of this name, put ./ before it"),
     ))
 }
 

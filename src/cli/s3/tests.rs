@@ -358,7 +358,10 @@ async fn an_object_that_appears_during_the_upload_is_not_overwritten() {
         let object = store.object();
         let late = object.begin().await.expect("begun");
         std::fs::write(store.file("monday"), "older").expect("written");
-        assert_fails(late.write(DATA, DATA.len() as u64).await, &["by now"]);
+        assert_fails(
+            late.write(DATA, DATA.len() as u64).await,
+            &["appeared during the upload"],
+        );
         assert_eq!(store.stored().as_deref(), Some(&b"older"[..]));
     }
 }
@@ -460,7 +463,10 @@ async fn a_refusal_is_named_without_the_secrets_that_it_echoes() {
     assert_fails(download(&store.object()).await, &["no such object"]);
     let stranger = object(store.address, PLACE, &[("AWS_SECRET_ACCESS_KEY", "a guess")]);
     let refused = upload(&stranger.expect("configured"), DATA).await;
-    assert_fails(refused, &["the store refuses", "SignatureDoesNotMatch"]);
+    assert_fails(
+        refused,
+        &["the store denied the request", "SignatureDoesNotMatch"],
+    );
 
     let echo = "<Error><Code>InvalidToken</Code><Message>t0ken, hunter2</Message></Error>";
     let store = Store::new(fault(|_| true, move || response(400, &[], echo))).await;

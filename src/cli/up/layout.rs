@@ -1,5 +1,5 @@
-//! What `up` keeps in DIR: the format, the lock, the ports, the app and its secret, the
-//! certificates. Written once; starting again on DIR finds everything as it was.
+//! The persistent state of `up` in DIR: format version, lock, ports, and the app with its secret. A restart on the same DIR reuses
+//! it.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -122,15 +122,15 @@ impl Process {
 
 /// Opens DIR for one `up`: creates it, or finds what an earlier one left.
 pub fn hold(dir: &Path, cores: usize, edges: usize, fresh: bool) -> Result<LockedFolder, Failure> {
-    fs::create_dir_all(dir).map_err(|error| Failure::io("making the folder", dir, &error))?;
+    fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     let dir = dir
         .canonicalize()
-        .map_err(|error| Failure::io("finding the folder", dir, &error))?;
+        .map_err(|error| Failure::io("resolving the directory", dir, &error))?;
     if dir.to_str().is_none() {
         // The configurations of the nodes name it, and are UTF-8.
-        let next = "give --dir a folder whose whole path is UTF-8";
+        let next = "pass --dir a path that is valid UTF-8";
         return Err(Failure::usage(
-            "the folder's name is not UTF-8",
+            "the directory path is not UTF-8",
             dir.display().to_string(),
             next,
         ));
@@ -175,7 +175,7 @@ fn lock(dir: &Path) -> Result<File, Failure> {
 
 /// Removes what `up` made, and nothing else: DIR may be a folder given by mistake.
 fn clear(dir: &Path) -> Result<(), Failure> {
-    let entries = fs::read_dir(dir).map_err(|error| Failure::io("reading the folder", dir, &error))?;
+    let entries = fs::read_dir(dir).map_err(|error| Failure::io("reading the directory", dir, &error))?;
     let mut ours = Vec::new();
     for entry in entries.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -185,9 +185,9 @@ fn clear(dir: &Path) -> Result<(), Failure> {
             _ if own_folder::is_among(own_folder::OF_CLUSTER, &name) => ours.push(entry.path()),
             _ => {
                 return Err(Failure::usage(
-                    format!("--fresh empties the folder, and `{name}` in it is not throng's"),
+                    format!("--fresh empties the directory, and `{name}` in it is not throng's"),
                     dir.display().to_string(),
-                    "name a folder of its own, or remove that file yourself",
+                    "use a dedicated directory, or remove that file yourself",
                 ));
             }
         }
@@ -215,7 +215,7 @@ fn read(dir: &Path) -> Result<Option<Layout>, Failure> {
         format: u32,
     }
     let broken = |error: String| {
-        let next = "restore the file from a backup, or start anew with --fresh";
+        let next = "restore the file from a backup, or start over with --fresh";
         Failure::new(
             format!("the layout cannot be read: {error}"),
             path.display().to_string(),
@@ -237,7 +237,7 @@ fn grown(mut layout: Layout, dir: &Path, cores: usize, edges: usize) -> Result<L
             format!("this cluster has {} core nodes, not {cores}", layout.cores.len()),
             dir.display().to_string(),
             format!(
-                "give --core-nodes {}, or start anew with --fresh",
+                "pass --core-nodes {}, or start over with --fresh",
                 layout.cores.len()
             ),
         ));

@@ -1,7 +1,7 @@
-//! The web page of `up`: a chat app on this machine, for whoever has its link.
+//! The HTTP server for the demo chat page of `up`.
 //!
-//! The page asks here for tokens, and talks to the edges by itself. Anybody on this machine may reach the port, and so may any web page that
-//! the user has open: so what is asked for needs the key of the link, and a request in another host's name is refused.
+//! The page fetches tokens here and connects to the edges directly. Any local process or open web page can reach the port, so API
+//! requests need the key from the link, and a foreign `Host` or `Origin` is rejected (DNS rebinding, CSRF).
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -103,7 +103,7 @@ pub async fn serve(held: &LockedFolder, cluster: &ClusterFile) -> Result<Option<
         Failure::new(
             format!("the web page cannot be served: {error}"),
             page.addr.to_string(),
-            "end the program that listens there, and start again",
+            "stop the program that uses this port, and start again",
         )
     })?;
     let site = Arc::new(Site {
@@ -188,7 +188,7 @@ impl Site {
         if let Some((_, kind, body)) = FILES.iter().find(|(file, ..)| *file == path) {
             return match *request.method() == Method::GET {
                 true => said(StatusCode::OK, kind, *body),
-                false => refused(StatusCode::METHOD_NOT_ALLOWED, "this is read with GET"),
+                false => refused(StatusCode::METHOD_NOT_ALLOWED, "only GET is allowed"),
             };
         }
         let is_known = matches!(
@@ -199,7 +199,7 @@ impl Site {
             return refused(StatusCode::NOT_FOUND, "there is no such page");
         }
         if !self.has_key(request.headers()) {
-            let why = "the key is not that of this system: open the link that `throng up` has printed";
+            let why = "wrong key: open the link that `throng up` printed";
             return refused(StatusCode::UNAUTHORIZED, why);
         }
         if path == "/connect" {
@@ -235,7 +235,7 @@ impl Site {
         }
         match headers.get(header::ORIGIN) {
             Some(origin) if !own.iter().any(|own| own.as_bytes() == origin.as_bytes()) => {
-                Err("pages of others may ask nothing here".to_owned())
+                Err("cross-origin requests are not allowed".to_owned())
             }
             _ => Ok(()),
         }

@@ -1,5 +1,4 @@
-//! Ports for the processes of `up`. It keeps them from start to start, since clients know them; one that another program
-//! has taken in the meantime is given up for a new one.
+//! Port allocation for `up`. Ports persist across restarts because clients know them; one taken by another program is replaced.
 
 use std::fs;
 use std::io;
@@ -131,7 +130,7 @@ pub async fn settle(held: &mut LockedFolder) -> Result<Vec<String>, Failure> {
             };
             *place = new;
             lines.push(format!(
-                "{old} is in use by another program ({}): {name} has {new} instead",
+                "{old} is in use by another program ({}): {name} uses {new} instead",
                 what.protocol()
             ));
         }
@@ -142,7 +141,7 @@ pub async fn settle(held: &mut LockedFolder) -> Result<Vec<String>, Failure> {
         let new = free(&known)?;
         let old = std::mem::replace(&mut page.addr, new);
         lines.push(format!(
-            "{old} is in use by another program (TCP): the web page has {new} instead"
+            "{old} is in use by another program (TCP): the web page uses {new} instead"
         ));
     }
     if !lines.is_empty() {

@@ -1,8 +1,8 @@
-//! Keeps the child processes of `up` running: one task per child starts it, waits for it, and starts
-//! it again two seconds after it died; stopping drains edges before core nodes.
+//! The process supervisor of `up`: one task per child starts it and restarts it two seconds after it exits. Shutdown drains edges
+//! before core nodes.
 //!
-//! A child's stdin is a pipe that nobody writes to: it closes when this process is gone, however it
-//! went, and the child then ends by itself. A child says `ready` on its stdout once it serves.
+//! A child's stdin is an idle pipe that closes when this process exits for any reason, which makes the child exit too. A child
+//! prints `ready` on stdout once it has started.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -221,7 +221,7 @@ fn last_words(plan: &Plan) -> String {
     let log = std::fs::read_to_string(&plan.log).unwrap_or_default();
     let tail: Vec<&str> = log.lines().rev().take(4).collect();
     if tail.is_empty() {
-        return "look into its log".to_owned();
+        return "check its log".to_owned();
     }
     let tail: Vec<&str> = tail.into_iter().rev().collect();
     format!("its log ends with:\n{}", tail.join("\n"))

@@ -96,7 +96,10 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     let place = "s3://copies/town/monday";
     let backup = ["ctl", "backup", "--cluster", &cluster, "core-1", place];
     let (code, told) = run("a guess", &backup);
-    assert!(code == Some(3) && told.contains("the store refuses"), "{told}");
+    assert!(
+        code == Some(3) && told.contains("the store denied the request"),
+        "{told}"
+    );
     let (code, told) = run(s3::SECRET, &backup);
     assert!(
         code == Some(0) && told.contains("groups 1, channels 1, messages"),
@@ -106,7 +109,7 @@ fn a_copy_goes_to_an_s3_compatible_store_and_comes_back() {
     assert_eq!(left.count(), 2, "what was made on the way is gone");
     let (code, told) = run(s3::SECRET, &backup);
     assert!(
-        code == Some(2) && told.contains("there is an object of this name"),
+        code == Some(2) && told.contains("an object of this name already exists"),
         "{told}"
     );
 
@@ -156,7 +159,10 @@ fn a_damaged_part_fails_the_backup_and_aborts_the_upload() {
     ];
 
     let (code, output) = run_with_store(&store, folder.path(), "", &backup);
-    assert!(code == Some(2) && output.contains("there is no key"), "{output}");
+    assert!(
+        code == Some(2) && output.contains("no credentials are set"),
+        "{output}"
+    );
     assert_eq!(seen.try_iter().count(), 0);
 
     let (code, output) = run_with_store(&store, folder.path(), s3::SECRET, &backup);

@@ -223,7 +223,7 @@ fn whoever_may_gets_in_and_nobody_else(town: Town<'_>) {
     assert!(!none.status.success());
     let said = text(&none.stderr);
     assert!(
-        said.contains("names no default channel") && said.contains("hall"),
+        said.contains("has no default channel") && said.contains("hall"),
         "{said}"
     );
     ask(town, "PUT", "/default-channel", &json!({"channel": "hall"}));
@@ -336,7 +336,7 @@ fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
     heard.wait_for("/help lists the commands");
     // The session stays open, and nobody writes: chat finds out by itself.
     signal("core-", Signal::STOP);
-    heard.wait_for("waiting: the cluster cannot answer");
+    heard.wait_for("waiting: the cluster is unavailable");
     let edge = file["edges"][0].as_str().expect("an edge").to_owned();
     signal("edge-", Signal::STOP);
     // Another one has no session at all.
@@ -350,8 +350,8 @@ fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
     assert!(late_heard.wait_for("waiting for an edge").contains(&edge));
     signal("edge-", Signal::CONT);
     signal("core-", Signal::CONT);
-    heard.wait_for("the cluster answers");
-    late_heard.wait_for("the cluster answers");
+    heard.wait_for("the cluster responds again");
+    late_heard.wait_for("the cluster responds again");
     drop(running.stdin.take());
     assert!(running.wait().expect("it ends").success());
     assert!(late.wait().expect("it ends").success());
@@ -377,7 +377,7 @@ fn a_line_that_a_terminal_cuts_is_not_sent(town: Town<'_>) {
     heard.wait_for("/help lists the commands");
     typed.write_all(&[b'x'; 6_000]).expect("typed");
     typed.write_all("\nthe next one\n".as_bytes()).expect("typed");
-    heard.wait_for("a terminal gives 4095 bytes of a line");
+    heard.wait_for("the terminal truncates lines at 4095 bytes");
     assert!(heard.wait_for("李小龍: ").ends_with("the next one"));
     typed.write_all(&[4]).expect("Ctrl-D");
     assert!(

@@ -90,7 +90,7 @@ fn a_taken_address_is_told_with_its_protocol_and_its_key() {
         let output = throng().run(args).expect("it runs");
         let golden = format!(
             "error: the address is in use by another process\n   at: TCP {taken} ({key})\n next: stop that process, or \
-             choose another address with the same key\n"
+             set this key to another address\n"
         );
         let told = String::from_utf8_lossy(&output.stderr);
         assert!(told.ends_with(&golden), "{told}");

@@ -25,8 +25,8 @@ fn a_second_up_on_one_folder_is_refused_and_the_first_goes_on() {
     let dir = dir.path().canonicalize().expect("there").display().to_string();
     let (code, text) = refused(&["up", "--dir", &dir]);
     let golden = format!(
-        "error: another throng process is running on this folder\n   at: {dir}\n next: stop it first (Ctrl-C or SIGTERM \
-         drains it), or give this one a folder of its own with --dir\n"
+        "error: another throng process is using this directory\n   at: {dir}\n next: stop it first (Ctrl-C or SIGTERM \
+         drains it), or choose another directory with --dir\n"
     );
     assert_eq!((code, text), (Some(3), golden));
     let (code, text) = refused(&["ctl", "status", "--cluster", &dir]);
@@ -80,8 +80,8 @@ fn a_folder_without_a_cluster_says_how_to_start_one() {
     ] {
         let (code, text) = refused(&args);
         let golden = format!(
-            "error: there is no cluster at this folder\n   at: {dir}/cluster.json\n next: start one with `throng up --dir \
-             DIR`, or name the folder of one that runs\n"
+            "error: there is no cluster in this directory\n   at: {dir}/cluster.json\n next: start one with `throng up --dir \
+             DIR`, or pass the directory of a running cluster\n"
         );
         assert_eq!((code, text), (Some(3), golden));
     }
@@ -102,8 +102,8 @@ fn a_port_in_use_is_named() {
     std::fs::write(&config, text).expect("written");
     let (code, text) = refused(&["core", "--config", &config.display().to_string()]);
     let golden = format!(
-        "error: the address is in use by another process\n   at: UDP {port} (nodes.addr)\n next: stop that process, or choose \
-         another address with the same key\n"
+        "error: the address is in use by another process\n   at: UDP {port} (nodes.addr)\n next: stop that process, or set \
+         this key to another address\n"
     );
     assert_eq!((code, text), (Some(3), golden));
 }
@@ -116,7 +116,7 @@ fn a_folder_of_a_newer_format_is_left_alone() {
     let dir = path.display().to_string();
     let (code, text) = refused(&["up", "--dir", &dir]);
     let golden = format!(
-        "error: the folder is of format 7, this build knows formats up to 1\n   at: {dir}\n next: run the version that \
+        "error: the directory has format 7, but this build supports formats up to 1\n   at: {dir}\n next: run the version that \
          wrote it or a later one; nothing was changed\n"
     );
     assert_eq!((code, text), (Some(3), golden));

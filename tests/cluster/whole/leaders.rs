@@ -53,7 +53,7 @@ fn leaders_are_spread_over_all_nodes() {
     assert_eq!(code, Some(0), "{said}");
     assert_eq!(led(&cluster), [5, 5, 5], "{said}");
     let (code, said) = leaders(&cluster, &["spread"]);
-    assert_eq!((code, &*said), (Some(0), "the leaders are spread already\n"));
+    assert_eq!((code, &*said), (Some(0), "the leaders are already balanced\n"));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn leaders_go_where_the_configuration_wants_them_and_operators_move_them() {
     let (code, said) = leaders(&cluster, &["move", "--shard", "101", "--shard", "0", "--to", "2"]);
     assert_eq!(code, Some(0), "{said}");
     assert!(said.starts_with("core-2 leads shards 0, 101\n"), "{said}");
-    assert!(said.contains("names core-1 and core-3 before it"), "{said}");
+    assert!(said.contains("ranks core-1 and core-3 higher"), "{said}");
     let (code, said) = leaders(&cluster, &["move", "--all", "--to", "core-1"]);
     assert_eq!((code, said.lines().count()), (Some(0), 1), "{said}");
     assert_eq!(led(&cluster), [15, 0, 0]);

@@ -44,7 +44,7 @@ fn small(dir: &Path) -> Running {
 }
 
 const LOST: &str = "error: the output could not be written: No space left on device (os error 28)\n   at: stdout\n \
-                    next: send it where there is room; nothing but the output is lost\n";
+                    next: redirect it to a writable destination; only the output was lost\n";
 
 #[test]
 fn output_that_cannot_be_written_is_a_failure_and_a_reader_that_has_gone_is_none() {
@@ -104,7 +104,7 @@ fn every_command_says_that_its_output_is_lost_and_no_key_stays_that_nobody_has_s
         let told = stderr(&output);
         assert_eq!(output.status.code(), Some(3), "{told}");
         assert!(
-            told.starts_with("error: the key could not be shown, so it was removed again: "),
+            told.starts_with("error: the key could not be printed, so it was removed: "),
             "{told}"
         );
         let keys = throng().run(["ctl", "api-key", "list", "--cluster", &dir]);

@@ -49,7 +49,7 @@ async fn a_user_is_found_at_each_of_their_edges_until_they_leave() {
     let _system = up(folder.path(), 2);
     let (code, said) = ask(folder.path(), NAME, false);
     assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("no user of the app \"demo\" is called"), "{said}");
+    assert!(said.contains("the app \"demo\" has no user"), "{said}");
     let (code, said) = ask(folder.path(), &"x".repeat(65), true);
     assert_eq!(code, Some(2), "{said}");
 

@@ -1,4 +1,4 @@
-//! `throng ctl leaders spread`: all core nodes lead about as many shards.
+//! `throng ctl leaders spread`: balances shard leadership across core nodes, per plane and overall.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,10 +16,10 @@ use crate::cli::tell;
 /// The arguments of `throng ctl leaders spread`.
 #[derive(Debug, Clone, Args)]
 pub(super) struct SpreadArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// Only say which shards would move
+    /// Print the transfers without making them
     #[arg(long)]
     dry_run: bool,
 }
@@ -36,10 +36,10 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     let mut exit = Exit::Holds;
     let unled = seen.unled();
     if !unled.is_empty() {
-        tell::say(format!("nobody leads {} yet: run this again", named(&unled)));
+        tell::say(format!("no leader for {} yet: run this again", named(&unled)));
         exit = Exit::Broken;
     } else if moves.is_empty() {
-        tell::say("the leaders are spread already");
+        tell::say("the leaders are already balanced");
     }
     for (to, shards) in moves {
         if args.dry_run {

@@ -1,4 +1,4 @@
-//! `cluster.json` after the core nodes of its cluster have changed.
+//! Updates `cluster.json` after a membership change.
 
 use std::path::Path;
 
@@ -28,7 +28,7 @@ pub(super) fn take_over(
         cores.collect()
     };
     if ids(file) != ids(&before) {
-        tell::note(format_args!("cluster.json has {} now", ids(file).join(", ")));
+        tell::note(format_args!("cluster.json now lists {}", ids(file).join(", ")));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `throng ctl upgrade finish`: raising the level, after a copy of the data was offered.
+//! `throng ctl upgrade finish`: offers a backup, then raises the cluster version.
 
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
@@ -25,19 +25,19 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The arguments of `throng ctl upgrade finish`.
 #[derive(Debug, Clone, Args)]
 pub struct FinishArgs {
-    /// Folder of a running cluster
+    /// Directory that contains cluster.json
     #[arg(long)]
     cluster: PathBuf,
-    /// Copy a core node's store into this new folder first: after this, only such a copy leads back to the older release
+    /// First back up a core node to this new directory; afterwards, only that backup allows a rollback
     #[arg(long, value_name = "FOLDER", conflicts_with = "without_backup")]
     backup: Option<PathBuf>,
-    /// Make no such copy
+    /// Skip the backup
     #[arg(long)]
     without_backup: bool,
-    /// An edge that will never come back, as `2` or `edge-2`; may be given several times
+    /// Ignore an edge that is permanently gone, as `2` or `edge-2`; may be repeated
     #[arg(long, value_name = "ID", value_parser = edge)]
     without_edge: Vec<u64>,
-    /// One JSON object on stdout
+    /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -45,7 +45,7 @@ pub struct FinishArgs {
 fn edge(text: &str) -> Result<u64, String> {
     let id = text.strip_prefix("edge-").unwrap_or(text);
     id.parse()
-        .map_err(|_| "an edge is named by its id, as 2 or edge-2".to_owned())
+        .map_err(|_| "expected an edge id, such as 2 or edge-2".to_owned())
 }
 
 /// Raises the level, unless a node keeps it from rising.
@@ -77,7 +77,7 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
 fn or_copied_before(failure: Failure) -> Failure {
     let next = match failure.exit {
         Exit::Usage => {
-            "name a new folder, or say `--without-backup` if the copy in this one was made by an attempt that was interrupted"
+            "choose a new directory, or pass `--without-backup` if an interrupted attempt already wrote this backup"
                 .to_owned()
         }
         _ => failure.next,
@@ -92,14 +92,14 @@ fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
     }
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(
-            "after this no step back to the older release is left, but with a copy of the data",
+            "after this step, a rollback to the older release requires a backup",
             "the command line",
-            "say `--backup FOLDER` for a copy, which is made first, or `--without-backup`",
+            "pass `--backup FOLDER` to take one first, or `--without-backup`",
         ));
     }
     tell::note(
-        "After this no step back to the older release is left, but with a copy of the data.\n\
-         A new folder for a copy of a core node's store, or an empty line for none:",
+        "After this step, a rollback to the older release requires a backup.\nEnter a new directory for the backup, or an empty line to \
+         skip it:",
     );
     let mut folder = String::new();
     let read = io::stdin().lock().read_line(&mut folder);
@@ -108,9 +108,9 @@ fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
             .filter(|folder| !folder.is_empty())
             .map(PathBuf::from)),
         _ => Err(Failure::usage(
-            "nothing was answered, and nothing was done",
+            "no input was given; nothing was changed",
             "stdin",
-            "say `--backup FOLDER` or `--without-backup`",
+            "pass `--backup FOLDER` or `--without-backup`",
         )),
     }
 }
@@ -128,7 +128,7 @@ async fn until_taken_over(admin: &Admin, mut seen: ClusterVersions) -> ClusterVe
     while let Some(behind) = is_behind(&seen) {
         if Instant::now() > deadline {
             tell::note(format_args!(
-                "{behind} has not taken the level over for all of its shards yet; it does so by itself when they have leaders"
+                "{behind} has not applied the new level to all its shards yet; it will once they have leaders"
             ));
             break;
         }

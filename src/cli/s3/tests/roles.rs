@@ -84,7 +84,7 @@ async fn a_role_is_used_only_after_the_opt_in() {
             let variables = [source, &[(INSTANCE_CREDENTIALS, off)]].concat();
             let failure = assert_fails(
                 keyless(&store, &issuer, &variables),
-                &["no key", INSTANCE_CREDENTIALS],
+                &["no credentials", INSTANCE_CREDENTIALS],
             );
             assert_eq!(failure.exit, Exit::Usage);
         }
