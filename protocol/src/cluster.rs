@@ -6,7 +6,7 @@
 //! edge → edge alike.
 //!
 //! Postcard numbers variants and fields by their order. A request that changes gets a new variant, at the end; words are written by their
-//! [`shapes`](crate::shapes).
+//! [`encoding`](crate::encoding).
 
 mod access;
 mod arrival;
@@ -36,11 +36,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::compact;
+use crate::encoding::{self, As};
 use crate::ids::{
     ChannelId, ChannelNumber, ClientMessageId, EdgeId, Epoch, NodeId, Position, RoleId, Seq, ShardId, Ts,
     UserId, UserNumber,
 };
-use crate::shapes::{As, v1};
 
 pub use access::{
     AccessAnswer, AccessList, AccessQuestion, BADGES_MAX, MEMBER_USER_GROUPS_MAX, USER_GROUPS_MAX,
@@ -144,7 +144,7 @@ pub struct Entry {
     /// Time stamp.
     pub ts: Ts,
     /// What it is.
-    #[serde(with = "v1::EntryKind")]
+    #[serde(with = "encoding::EntryKind")]
     pub kind: EntryKind,
     /// Who sent it, by number.
     pub sender_number: UserNumber,
@@ -160,7 +160,7 @@ pub struct Entry {
     /// before it. 0 for none.
     pub version: Seq,
     /// Why there is no content. Of a change: its target's.
-    #[serde(with = "v1::Hole")]
+    #[serde(with = "encoding::Hole")]
     pub hole: Hole,
     /// Of a message its expansion; of a change to one, what it set, as it is now.
     pub expansion: Vec<(String, String)>,
@@ -172,7 +172,7 @@ pub struct Entry {
     pub counted: u64,
     /// What it is beside its body; `None` for an ordinary message. Of a [`EntryKind::Quoted`]: which message has
     /// changed.
-    #[serde(with = "As::<Option<Box<v1::Qualities>>>")]
+    #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
 }
 
@@ -225,7 +225,7 @@ pub struct Append {
     /// The body.
     pub body: Bytes,
     /// What it is beside its body.
-    #[serde(with = "As::<Option<Box<v1::Qualities>>>")]
+    #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
     /// The expansion it begins with.
     pub expansion: Vec<(String, String)>,
@@ -245,7 +245,7 @@ pub struct AppendChange {
     /// The message to change.
     pub target: Position,
     /// What becomes of it.
-    #[serde(with = "As::<v1::Change>")]
+    #[serde(with = "As::<encoding::Change>")]
     pub change: KeptChange,
 }
 
@@ -299,7 +299,7 @@ pub struct GroupInfo {
     /// Its default channel, if it names one.
     pub default_channel: Option<ChannelId>,
     /// Its limits.
-    #[serde(with = "v1::GroupLimits")]
+    #[serde(with = "encoding::GroupLimits")]
     pub limits: GroupLimits,
     /// Whether users become members by the app alone, and not by joining.
     pub closed: bool,
@@ -324,12 +324,12 @@ pub struct MemberInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedChannel {
     /// The channel.
-    #[serde(with = "v1::ChannelInfo")]
+    #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
     /// Whether members may not write to it any more.
     pub archived: bool,
     /// How long its entries are kept.
-    #[serde(with = "v1::Retention")]
+    #[serde(with = "encoding::Retention")]
     pub retention: Retention,
     /// Whether only members on its access list get in.
     pub private: bool,
@@ -341,7 +341,7 @@ pub struct RoleInfo {
     /// Its name.
     pub role: RoleId,
     /// What it lets do.
-    #[serde(with = "v1::Permissions")]
+    #[serde(with = "encoding::Permissions")]
     pub permissions: Permissions,
 }
 
@@ -414,7 +414,7 @@ pub enum FeedRequest {
     /// Follow a channel from after a position; answered by `Opened` or `Refused`, then `Batch`es.
     Follow {
         /// The channel.
-        #[serde(with = "v1::ChannelInfo")]
+        #[serde(with = "encoding::ChannelInfo")]
         channel: ChannelInfo,
         /// Everything up to here is held; `Position::default()` to start at the head.
         position: Position,
@@ -481,7 +481,7 @@ pub enum FeedEvent {
         /// Its place: after this entry and before the next.
         after: Seq,
         /// The fence.
-        #[serde(with = "v1::Fence")]
+        #[serde(with = "encoding::Fence")]
         fence: Fence,
     },
     /// A signal, beside the entries: it may be dropped on the way, and comes in no order.

@@ -10,6 +10,7 @@ pub mod channel_list;
 pub mod cluster;
 pub mod code;
 pub mod compact;
+pub mod encoding;
 pub mod frame;
 pub mod ids;
 pub mod limits;
@@ -21,7 +22,13 @@ pub mod originals;
 pub mod placement;
 pub mod rate;
 pub mod session;
-pub mod shapes;
 pub mod steady;
 pub mod timeline;
 mod wire;
+
+/// The released path of [`encoding`].
+#[doc(hidden)]
+pub mod shapes {
+    pub use crate::encoding as v1;
+    pub use crate::encoding::{As, DeserializeAs, Read, Same, SerializeAs, written};
+}

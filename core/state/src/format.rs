@@ -14,8 +14,8 @@ pub(crate) mod v1;
 pub(crate) mod v2;
 
 use bytes::Bytes;
+use throng_protocol::encoding::{Read, written};
 use throng_protocol::model::Level;
-use throng_protocol::shapes::{Read, written};
 
 use crate::codec::{self, DecodeError};
 use crate::{command, outbox, record};

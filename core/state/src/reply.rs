@@ -8,9 +8,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::ReadUpTo;
 use throng_protocol::code::Code;
+use throng_protocol::encoding;
 use throng_protocol::ids::{Epoch, Seq, Ts, UserNumber};
 use throng_protocol::model::ChannelInfo;
-use throng_protocol::shapes::v1;
 
 use crate::codec::{self, DecodeError};
 use crate::effect::Outgoing;
@@ -57,7 +57,7 @@ pub enum Reply {
     /// To `CreateChannel`.
     Channel {
         /// The channel.
-        #[serde(with = "v1::ChannelInfo")]
+        #[serde(with = "encoding::ChannelInfo")]
         info: ChannelInfo,
         /// Whether this command created it.
         created: bool,

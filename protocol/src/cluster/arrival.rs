@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ChannelInfo, Grant};
+use crate::encoding;
 use crate::ids::UserNumber;
-use crate::shapes::v1;
 
 /// A channel by its name, as management knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FoundChannel {
     /// The channel.
-    #[serde(with = "v1::ChannelInfo")]
+    #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
     /// Whether only members on its access list get in.
     pub private: bool,

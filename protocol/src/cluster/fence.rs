@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::FenceKind;
+use crate::encoding;
 use crate::ids::{Seq, UserId, UserNumber};
-use crate::shapes::v1;
 
 /// A fence and its place in a channel, as operators see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct FenceAt {
     /// Whom it touches, by name; the app's for everybody.
     pub user: UserId,
     /// What it does.
-    #[serde(with = "v1::FenceKind")]
+    #[serde(with = "encoding::FenceKind")]
     pub kind: FenceKind,
     /// When the change was proposed, Unix milliseconds.
     pub at_ms: u64,

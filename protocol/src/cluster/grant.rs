@@ -4,9 +4,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterDecodeError, GrantClaims, decode, encode};
+use crate::encoding::{self, Read, written};
 use crate::ids::{AppId, GroupId};
 use crate::model::Level;
-use crate::shapes::{Read, v1, written};
 
 /// A grant as it travels: the claims in postcard, and their HMAC-SHA256 under the cluster key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ const VERSION: u8 = 2;
 impl Grant {
     /// Claims as they are sealed. Edges and shards read them later, so they go by the level.
     pub fn write(claims: &GrantClaims, level: Level) -> Bytes {
-        let claims = encode(&written::<v1::GrantClaims, _>(claims));
+        let claims = encode(&written::<encoding::GrantClaims, _>(claims));
         if level < Level::SECOND {
             return claims;
         }
@@ -46,7 +46,7 @@ impl Grant {
             }
             claims => claims,
         };
-        decode::<Read<v1::GrantClaims, GrantClaims>>(claims).map(|read| read.0)
+        decode::<Read<encoding::GrantClaims, GrantClaims>>(claims).map(|read| read.0)
     }
 }
 

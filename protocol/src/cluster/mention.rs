@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::Mention;
-use crate::shapes::{As, Same, v1};
+use crate::encoding::{self, As, Same};
 
 /// What one shard knows of a member's mentions within a range of places. A place is the log index at which a record was
 /// made: what is recorded later has a greater one, whatever its time stamp.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionsPage {
     /// The mentions with their places, the greatest first.
-    #[serde(with = "As::<Vec<(Same, v1::Mention)>>")]
+    #[serde(with = "As::<Vec<(Same, encoding::Mention)>>")]
     pub mentions: Vec<(u64, Mention)>,
     /// The greatest place of a record in the range, whomever it mentions; the beginning of the range if it has none.
     pub newest: u64,

@@ -10,9 +10,9 @@ use super::{
 };
 use crate::block::BlockVersions;
 use crate::code::Code;
+use crate::encoding::{self, As};
 use crate::ids::{ChannelId, Epoch, GroupId, NodeId, Seq, ShardId, Ts, UserNumber};
 use crate::placement::ClusterMap;
-use crate::shapes::{As, v1};
 
 /// Why a request was refused, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,9 +45,9 @@ pub type Answer = Result<Reply, Refusal>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// To `Map`.
-    Map(#[serde(with = "v1::ClusterMap")] ClusterMap),
+    Map(#[serde(with = "encoding::ClusterMap")] ClusterMap),
     /// To `App`; `None` for an unknown app.
-    App(#[serde(with = "As::<Option<Vec<v1::AppKey>>>")] Option<Vec<AppKey>>),
+    App(#[serde(with = "As::<Option<Vec<encoding::AppKey>>>")] Option<Vec<AppKey>>),
     /// To requests that only succeed.
     Done,
     /// To `User`.
@@ -55,7 +55,7 @@ pub enum Reply {
     /// To `CreateChannel` and `Channel`.
     Channel {
         /// The channel.
-        #[serde(with = "v1::ChannelInfo")]
+        #[serde(with = "encoding::ChannelInfo")]
         info: ChannelInfo,
         /// Whether only members on its access list get in.
         private: bool,
@@ -115,7 +115,7 @@ pub enum Reply {
         joined: u32,
     },
     /// To `ApiKeys`: none for an unknown app.
-    ApiKeys(#[serde(with = "As::<Vec<v1::ApiKey>>")] Vec<ApiKey>),
+    ApiKeys(#[serde(with = "As::<Vec<encoding::ApiKey>>")] Vec<ApiKey>),
     /// To `KnownUser`.
     KnownUser(Option<UserNumber>),
     /// To `Change` and `Sent`.
@@ -166,7 +166,7 @@ pub enum Reply {
         more: bool,
     },
     /// To `Accessible`: those that there are and that let the member in.
-    Accessible(#[serde(with = "As::<Vec<v1::ChannelInfo>>")] Vec<ChannelInfo>),
+    Accessible(#[serde(with = "As::<Vec<encoding::ChannelInfo>>")] Vec<ChannelInfo>),
     /// To `MemberChannels`.
     MemberChannels {
         /// The channels, at most [`CHANNELS_LISTED_MAX`](crate::limits::CHANNELS_LISTED_MAX).

@@ -8,11 +8,11 @@ use super::{
     GroupLimits, KeepChange, NodesRequest, PageQuestion, Permissions, Retention, Signal, UpgradeRequest,
     UserRead,
 };
+use crate::encoding::{self, As};
 use crate::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, NodeId, Position, RoleId, Seq, ShardId,
     UserId, UserNumber,
 };
-use crate::shapes::{As, v1};
 
 /// A request of one node to another; answered by exactly one [`Answer`](super::Answer).
 ///
@@ -76,7 +76,7 @@ pub enum MetaRequest {
         /// The app.
         app: AppId,
         /// Its keys.
-        #[serde(with = "As::<Vec<v1::AppKey>>")]
+        #[serde(with = "As::<Vec<encoding::AppKey>>")]
         keys: Vec<AppKey>,
     },
     /// Adds a key that a back end of an app uses the Server API with. Idempotent. Admin only.
@@ -84,7 +84,7 @@ pub enum MetaRequest {
         /// The app.
         app: AppId,
         /// The key.
-        #[serde(with = "v1::ApiKey")]
+        #[serde(with = "encoding::ApiKey")]
         key: ApiKey,
     },
     /// Removes such a key. Idempotent. Admin only.
@@ -265,7 +265,7 @@ pub enum FenceRequest {
         /// The role; `everyone` is what all members have.
         role: RoleId,
         /// What it lets do.
-        #[serde(with = "v1::Permissions")]
+        #[serde(with = "encoding::Permissions")]
         permissions: Permissions,
     },
     /// Removes a role. Not from edges.
@@ -287,7 +287,7 @@ pub enum FenceRequest {
         /// The channel.
         channel: ChannelId,
         /// How long.
-        #[serde(with = "v1::Retention")]
+        #[serde(with = "encoding::Retention")]
         retention: Retention,
         /// The member who asks, with the permission `manage`; `None` for the app itself.
         by: Option<UserNumber>,
@@ -295,7 +295,7 @@ pub enum FenceRequest {
     /// Changes who gets into channels of a group. Not from edges.
     ChangeAccess {
         /// The change.
-        #[serde(with = "v1::AccessChange")]
+        #[serde(with = "encoding::AccessChange")]
         change: AccessChange,
         /// The member who asks, with the permission `manage`; `None` for the app itself.
         by: Option<UserNumber>,
@@ -303,7 +303,7 @@ pub enum FenceRequest {
     /// Sets the limits of a group. Not from edges.
     SetLimits {
         /// All of them.
-        #[serde(with = "v1::GroupLimits")]
+        #[serde(with = "encoding::GroupLimits")]
         limits: GroupLimits,
     },
 }

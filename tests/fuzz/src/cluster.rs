@@ -12,9 +12,9 @@ use throng_protocol::cluster::{
     Answer, ClusterHello, FeedEvent, FeedRequest, Grant, PresenceEvent, PresenceRequest, Request, decode,
     encode,
 };
+use throng_protocol::encoding::{self, Read, written};
 use throng_protocol::model::Level;
 use throng_protocol::placement::ClusterMap;
-use throng_protocol::shapes::{Read, v1, written};
 
 /// Runs the target.
 pub fn run(data: &[u8]) {
@@ -50,9 +50,9 @@ fn grant(bytes: &[u8]) {
 }
 
 fn map(bytes: &[u8]) {
-    type Map = Read<v1::ClusterMap, ClusterMap>;
+    type Map = Read<encoding::ClusterMap, ClusterMap>;
     if let Ok(map) = decode::<Map>(bytes).map(|read| read.0) {
-        let written = encode(&written::<v1::ClusterMap, _>(&map));
+        let written = encode(&written::<encoding::ClusterMap, _>(&map));
         assert_eq!(decode::<Map>(&written).map(|read| read.0), Ok(map));
         assert!(written.len() <= bytes.len(), "ours is the shortest form");
     }

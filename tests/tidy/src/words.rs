@@ -17,7 +17,7 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
         let code = code(without_tests(&file.text));
         for line in lines_with(&code, "serde") {
             found.push(format!(
-                "{}:{line}: a word is written by a shape of protocol/src/shapes, and has no `serde` of its own",
+                "{}:{line}: a domain type has no `serde`; its encoding is in protocol/src/encoding",
                 file.path
             ));
         }

@@ -3,10 +3,10 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::encoding::{self as words, As, Read, written};
 use throng_protocol::ids::{ClientMessageId, Seq, Ts, UserId, UserNumber};
 use throng_protocol::model::{self, EntryKind, KeptQualities, Level};
 use throng_protocol::shape_of;
-use throng_protocol::shapes::{As, Read, v1 as words, written};
 
 use super::Stored;
 use crate::codec::{self, DecodeError};

@@ -13,9 +13,9 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use throng_planted::planted;
 use throng_protocol::cluster;
+use throng_protocol::encoding::{self, written};
 use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts};
 use throng_protocol::model::{Change, EntryKind, KeptQualities, Qualities};
-use throng_protocol::shapes::{v1, written};
 
 use super::lived::KeyTime;
 use crate::command::AppendMessage;
@@ -71,7 +71,7 @@ fn said(qualities: Option<&Qualities>) -> Bytes {
         }
         KeptQualities::from(said)
     });
-    cluster::encode(&written::<Option<v1::Qualities>, _>(&said))
+    cluster::encode(&written::<Option<encoding::Qualities>, _>(&said))
 }
 
 /// Keys and values in one order, whatever that of the sender was.

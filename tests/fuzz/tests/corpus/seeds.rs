@@ -12,13 +12,13 @@ use throng_protocol::cluster::{
     Refusal, Reply, Request, Retention, UserRequest,
 };
 use throng_protocol::code::Code;
+use throng_protocol::encoding::{self, written};
 use throng_protocol::ids::{
     AppId, Badge, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, NodeId, Position, RoleId, Seq,
     ShardId, UserId, UserNumber,
 };
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, NodeInfo};
-use throng_protocol::shapes::{v1, written};
 use throng_raft_store::record;
 use throng_state::Command;
 use throng_state::command::{
@@ -605,7 +605,7 @@ fn cluster_messages() -> Vec<Seed> {
     all.push((7, cluster::encode(&online)));
     all.push((8, cluster::encode(&PresenceEvent::Opened)));
     all.push((8, cluster::encode(&PresenceEvent::Leading)));
-    all.push((9, cluster::encode(&written::<v1::ClusterMap, _>(&map()))));
+    all.push((9, cluster::encode(&written::<encoding::ClusterMap, _>(&map()))));
     all.push((
         0,
         cluster::encode(&(12u32, Position::default(), Direction::After)),

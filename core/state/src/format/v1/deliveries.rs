@@ -1,10 +1,10 @@
 //! What shards of the first release tell each other.
 
 use serde::{Deserialize, Serialize};
+use throng_protocol::encoding::{self as words, As};
 use throng_protocol::ids::{
     AppId, Badge, ChannelNumber, Epoch, GroupId, Position, Seq, ShardId, UserId, UserNumber,
 };
-use throng_protocol::shapes::{As, v1 as words};
 use throng_protocol::{model, shape_of};
 
 use super::MentionRecord;

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use throng_protocol::encoding::{self as words, As};
 use throng_protocol::ids::{
     AppId, Badge, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId,
     Ts, UserGroupId, UserId, UserNumber,
 };
-use throng_protocol::shapes::{As, v1 as words};
 use throng_protocol::{model, placement, shape_of};
 
 use super::{ClusterKey, Delivery};

@@ -9,34 +9,37 @@
 //!
 //! ```
 //! # use serde::{Deserialize, Serialize};
-//! # use throng_protocol::{model, shapes::{As, v1}};
+//! # use throng_protocol::{model, encoding::{self, As}};
 //! #[derive(Serialize, Deserialize)]
 //! struct Fences {
-//!     #[serde(with = "As::<Vec<v1::Fence>>")]
+//!     #[serde(with = "As::<Vec<encoding::Fence>>")]
 //!     fences: Vec<model::Fence>,
 //! }
 //! ```
 
-pub mod v1;
+mod message;
+mod model;
 
 use std::marker::PhantomData;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_with::ser::SerializeAsWrap;
 
+pub use message::{Change, Mentions, Qualities, Quote};
+pub use model::*;
 pub use serde_with::{As, Same};
 
 /// Lets a shape stand for its word inside of lists, options and boxes.
 #[macro_export]
 macro_rules! shape_of {
     ($($shape:ident$(<$part:ident>)? => $word:ty;)*) => {$(
-        impl$(<$part: serde::Serialize>)? $crate::shapes::SerializeAs<$word> for $shape$(<$part>)? {
+        impl$(<$part: serde::Serialize>)? $crate::encoding::SerializeAs<$word> for $shape$(<$part>)? {
             fn serialize_as<S: serde::Serializer>(word: &$word, to: S) -> Result<S::Ok, S::Error> {
                 Self::serialize(word, to)
             }
         }
 
-        impl<'de$(, $part: serde::Deserialize<'de>)?> $crate::shapes::DeserializeAs<'de, $word> for $shape$(<$part>)? {
+        impl<'de$(, $part: serde::Deserialize<'de>)?> $crate::encoding::DeserializeAs<'de, $word> for $shape$(<$part>)? {
             fn deserialize_as<D: serde::Deserializer<'de>>(from: D) -> Result<$word, D::Error> {
                 Self::deserialize(from)
             }
@@ -48,13 +51,13 @@ macro_rules! shape_of {
 #[macro_export]
 macro_rules! shape_by_way_of {
     ($($shape:ty => $word:ty;)*) => {$(
-        impl $crate::shapes::SerializeAs<$word> for $shape {
+        impl $crate::encoding::SerializeAs<$word> for $shape {
             fn serialize_as<S: serde::Serializer>(word: &$word, to: S) -> Result<S::Ok, S::Error> {
                 serde::Serialize::serialize(&Self::from(word.clone()), to)
             }
         }
 
-        impl<'de> $crate::shapes::DeserializeAs<'de, $word> for $shape {
+        impl<'de> $crate::encoding::DeserializeAs<'de, $word> for $shape {
             fn deserialize_as<D: serde::Deserializer<'de>>(from: D) -> Result<$word, D::Error> {
                 <Self as serde::Deserialize>::deserialize(from).map(<$word>::from)
             }

@@ -6,8 +6,6 @@
     reason = "a shape only stands for its word, which has both"
 )]
 
-mod messages;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -17,8 +15,6 @@ use crate::ids::{
     UserId, UserNumber,
 };
 use crate::{model, placement, shape_of};
-
-pub use messages::{Change, Mentions, Qualities, Quote};
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "model::ChannelInfo")]
