@@ -41,7 +41,7 @@ use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
 use self::failure::{Exit, Failure};
 
 /// What `--version` says: the release, the newest wire that its nodes speak with each other, and the highest level it knows.
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 10, level 2)");
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (wire 11, level 3)");
 
 /// Group chat without a member limit.
 ///

@@ -1,12 +1,11 @@
-//! The wire between our own nodes: edge to core, and core to core.
+//! The cluster wire: the internal protocol from edge to core and from core to core.
 //!
-//! ALPN `throng-cluster/1`, mutual TLS, the same frames as the client wire; payloads are the enums
-//! of this module in postcard. Nodes of two releases meet while a cluster is upgraded, so [`ClusterHello`] settles a version
-//! before anything else, and `versions.rs` has what differs between versions. The feed messages serve core → edge and
-//! edge → edge alike.
+//! It uses ALPN `throng-cluster/1`, mutual TLS and the framing of the client wire. Payloads are the types of this module in the
+//! versioned [`encoding`]. Nodes of different releases meet during a rolling upgrade, so [`ClusterHello`] negotiates a version first,
+//! and [`encode_at`] and [`decode_at`] take it.
 //!
-//! Postcard numbers variants and fields by their order. A request that changes gets a new variant, at the end; words are written by their
-//! [`encoding`](crate::encoding).
+//! The order of variants and fields is the format: add a variant at the end, and mark a new field with
+//! [`Since`](crate::encoding::Since). `protocol/golden` pins the bytes.
 
 mod access;
 mod arrival;
@@ -35,7 +34,6 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::compact;
 use crate::encoding::{self, As};
 use crate::ids::{
     ChannelId, ChannelNumber, ClientMessageId, EdgeId, Epoch, NodeId, Position, RoleId, Seq, ShardId, Ts,
@@ -80,8 +78,8 @@ pub use upgrade::{
     ClusterVersions, EdgeVersions, HoldsBack, KnownNode, NodeVersions, UpgradeReply, UpgradeRequest,
 };
 pub use versions::{
-    BUILD, BUILD_SINCE, FIRST_VERSION, NEWEST_VERSION, OlderNode, SECOND_LEVEL_SINCE, VERSIONS,
-    decode_answer, encode_answer, versions_at,
+    BUILD, BUILD_SINCE, FIRST_VERSION, JOIN_SINCE, NEWEST_VERSION, OlderNode, SECOND_LEVEL_SINCE, VERSIONS,
+    decode_answer, decode_at, encode_answer, encode_at, level_of_wire, versions_at,
 };
 
 pub use crate::model::{
@@ -105,8 +103,9 @@ pub const FEED_LANE: u8 = 2;
 /// First lane kind that core nodes use among themselves only.
 pub const CORE_LANES: u8 = 16;
 
-/// First message of a connection, in both directions, on a lane of its own; the connection is closed when
-/// no version is common.
+/// The first message of a connection, in both directions, on its own lane. Without a common version the connection is closed.
+///
+/// It precedes the negotiation, so it can never get another field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterHello {
     /// The versions the sender speaks.
@@ -249,17 +248,16 @@ pub struct AppendChange {
     pub change: KeptChange,
 }
 
-/// What a page is on one side of; not part of the page itself.
+/// The exclusive starting point of a history page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Anchor {
     /// A position.
     Seq(Seq),
-    /// A time stamp. Stamps grow strictly with positions, so this is another name for the place
-    /// between two entries.
+    /// A timestamp. Timestamps increase strictly with `seq`, so it also identifies a point between two entries.
     Ts(Ts),
 }
 
-/// Which way a page goes from its anchor.
+/// The direction of a history page from its anchor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Direction {
     /// Entries after (greater than) the anchor, ascending.
@@ -502,23 +500,19 @@ pub enum FeedEvent {
     },
 }
 
-/// What the bytes of a message of this wire are not.
+/// The bytes are not a valid cluster message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a cluster message cannot be decoded: {0}")]
 pub struct ClusterDecodeError(String);
 
-/// Encodes a message of this wire.
+/// Encodes a message at [`NEWEST_VERSION`]. A connection may have negotiated an older version: use [`encode_at`] there.
 pub fn encode<T: Serialize>(message: &T) -> Bytes {
-    compact::write(&[], message)
+    encode_at(message, NEWEST_VERSION)
 }
 
-/// Decodes a message of this wire; trailing bytes are refused.
+/// Decodes a message of [`NEWEST_VERSION`]; see [`decode_at`].
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, ClusterDecodeError> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((message, [])) => Ok(message),
-        Ok((_, rest)) => Err(ClusterDecodeError(format!("{} bytes are left over", rest.len()))),
-        Err(error) => Err(ClusterDecodeError(error.to_string())),
-    }
+    decode_at(bytes, NEWEST_VERSION)
 }
 
 #[cfg(test)]

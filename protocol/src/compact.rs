@@ -1,29 +1,44 @@
-//! Compact serialisation: a prefix followed by postcard.
+//! Unversioned postcard encoding into right-sized [`Bytes`]. [`encoding`](crate::encoding) has the versioned one.
 
 use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
-/// Room for a message of a few hundred bytes, with all that is said of it. What is longer makes more room as it comes.
+/// Initial capacity: enough for a message of a few hundred bytes with its metadata.
 const ROOM: usize = 512;
 
-/// Writes a value after a prefix. What is short keeps memory of its own size only.
+/// Why serializing into a [`Buffer`] cannot fail.
+pub(crate) const INFALLIBLE: &str =
+    "invariant: our types have no sequence of unknown length, and the buffer grows";
+
+/// Encodes `value` after `prefix`.
 pub fn write<T: Serialize + ?Sized>(prefix: &[u8], value: &T) -> Bytes {
-    let mut gathered = Vec::with_capacity(ROOM);
-    gathered.extend_from_slice(prefix);
-    let written = postcard::serialize_with_flavor(value, Gathered(gathered)).expect(
-        "invariant: what is written holds no sequences of unknown length, and memory does not refuse",
-    );
-    match written.len() > ROOM {
-        true => Bytes::from(written),
-        false => Bytes::copy_from_slice(&written),
+    postcard::serialize_with_flavor(value, Buffer::new(prefix)).expect(INFALLIBLE)
+}
+
+/// The output of a serializer.
+pub(crate) struct Buffer(Vec<u8>);
+
+impl Buffer {
+    #[inline]
+    pub fn new(prefix: &[u8]) -> Self {
+        let mut bytes = Vec::with_capacity(ROOM);
+        bytes.extend_from_slice(prefix);
+        Self(bytes)
+    }
+
+    /// Copies a short result, so that it does not retain the initial capacity.
+    #[inline]
+    pub fn freeze(self) -> Bytes {
+        match self.0.len() > ROOM {
+            true => Bytes::from(self.0),
+            false => Bytes::copy_from_slice(&self.0),
+        }
     }
 }
 
-struct Gathered(Vec<u8>);
-
-impl Flavor for Gathered {
-    type Output = Vec<u8>;
+impl Flavor for Buffer {
+    type Output = Bytes;
 
     #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
@@ -37,8 +52,8 @@ impl Flavor for Gathered {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Self::Output> {
-        Ok(self.0)
+    fn finalize(self) -> postcard::Result<Bytes> {
+        Ok(self.freeze())
     }
 }
 

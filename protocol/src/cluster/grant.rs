@@ -1,9 +1,9 @@
-//! Grants as they travel: what a member may do, sealed.
+//! Grants on the wire: the claims of a member, sealed with an HMAC.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterDecodeError, GrantClaims, decode, encode};
+use super::{ClusterDecodeError, GrantClaims};
 use crate::encoding::{self, Read, written};
 use crate::ids::{AppId, GroupId};
 use crate::model::Level;
@@ -19,34 +19,38 @@ pub struct Grant {
     pub seal: [u8; 32],
 }
 
-/// Stands before the version of claims since level 2. Those of level 1 have no version, and begin with the length of the app's
-/// name, which is not 0.
+/// Precedes the version of the claims from level 2 on. Claims of level 1 have no version and begin with the length of the app id,
+/// which is never 0.
 const VERSIONED: u8 = 0;
 
-/// The version of claims that level 2 writes.
-const VERSION: u8 = 2;
+/// The levels that changed the encoding of the claims, newest first, each with its prefix.
+const ENCODINGS: [(Level, &[u8]); 2] = [(Level::SECOND, &[VERSIONED, 2]), (Level::FIRST, &[])];
 
 impl Grant {
-    /// Claims as they are sealed. Edges and shards read them later, so they go by the level.
+    /// Encodes claims for sealing. Other nodes decode them later, so the encoding follows the shard's level and not the connection.
     pub fn write(claims: &GrantClaims, level: Level) -> Bytes {
-        let claims = encode(&written::<encoding::GrantClaims, _>(claims));
-        if level < Level::SECOND {
-            return claims;
-        }
-        [&[VERSIONED, VERSION], &claims[..]].concat().into()
+        let current = ENCODINGS.into_iter().find(|(since, _)| *since <= level);
+        let (level, prefix) = current.expect("invariant: the first level has an encoding");
+        encoding::encode(prefix, &written::<encoding::GrantClaims, _>(claims), level)
     }
 
-    /// What the grant says. Whether its seal is right is another question.
+    /// Decodes the claims, without verifying the seal.
     pub fn read(&self) -> Result<GrantClaims, ClusterDecodeError> {
-        let claims = match &self.claims[..] {
-            [VERSIONED, VERSION, claims @ ..] => claims,
-            [VERSIONED, version, ..] => {
-                let text = format!("claims have version {version}, this build reads {VERSION}");
-                return Err(ClusterDecodeError(text));
-            }
-            claims => claims,
+        let (prefix, claims) = match self.claims[..] {
+            [VERSIONED, _, ..] => self.claims.split_at(2),
+            _ => self.claims.split_at(0),
         };
-        decode::<Read<encoding::GrantClaims, GrantClaims>>(claims).map(|read| read.0)
+        let Some((level, _)) = ENCODINGS.into_iter().find(|(_, known)| *known == prefix) else {
+            return Err(ClusterDecodeError(format!(
+                "claims have an unknown version: {prefix:?}"
+            )));
+        };
+        let (claims, rest) = encoding::decode::<Read<encoding::GrantClaims, GrantClaims>>(claims, level)
+            .map_err(|error| ClusterDecodeError(error.to_string()))?;
+        match rest.len() {
+            0 => Ok(claims.0),
+            left => Err(ClusterDecodeError(format!("{left} bytes are left over"))),
+        }
     }
 }
 

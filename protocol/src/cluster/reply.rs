@@ -1,4 +1,4 @@
-//! What one node answers another.
+//! Replies and refusals: the responses to cluster requests.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What one node asks of another, by where it goes: who asks, routes, permits or counts requests does so by these.
+//! Cluster requests, grouped by destination. Routing, authorisation and metrics follow these groups.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

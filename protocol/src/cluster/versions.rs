@@ -1,61 +1,95 @@
-//! The versions of this wire: what each of them knows, and how what differs is written on a connection of it.
+//! Version negotiation of the cluster wire: the supported versions, the level of each, and per-connection encoding.
 //!
-//! What others read later than those who speak with each other, as grants, entries and deliveries, goes by the level of the
-//! cluster instead.
+//! A connection encodes the fields of its version's [`Level`]. Data that outlives the connection, such as grants and outbox
+//! deliveries, travels as opaque bytes and is encoded at the level of the shard instead.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
-use super::{
-    Answer, ChannelRequest, ClusterDecodeError, FeedEvent, Request, ShardRequest, decode, encode, wire8,
-};
+use super::{Answer, ChannelRequest, ClusterDecodeError, FeedEvent, Request, ShardRequest, wire8};
+use crate::encoding;
 use crate::model::Level;
 
-/// What the first release speaks. It called its messages the eighth version of them, and offered this number.
+/// The version of release `f3a9132`. It called its messages "wire 8" but offered this number.
 pub const FIRST_VERSION: u16 = 1;
 
-/// What this build speaks with its like.
-pub const NEWEST_VERSION: u16 = 10;
+/// The version between two nodes of this build.
+pub const NEWEST_VERSION: u16 = 11;
 
-/// The versions that this build speaks, newest first.
-pub const VERSIONS: &[u16] = &[NEWEST_VERSION, SECOND_LEVEL_SINCE, FIRST_VERSION];
+/// The supported versions, newest first. Release `524a827` offers 10, 9 and 1.
+pub const VERSIONS: &[u16] = &[11, 10, 9, FIRST_VERSION];
 
-/// Those that nodes speak which know the second level.
-const SECOND_LEVEL_VERSIONS: &[u16] = &[NEWEST_VERSION, SECOND_LEVEL_SINCE];
-
-/// Since which version nodes know the second level.
+/// The first version of nodes that support level 2.
 pub const SECOND_LEVEL_SINCE: u16 = 9;
 
-/// Since which version codes travel by their numbers.
+/// The first version of nodes that support level 3.
+const THIRD_LEVEL_SINCE: u16 = 11;
+
+/// The first version that encodes error codes by number.
 const CODES_SINCE: u16 = 9;
 
-/// Since which version requests are written by where they go.
+/// The first version that groups requests by destination.
 const REQUESTS_SINCE: u16 = 9;
 
-/// Since which version edges ask where pages lie that they keep.
+/// The first version with the requests of the history cache.
 const PAGES_SINCE: u16 = 10;
 
-/// Since which version both sides of a connection say what they run, each in a frame after its hello.
+/// The first version in which a replica with an empty store can query its peers and request to join their Raft group.
+pub const JOIN_SINCE: u16 = 10;
+
+/// The first version in which both sides send their [`BUILD`] in a frame after the hello.
 pub const BUILD_SINCE: u16 = 9;
 
-/// What a node runs, in a word: the version of the release.
+/// The version string of this build.
 pub const BUILD: &str = env!("CARGO_PKG_VERSION");
 
-/// A node that does not know what it is to be asked.
+/// The peer's wire version lacks the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("it is of an older release, which does not know this: upgrade it")]
+#[error("it runs an older release, which does not support this request: upgrade it")]
 pub struct OlderNode;
 
-/// The versions of the nodes that know a level, newest first.
+/// The highest level that a node with this wire version supports.
+#[inline]
+pub fn level_of_wire(version: u16) -> Level {
+    match version {
+        THIRD_LEVEL_SINCE.. => Level::THIRD,
+        SECOND_LEVEL_SINCE.. => Level::SECOND,
+        _ => Level::FIRST,
+    }
+}
+
+/// The wire versions of nodes that support `level`, newest first.
 pub fn versions_at(level: Level) -> &'static [u16] {
-    match level > Level::FIRST {
-        true => SECOND_LEVEL_VERSIONS,
-        false => VERSIONS,
+    &VERSIONS[..VERSIONS.partition_point(|version| level_of_wire(*version) >= level)]
+}
+
+/// Encodes a message for a connection of wire `version`.
+pub fn encode_at<T: Serialize>(message: &T, version: u16) -> Bytes {
+    encoding::encode(&[], message, level_of_wire(version))
+}
+
+/// Decodes a message from a connection of wire `version`. Trailing bytes are an error.
+pub fn decode_at<'a, T: Deserialize<'a>>(bytes: &'a [u8], version: u16) -> Result<T, ClusterDecodeError> {
+    match encoding::decode(bytes, level_of_wire(version)) {
+        Ok((message, [])) => Ok(message),
+        Ok((_, rest)) => Err(ClusterDecodeError(format!("{} bytes are left over", rest.len()))),
+        Err(error) => Err(ClusterDecodeError(error.to_string())),
     }
 }
 
 impl Request {
-    /// The first version that knows the request. Whoever speaks an earlier one is not asked.
+    /// The first wire version that can carry the request.
     pub fn since(&self) -> u16 {
+        match self.added_in() {
+            Some(version) => version,
+            None if wire8::knows(self) => FIRST_VERSION,
+            None => REQUESTS_SINCE,
+        }
+    }
+
+    /// The wire version of a request that was added after [`REQUESTS_SINCE`]. A request with a new field that must not be dropped
+    /// silently gets an arm here too, for the case that the field is set.
+    fn added_in(&self) -> Option<u16> {
         match self {
             Self::Channel {
                 request: ChannelRequest::Stretch { .. },
@@ -64,65 +98,63 @@ impl Request {
             | Self::Shard {
                 request: ShardRequest::Pages { .. },
                 ..
-            } => PAGES_SINCE,
-            request if wire8::knows(request) => FIRST_VERSION,
-            _ => REQUESTS_SINCE,
+            } => Some(PAGES_SINCE),
+            _ => None,
         }
     }
 
-    /// What is written on a connection of a version; refused where the node would not know it.
+    /// Encodes the request for a connection of wire `version`, unless that version lacks it.
     pub fn encode(&self, version: u16) -> Result<Bytes, OlderNode> {
-        if version < REQUESTS_SINCE {
-            return wire8::encode_request(self).ok_or(OlderNode);
+        if self.added_in().is_some_and(|since| version < since) {
+            return Err(OlderNode);
         }
-        // Whoever speaks the newest version knows all.
-        match version < NEWEST_VERSION && version < self.since() {
-            true => Err(OlderNode),
-            false => Ok(encode(self)),
+        match version < REQUESTS_SINCE {
+            true => wire8::encode_request(self).ok_or(OlderNode),
+            false => Ok(encode_at(self, version)),
         }
     }
 
-    /// Reads what has come over a connection of a version.
+    /// Decodes a request from a connection of wire `version`.
     pub fn decode(bytes: &[u8], version: u16) -> Result<Self, ClusterDecodeError> {
         match version < REQUESTS_SINCE {
             true => wire8::decode_request(bytes),
-            false => decode(bytes),
+            false => decode_at(bytes, version),
         }
     }
 }
 
-/// An answer, as it is written on a connection of a version.
+/// Encodes an answer for a connection of wire `version`.
 pub fn encode_answer(answer: &Answer, version: u16) -> Bytes {
     match answer {
         Err(refusal) if version < CODES_SINCE => wire8::encode_refused(refusal),
-        _ => encode(answer),
+        _ => encode_at(answer, version),
     }
 }
 
-/// Reads an answer that has come over a connection of a version.
+/// Decodes an answer from a connection of wire `version`.
 pub fn decode_answer(bytes: &[u8], version: u16) -> Result<Answer, ClusterDecodeError> {
     match version < CODES_SINCE && wire8::is_refused(bytes) {
         true => Ok(Err(wire8::decode_refused(bytes)?)),
-        false => decode(bytes),
+        false => decode_at(bytes, version),
     }
 }
 
 impl FeedEvent {
-    /// What is written on a connection of a version.
+    /// Encodes the event for a connection of wire `version`.
     pub fn encode(&self, version: u16) -> Bytes {
         match self {
             Self::Refused { channel, refusal } if version < CODES_SINCE => {
                 wire8::encode_feed_refused(*channel, refusal)
             }
-            _ => encode(self),
+            _ => encode_at(self, version),
         }
     }
 
-    /// Reads what has come over a connection of a version.
+    /// Decodes an event from a connection of wire `version`.
     pub fn decode(bytes: &[u8], version: u16) -> Result<Self, ClusterDecodeError> {
         match version < CODES_SINCE && wire8::is_feed_refused(bytes) {
             true => wire8::decode_feed_refused(bytes),
-            false => decode(bytes),
+            false => decode_at(bytes, version),
         }
     }
 }
@@ -133,7 +165,7 @@ mod tests {
     use crate::ids::{ChannelNumber, Epoch, Seq, ShardId};
 
     #[test]
-    fn nodes_of_the_release_before_are_not_asked_about_pages_and_stay_in_a_cluster_of_the_second_level() {
+    fn a_request_is_not_sent_to_a_node_that_lacks_it() {
         let stretch = ChannelRequest::Stretch {
             epoch: Epoch(1),
             from: Seq(1),
@@ -146,10 +178,17 @@ mod tests {
             for version in [FIRST_VERSION, SECOND_LEVEL_SINCE] {
                 assert_eq!(request.encode(version), Err(OlderNode), "{request:?}");
             }
-            assert!(request.encode(NEWEST_VERSION).is_ok());
+            assert!(request.encode(PAGES_SINCE).is_ok());
         }
-        assert!(versions_at(Level::FIRST).contains(&FIRST_VERSION));
-        assert!(versions_at(Level::SECOND).contains(&SECOND_LEVEL_SINCE));
-        assert!(!versions_at(Level::SECOND).contains(&FIRST_VERSION));
+    }
+
+    #[test]
+    fn a_level_admits_only_the_wire_versions_that_support_it() {
+        let admitted: Vec<&[u16]> = Level::all().map(versions_at).collect();
+        assert_eq!(admitted, [&[11, 10, 9, 1][..], &[11, 10, 9], &[11]]);
+        assert_eq!(
+            (VERSIONS[0], level_of_wire(NEWEST_VERSION)),
+            (NEWEST_VERSION, Level::NEWEST)
+        );
     }
 }

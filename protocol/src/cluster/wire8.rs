@@ -1,13 +1,13 @@
-//! What the first release writes otherwise: codes by the places that they had in its list, and requests by theirs.
+//! Compatibility with the wire of release `f3a9132`, which encodes error codes and requests by their position in one list each.
 //!
-//! Nothing here changes any more. A code that came later is written as the nearest one that it had.
+//! Frozen. A code that was added later is sent as the nearest code of that release.
 
 mod requests;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterDecodeError, FeedEvent, codes, decode, encode, reply};
+use super::{ClusterDecodeError, FIRST_VERSION, FeedEvent, codes, decode_at, encode_at, reply};
 use crate::code::Code;
 use crate::ids::{ChannelNumber, NodeId};
 
@@ -32,6 +32,14 @@ enum Refusal {
     Code { place: u8, text: String },
     GrantStale,
     NoAccess,
+}
+
+fn encode<T: Serialize>(message: &T) -> Bytes {
+    encode_at(message, FIRST_VERSION)
+}
+
+fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, ClusterDecodeError> {
+    decode_at(bytes, FIRST_VERSION)
 }
 
 fn place(code: Code) -> u8 {

@@ -1,9 +1,10 @@
-//! What the first release writes of messages: in its types what senders said and what nodes had found out lay side by side.
+//! Encodings of message options and changes. They interleave the sender's fields with those that the server resolves, so they convert
+//! from and to the domain types instead of mirroring them.
 
 #![expect(
     missing_docs,
     missing_debug_implementations,
-    reason = "a shape only stands for its word, which has both"
+    reason = "an encoding only mirrors its domain type, which has both"
 )]
 
 use bytes::Bytes;

@@ -1,9 +1,10 @@
-//! The words as the first release writes them. Nothing here is ever changed but to skip a field that it does not know.
+//! Encodings of the domain types. The order of fields and variants is the format: add a variant at the end, and mark a new field
+//! with [`Since`](super::Since).
 
 #![expect(
     missing_docs,
     missing_debug_implementations,
-    reason = "a shape only stands for its word, which has both"
+    reason = "an encoding only mirrors its domain type, which has both"
 )]
 
 use bytes::Bytes;

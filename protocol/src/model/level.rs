@@ -1,29 +1,69 @@
-//! What all nodes of a cluster can do, as one number.
+//! The cluster version (`level` in commands and metrics), and the features that it gates.
 
 use std::fmt;
 
-/// What all nodes of a cluster can do. Below a level nothing is stored or decided that nodes of an earlier one would store or
-/// decide in another way; so a build that knows more goes on as they do, until every node knows as much.
+/// The cluster version: the newest behaviour that every node supports.
+///
+/// A build stores and decides exactly as older releases do until the level is raised. Code tests a named gate such as
+/// [`counts_unread`](Self::counts_unread). It never compares with [`NEWEST`](Self::NEWEST) to detect a feature, because that constant
+/// changes with every release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(u16);
 
 impl Level {
-    /// What the first release does.
+    /// Release `f3a9132`.
     pub const FIRST: Self = Self(1);
-    /// The one that is built now: forms with versions for grants, and whatever else no release has stored yet.
+    /// Release `524a827`.
     pub const SECOND: Self = Self(2);
-    /// The highest one that this build knows.
-    pub const NEWEST: Self = Self::SECOND;
+    /// Not released yet: its encodings may still change.
+    pub const THIRD: Self = Self(3);
+    /// The highest level that this build supports.
+    pub const NEWEST: Self = Self::THIRD;
 
-    /// The level of a number; `None` for one that this build does not know.
+    /// The level with this number, or `None` if this build does not support it.
     pub fn new(number: u16) -> Option<Self> {
         let known = Self::FIRST.0..=Self::NEWEST.0;
         known.contains(&number).then_some(Self(number))
     }
 
-    /// Its number, which is also that of the format of a folder that may hold what belongs to it.
-    pub fn number(self) -> u16 {
+    /// Every level that this build supports, ascending.
+    pub fn all() -> impl DoubleEndedIterator<Item = Self> {
+        (Self::FIRST.0..=Self::NEWEST.0).map(Self)
+    }
+
+    /// Its number, which is also the format of a data directory that may contain its data.
+    pub const fn number(self) -> u16 {
         self.0
+    }
+
+    /// Whether message shards maintain unread counts.
+    #[inline]
+    pub fn counts_unread(self) -> bool {
+        self.0 >= Self::SECOND.0
+    }
+
+    /// Whether shards track changes to users' channel lists.
+    #[inline]
+    pub fn tracks_lists(self) -> bool {
+        self.0 >= Self::SECOND.0
+    }
+
+    /// Whether management shards index memberships by user.
+    #[inline]
+    pub fn indexes_memberships(self) -> bool {
+        self.0 >= Self::SECOND.0
+    }
+
+    /// Whether idempotency keys expire by a monotonic shard clock instead of entry timestamps.
+    #[inline]
+    pub fn has_shard_clock(self) -> bool {
+        self.0 >= Self::SECOND.0
+    }
+
+    /// Whether Raft membership can change: core nodes are added, replaced or removed, and a node with an emptied disk rejoins.
+    #[inline]
+    pub fn allows_reconfiguration(self) -> bool {
+        self.0 >= Self::SECOND.0
     }
 }
 
@@ -38,9 +78,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_level_that_this_build_does_not_know_is_none() {
+    fn an_unsupported_level_is_none() {
         let known: Vec<Level> = (0..=9).filter_map(Level::new).collect();
-        assert_eq!(known, [Level::FIRST, Level::NEWEST]);
-        assert!(Level::FIRST < Level::NEWEST);
+        assert_eq!(known, [Level::FIRST, Level::SECOND, Level::THIRD]);
+        assert!(Level::all().eq(known));
     }
 }

@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod events;
+mod exercise;
 mod replies;
 mod requests;
 mod sample;

@@ -57,11 +57,12 @@ impl Samples {
 
     /// Adds messages of the other lanes.
     pub fn messages<T: Serialize + DeserializeOwned + Debug + PartialEq>(&mut self, values: Vec<T>) {
+        let version = self.version;
         self.add(
             values,
             |message| message,
-            |message| Some(cluster::encode(message)),
-            |bytes| cluster::decode(bytes).unwrap(),
+            |message| Some(cluster::encode_at(message, version)),
+            |bytes| cluster::decode_at(bytes, version).unwrap(),
         );
     }
 

@@ -1,4 +1,4 @@
-//! Requests as the first release writes them: one list of all, each with the fields that it has today, and in their order.
+//! Requests in the encoding of release `f3a9132`: one flat list of variants, with the same fields as at level 1 today.
 
 #[cfg(test)]
 mod tests;
@@ -6,7 +6,8 @@ mod tests;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
-use super::super::{ClusterDecodeError, Request, decode, encode};
+use super::super::{ClusterDecodeError, Request};
+use super::{decode, encode};
 
 /// The places of requests in that list, in the order of today's enums. What is not here came later.
 const META: &[u8] = &[0, 1, 2, 18, 19, 25];
