@@ -3,10 +3,9 @@
 //! The stored encodings are defined in [`format`](crate::format). Trailing bytes and unknown versions are
 //! rejected.
 
-use bytes::Bytes;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use throng_protocol::compact;
+use throng_protocol::encoding;
+use throng_protocol::model::Level;
 
 /// Bytes are not what they should be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,37 +29,31 @@ pub enum DecodeError {
     LeftOver(usize),
 }
 
-/// Encodes a value after its version.
-pub(crate) fn encode<T: Serialize>(version: u8, value: &T) -> Bytes {
-    compact::write(&[version], value)
-}
-
-/// Splits the version off, which must be one of these.
-pub(crate) fn versioned<'a>(versions: &[u8], bytes: &'a [u8]) -> Result<(u8, &'a [u8]), DecodeError> {
-    let (found, rest) = bytes.split_first().ok_or(DecodeError::Empty)?;
-    match versions.contains(found) {
-        true => Ok((*found, rest)),
-        false => Err(DecodeError::Version {
+/// Splits off the version byte. Returns its position in `versions`, and the payload.
+pub(crate) fn versioned<'a>(versions: &[u8], bytes: &'a [u8]) -> Result<(usize, &'a [u8]), DecodeError> {
+    let (found, payload) = bytes.split_first().ok_or(DecodeError::Empty)?;
+    match versions.iter().position(|version| version == found) {
+        Some(at) => Ok((at, payload)),
+        None => Err(DecodeError::Version {
             found: *found,
             known: versions.iter().copied().max().unwrap_or_default(),
         }),
     }
 }
 
-/// Decodes what follows the version.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    match postcard::take_from_bytes(bytes) {
+/// Decodes a whole payload with the fields of `level`.
+pub(crate) fn decode<T: DeserializeOwned>(payload: &[u8], level: Level) -> Result<T, DecodeError> {
+    match encoding::decode(payload, level) {
         Ok((value, [])) => Ok(value),
         Ok((_, left)) => Err(DecodeError::LeftOver(left.len())),
         Err(error) => Err(DecodeError::Malformed(error.to_string())),
     }
 }
 
-/// Decodes a value that those of these versions begin with.
-pub(crate) fn decode_start<T: DeserializeOwned>(versions: &[u8], bytes: &[u8]) -> Result<T, DecodeError> {
-    let (_, rest) = versioned(versions, bytes)?;
+/// Decodes only the leading fields of a payload.
+pub(crate) fn decode_start<T: DeserializeOwned>(payload: &[u8], level: Level) -> Result<T, DecodeError> {
     let (value, _) =
-        postcard::take_from_bytes(rest).map_err(|error| DecodeError::Malformed(error.to_string()))?;
+        encoding::decode(payload, level).map_err(|error| DecodeError::Malformed(error.to_string()))?;
     Ok(value)
 }
 
@@ -73,9 +66,9 @@ mod tests {
         type Pair = (u64, String);
         let read = |versions: &[u8], bytes: &[u8]| {
             let (_, rest) = versioned(versions, bytes)?;
-            decode::<Pair>(rest)
+            decode::<Pair>(rest, Level::FIRST)
         };
-        let bytes = encode(1, &(7_u64, "text".to_owned()));
+        let bytes = encoding::encode(&[1], &(7_u64, "text"), Level::FIRST);
         assert_eq!(bytes[0], 1);
         assert_eq!(read(&[1, 2], &bytes), Ok((7, "text".to_owned())));
         assert_eq!(read(&[1], &[]), Err(DecodeError::Empty));
@@ -89,8 +82,7 @@ mod tests {
         ));
         let longer = [&bytes[..], &[0]].concat();
         assert_eq!(read(&[1], &longer), Err(DecodeError::LeftOver(1)));
-        assert_eq!(decode_start::<u64>(&[1], &bytes), Ok(7));
-        assert!(decode_start::<u64>(&[2], &bytes).is_err());
-        assert!(decode_start::<u64>(&[1], &bytes[..1]).is_err());
+        assert_eq!(decode_start::<u64>(&bytes[1..], Level::FIRST), Ok(7));
+        assert!(decode_start::<u64>(&[], Level::FIRST).is_err());
     }
 }

@@ -1,13 +1,15 @@
-//! What can be proposed to a shard.
+//! The commands of the replicated state machines: the payloads of Raft log entries.
 //!
-//! A command stays readable for as long as a log or a backup holds it; [`format`](crate::format) says how. It refuses to hold
-//! anything a replica would have to look up outside: the leader puts the time (`proposed_ms`) in,
-//! and it has verified a grant's seal; everything else is judged when the command is applied.
+//! A command must stay decodable for as long as a log or a backup holds it, so the order of variants and fields is fixed; see
+//! [`format`](crate::format). A command is self-contained: the leader adds the time (`proposed_ms`) and verifies the grant's seal, and
+//! every other check runs in `apply`.
 
 use std::fmt;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::KeepChange;
+use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId, UserId,
     UserNumber,
@@ -18,12 +20,12 @@ use throng_protocol::model::{
 };
 use throng_protocol::placement::ClusterMap;
 
-use crate::codec::DecodeError;
+use crate::codec::{self, DecodeError};
 use crate::format::Stored as _;
 use crate::outbox::Delivery;
 
 /// A command to one shard; the outer variant is the plane of the shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// To the meta shard.
     Meta(MetaCommand),
@@ -42,34 +44,39 @@ pub enum Command {
 }
 
 impl Command {
-    /// The command as the log of a shard of a level holds it.
-    pub fn encode(&self, level: Level) -> Bytes {
+    /// The level that introduced the command. It is proposed only from that level on.
+    fn since(&self) -> Level {
         match self {
-            // They belong to that level, and to no earlier one.
-            Self::Raise { .. }
-            | Self::Session(
+            Self::Raise { level } => {
+                Level::new((*level).max(Level::SECOND.number())).unwrap_or(Level::NEWEST)
+            }
+            Self::Session(
                 SessionCommand::Read { .. } | SessionCommand::ReadAll { .. } | SessionCommand::Keep { .. },
-            ) => self.write(Level::SECOND),
-            _ => self.write(level),
+            ) => Level::SECOND,
+            _ => Level::FIRST,
         }
     }
 
-    /// Reads a command from the Raft log.
+    /// Encodes the command for the log of a shard at `level`.
+    pub fn encode(&self, level: Level) -> Bytes {
+        self.write(level.max(self.since()))
+    }
+
+    /// Decodes a command from the Raft log.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        Self::read(bytes)
+        let (level, payload) = Self::split(bytes)?;
+        let command: Self = codec::decode(payload, level)?;
+        match command.since() <= level {
+            true => Ok(command),
+            false => Err(DecodeError::Malformed(format!(
+                "level {level} has no such command"
+            ))),
+        }
     }
 
-    /// The level from which on a command may be written like this, by its bytes as the log holds them. Whoever stores it
-    /// must be able to hold what belongs to that level.
+    /// The level of an encoded command, which is the format that a store needs to hold it.
     pub fn level_of(bytes: &[u8]) -> Level {
-        let version = bytes
-            .first()
-            .and_then(|byte| Self::VERSIONS.iter().position(|version| version == byte));
-        match version {
-            Some(0) => Level::FIRST,
-            Some(1) => Level::SECOND,
-            _ => Level::NEWEST,
-        }
+        Self::split(bytes).map_or(Level::NEWEST, |(level, _)| level)
     }
 
     /// Whether it is refused before others when too much waits.
@@ -85,7 +92,7 @@ impl Command {
 }
 
 /// A key that seals grants, shared by all core nodes through the meta shard.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterKey {
     /// Which key; a grant names it.
     pub id: u32,
@@ -103,13 +110,14 @@ impl fmt::Debug for ClusterKey {
 }
 
 /// A command to the meta shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaCommand {
     /// Begins a cluster. Does nothing if it has begun. Answer: [`Bootstrapped`].
     ///
     /// [`Bootstrapped`]: crate::reply::Reply::Bootstrapped
     Bootstrap {
         /// The first map.
+        #[serde(with = "encoding::ClusterMap")]
         map: ClusterMap,
         /// The first key that seals grants.
         cluster_key: ClusterKey,
@@ -119,6 +127,7 @@ pub enum MetaCommand {
         /// The app.
         app: AppId,
         /// Its keys; none locks the app out.
+        #[serde(with = "As::<Vec<encoding::AppKey>>")]
         keys: Vec<AppKey>,
     },
     /// Leases a range of user numbers to a management shard. Answer: [`Leased`].
@@ -138,6 +147,7 @@ pub enum MetaCommand {
     /// Replaces the map by one of a higher version. Answer: `Done`.
     PutMap {
         /// The new map.
+        #[serde(with = "encoding::ClusterMap")]
         map: ClusterMap,
     },
     /// Adds a key to those an app uses the Server API with. Answer: `Done`.
@@ -145,6 +155,7 @@ pub enum MetaCommand {
         /// The app; must be registered.
         app: AppId,
         /// The key.
+        #[serde(with = "encoding::ApiKey")]
         key: ApiKey,
     },
     /// Removes a key from those. Answer: `Done`.
@@ -157,7 +168,7 @@ pub enum MetaCommand {
 }
 
 /// A command to a management shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ManagementCommand {
     /// Gives a user a number, once. Answer: [`User`], or [`NumbersExhausted`] when a range must be
     /// leased first.
@@ -210,6 +221,7 @@ pub enum ManagementCommand {
         /// Whether a new one is private, with nobody on its access list.
         private: bool,
         /// Limits as the leader is configured, for a group that has none of its own.
+        #[serde(with = "encoding::GroupLimits")]
         configured: GroupLimits,
     },
     /// Makes a user a member. Answer: [`Membership`].
@@ -225,6 +237,7 @@ pub enum ManagementCommand {
         /// The user's number.
         number: UserNumber,
         /// The leader's clock when it proposed this, Unix milliseconds; 0 on the first level.
+        #[serde(with = "Since::<2>")]
         proposed_ms: u64,
     },
     /// Ends a membership, with a fence. Answer: [`Membership`].
@@ -298,6 +311,7 @@ pub enum ManagementCommand {
         /// The users with their numbers.
         members: Vec<(UserId, UserNumber)>,
         /// The leader's clock when it proposed this, Unix milliseconds; 0 on the first level.
+        #[serde(with = "Since::<2>")]
         proposed_ms: u64,
     },
     /// Ends writing to a channel by members, or lets it go on. Answer: [`Fenced`].
@@ -339,6 +353,7 @@ pub enum ManagementCommand {
         /// The group.
         group: GroupId,
         /// What changes.
+        #[serde(with = "encoding::AccessChange")]
         change: AccessChange,
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
@@ -358,12 +373,13 @@ pub enum ManagementCommand {
         /// The group.
         group: GroupId,
         /// The limits.
+        #[serde(with = "encoding::GroupLimits")]
         limits: GroupLimits,
     },
 }
 
 /// How long the entries of a channel are to be kept.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetRetention {
     /// The app.
     pub app: AppId,
@@ -372,19 +388,21 @@ pub struct SetRetention {
     /// The channel.
     pub channel: ChannelId,
     /// How long.
+    #[serde(with = "encoding::Retention")]
     pub retention: Retention,
     /// The member who asks, with the permission `manage`; `None` for the app itself.
     pub by: Option<UserNumber>,
 }
 
 /// A change of the roles of a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoleChange {
     /// Makes a role, or gives it other permissions.
     Put {
         /// The role.
         role: RoleId,
         /// What it lets do.
+        #[serde(with = "encoding::Permissions")]
         permissions: Permissions,
     },
     /// Removes a role.
@@ -408,7 +426,7 @@ pub enum RoleChange {
 }
 
 /// A command to a message shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MessageCommand {
     /// An outbox record of another shard. Answer: `Done`, also for one seen before; [`OutOfOrder`]
     /// for one that comes too early.
@@ -453,7 +471,7 @@ pub enum MessageCommand {
 }
 
 /// A command to a session shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionCommand {
     /// An outbox record of another shard. Answers as [`MessageCommand::Deliver`].
     Deliver {
@@ -507,7 +525,7 @@ pub enum SessionCommand {
 }
 
 /// Up to where a user has read a channel.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRead {
     /// The app.
     pub app: AppId,
@@ -524,11 +542,12 @@ pub struct UserRead {
 }
 
 /// A message to append, with what the leader knows of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendMessage {
     /// The channel.
     pub channel: ChannelNumber,
     /// What the sender's grant says; the leader has verified its seal and age.
+    #[serde(with = "encoding::GrantClaims")]
     pub claims: GrantClaims,
     /// The sender's key.
     pub client_message_id: ClientMessageId,
@@ -539,17 +558,19 @@ pub struct AppendMessage {
     /// The body, opaque.
     pub body: Bytes,
     /// What it is beside its body.
+    #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
     /// The expansion it begins with.
     pub expansion: Vec<(String, String)>,
 }
 
 /// A change to append, with what the leader knows of whoever makes it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMessage {
     /// The channel.
     pub channel: ChannelNumber,
     /// As of a message; the leader makes those of the app itself.
+    #[serde(with = "encoding::GrantClaims")]
     pub claims: GrantClaims,
     /// The sender's key.
     pub client_message_id: ClientMessageId,
@@ -560,5 +581,6 @@ pub struct ChangeMessage {
     /// The message to change.
     pub target: Position,
     /// What becomes of it; the leader has checked its limits.
+    #[serde(with = "As::<encoding::Change>")]
     pub change: KeptChange,
 }

@@ -1,4 +1,4 @@
-//! The level of a shard: what its commands may decide and how its records are written.
+//! A shard's cluster version (level), which gates the behaviour of `apply` and selects the encodings of records.
 
 use throng_protocol::model::Level;
 

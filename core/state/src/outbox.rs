@@ -6,8 +6,10 @@
 //! committed them, and acknowledged records are deleted. Sending is implemented outside this crate.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use throng_planted::planted;
 use throng_protocol::code::Code;
+use throng_protocol::encoding::{self, As};
 use throng_protocol::ids::{
     AppId, Badge, ChannelNumber, Epoch, GroupId, Position, Seq, ShardId, UserId, UserNumber,
 };
@@ -23,11 +25,12 @@ use crate::record::{InboxRecord, MentionRecord, OutboxRecord, OutgoingRecord, co
 use crate::{ApplyError, Effect, Outgoing, Reply, View, keys};
 
 /// What one shard tells another.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Delivery {
     /// To a message shard: begin the log of a channel.
     OpenChannel {
         /// The channel.
+        #[serde(with = "encoding::ChannelInfo")]
         info: ChannelInfo,
         /// The incarnation its log begins with.
         epoch: Epoch,
@@ -44,6 +47,7 @@ pub enum Delivery {
         /// The group.
         group: GroupId,
         /// The fence.
+        #[serde(with = "encoding::Fence")]
         fence: Fence,
         /// Whom it touches, by name.
         user: UserId,
@@ -93,6 +97,7 @@ pub enum Delivery {
         /// The group.
         group: GroupId,
         /// The message.
+        #[serde(with = "As::<encoding::Quote>")]
         original: KeptQuote,
         /// Its last change.
         version: Seq,
@@ -110,6 +115,7 @@ pub enum Delivery {
         /// The channel.
         channel: ChannelNumber,
         /// How long.
+        #[serde(with = "encoding::Retention")]
         retention: Retention,
         /// The version of the group that the change made.
         version: u64,
@@ -179,6 +185,7 @@ pub enum Delivery {
         /// The channel.
         channel: ChannelNumber,
         /// What that is for the user.
+        #[serde(with = "encoding::Fence")]
         fence: Fence,
         /// The user, by name.
         user: UserId,

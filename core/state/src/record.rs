@@ -10,7 +10,8 @@ mod meta;
 mod session;
 
 use bytes::Bytes;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
     AppId, Badge, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId,
     Ts, UserGroupId, UserId, UserNumber,
@@ -73,11 +74,12 @@ pub(crate) fn one_more(key: &[u8], count: u64) -> Result<u64, ApplyError> {
 
 /// Management: a member on the access list of a channel, or in a user group. Message: a member on the access list
 /// of a channel.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedRecord {
     /// The version at which the membership began: another one of the same user is not meant.
     pub since: u64,
     /// When management put the member there, Unix milliseconds; 0 on the first level, and on other shards.
+    #[serde(with = "Since::<2>")]
     pub at_ms: u64,
 }
 
@@ -89,7 +91,7 @@ impl ListedRecord {
 }
 
 /// Any shard: records that nothing refers to any more, and that are removed in steps.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DoomedRecord {
     /// Ranges of keys.
     pub ranges: Vec<(Bytes, Bytes)>,
@@ -98,7 +100,7 @@ pub struct DoomedRecord {
 }
 
 /// Message: a message that mentions more than single users. Session: one that mentions a user by name.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionRecord {
     /// The channel.
     pub channel: ChannelId,
@@ -113,18 +115,19 @@ pub struct MentionRecord {
     /// The sender's name when it was sent.
     pub sender: UserId,
     /// Whom it mentions; on a session shard the user alone.
+    #[serde(with = "As::<encoding::Mentions>")]
     pub mentions: KeptMentions,
 }
 
 /// Any shard: what it must tell another.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutgoingRecord {
     /// What it tells.
     pub delivery: Delivery,
 }
 
 /// Any shard: its outbox towards one target. Records `acked + 1 ..= last` are stored.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutboxRecord {
     /// The last number issued.
     pub last: u64,
@@ -133,14 +136,14 @@ pub struct OutboxRecord {
 }
 
 /// Any shard: what it has of one source's outbox.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxRecord {
     /// The last number received.
     pub last: u64,
 }
 
 /// Any shard: its level, once it is above the first.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LevelRecord {
     /// Its number.
     pub level: u16,

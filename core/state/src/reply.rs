@@ -11,6 +11,7 @@ use throng_protocol::code::Code;
 use throng_protocol::encoding;
 use throng_protocol::ids::{Epoch, Seq, Ts, UserNumber};
 use throng_protocol::model::ChannelInfo;
+use throng_protocol::model::Level;
 
 use crate::codec::{self, DecodeError};
 use crate::effect::Outgoing;
@@ -144,12 +145,12 @@ impl Reply {
 
     /// The reply as [`Effect::Reply`](crate::Effect::Reply) holds it.
     pub fn encode(&self) -> Bytes {
-        codec::encode(VERSION, self)
+        encoding::encode(&[VERSION], self, Level::NEWEST)
     }
 
     /// Reads the bytes of an [`Effect::Reply`](crate::Effect::Reply).
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (_, rest) = codec::versioned(&[VERSION], bytes)?;
-        codec::decode(rest)
+        codec::decode(rest, Level::NEWEST)
     }
 }

@@ -67,14 +67,14 @@ fn a_newer_format_and_a_foreign_file_are_refused_by_name() {
     drop(HeedStore::open(dir.path(), MAP).unwrap());
     let format = dir.path().join("FORMAT");
     assert_eq!(fs::read_to_string(&format).unwrap(), "throng-store 1\n");
-    fs::write(&format, "throng-store 3\n").unwrap();
+    fs::write(&format, "throng-store 4\n").unwrap();
     let refused = HeedStore::open(dir.path(), MAP).unwrap_err();
     assert!(
         matches!(
             refused,
             OpenError::NewerFormat {
-                found: 3,
-                known: 2,
+                found: 4,
+                known: 3,
                 ..
             }
         ),
@@ -118,7 +118,7 @@ async fn a_folder_names_the_level_of_an_entry_before_it_holds_it() {
     append(&mut shard.log, vec![normal(1, 2, newer())]).await.unwrap();
     assert_eq!(
         (node.level(), format().as_str()),
-        (Level::NEWEST, "throng-store 2\n")
+        (Level::NEWEST, "throng-store 3\n")
     );
 }
 

@@ -42,7 +42,7 @@ fn grant(bytes: &[u8]) {
         seal: [0; 32],
     };
     if let Ok(claims) = of(Bytes::copy_from_slice(bytes)).read() {
-        for level in [Level::FIRST, Level::SECOND] {
+        for level in Level::all() {
             let written = Grant::write(&claims, level);
             assert_eq!(of(written).read().as_ref(), Ok(&claims));
         }

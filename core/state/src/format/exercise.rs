@@ -1,101 +1,63 @@
-//! What the steps of [`format`](super) come to, with the entry of a message that gets a field: old logs are read, the first level writes
-//! what it ever wrote, and the new version is seen in the bytes.
+//! The recipe of [`format`](super) as a test: a record with two released encodings gets a third.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use throng_protocol::encoding::{self as words, As, Read, written};
-use throng_protocol::ids::{ClientMessageId, Seq, Ts, UserId, UserNumber};
-use throng_protocol::model::{self, EntryKind, KeptQualities, Level};
-use throng_protocol::shape_of;
+use throng_protocol::encoding::Since;
+use throng_protocol::model::Level;
 
 use super::Stored;
-use crate::codec::{self, DecodeError};
-use crate::record::EntryRecord;
+use crate::codec::DecodeError;
+use crate::record::ListedRecord;
 
-/// An [`EntryRecord`] that says also whether it is pinned.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Entry {
-    ts: Ts,
-    index: u64,
-    kind: EntryKind,
-    target: Seq,
-    before: Seq,
-    sender_number: UserNumber,
-    sender: UserId,
-    client_message_id: ClientMessageId,
-    counted: u64,
-    qualities: Option<Box<KeptQualities>>,
-    body: Bytes,
-    pinned: bool,
+/// [`ListedRecord`] after the change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Listed {
+    since: u64,
+    #[serde(with = "Since::<2>")]
+    at_ms: u64,
+    #[serde(with = "Since::<3>")]
+    invited_by: Option<String>,
 }
 
-macro_rules! entry {
-    ($shape:ident $(#[$pinned:meta])?) => {
-        #[derive(Serialize, Deserialize)]
-        #[serde(remote = "Entry")]
-        struct $shape {
-            ts: Ts,
-            index: u64,
-            #[serde(with = "words::EntryKind")]
-            kind: model::EntryKind,
-            target: Seq,
-            before: Seq,
-            sender_number: UserNumber,
-            sender: UserId,
-            client_message_id: ClientMessageId,
-            counted: u64,
-            #[serde(with = "As::<Option<Box<words::Qualities>>>")]
-            qualities: Option<Box<KeptQualities>>,
-            body: Bytes,
-            $(#[$pinned])?
-            pinned: bool,
-        }
-    };
-}
-
-entry!(First #[serde(skip)]);
-entry!(Second);
-shape_of! {
-    First => Entry;
-    Second => Entry;
-}
 stored! {
-    Entry: 5 => First, from SECOND 6 => Second;
+    Listed: FIRST 1, SECOND 2, THIRD 3;
 }
 
-/// The entry of a message that folders of the first release hold.
-fn released() -> Bytes {
-    let golden = include_str!("../../golden/1.txt");
+/// The record's bytes in a file of golden bytes.
+fn released(golden: &str) -> Vec<u8> {
     let line = golden
         .lines()
-        .find_map(|line| line.strip_prefix("record EntryRecord message: "));
-    let hex = line.expect("a line for entries").as_bytes();
-    let digits = hex
-        .chunks(2)
-        .map(|pair| std::str::from_utf8(pair).expect("digits"));
-    digits
-        .map(|pair| u8::from_str_radix(pair, 16).expect("a byte"))
-        .collect()
+        .find_map(|line| line.strip_prefix("record ListedRecord: "));
+    let hex = line.expect("a line for the record");
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("a byte");
+    (0..hex.len()).step_by(2).map(byte).collect()
 }
 
 #[test]
-fn a_message_gets_a_field_and_old_logs_are_read() {
-    let old = released();
-    let read = Entry::read(&old).expect("an old entry is read");
-    assert!(!read.pinned, "what nobody knew of is not so");
-    assert_eq!(read.write(Level::FIRST), old);
-    let pinned = Entry { pinned: true, ..read };
+fn a_record_gets_a_third_encoding_and_the_released_ones_keep_their_bytes() {
+    let first = released(include_str!("../../golden/1.txt"));
+    let second = released(include_str!("../../golden/2.txt"));
+    let of_second = Listed::read(&second).expect("format 2 decodes");
+    assert!(of_second.at_ms > 0 && of_second.invited_by.is_none());
     assert_eq!(
-        pinned.write(Level::FIRST),
-        old,
-        "nothing of it shows below its level"
+        Listed::read(&first),
+        Ok(Listed {
+            at_ms: 0,
+            ..of_second.clone()
+        })
     );
-    let new = pinned.write(Level::SECOND);
-    assert_eq!((old[0], new[0]), (5, 6), "the bytes say which version is new");
-    assert_eq!(Entry::read(&new), Ok(pinned));
-    // A build that does not know the field refuses it, and guesses nothing.
+
+    let invited = Listed {
+        invited_by: Some("ann".to_owned()),
+        ..of_second
+    };
+    assert_eq!(invited.write(Level::FIRST), first);
+    assert_eq!(invited.write(Level::SECOND), second);
+    let third = invited.write(Level::THIRD);
+    assert_eq!(third[0], 3);
+    assert_eq!(Listed::read(&third), Ok(invited));
+    // A build without the field rejects the new version instead of guessing.
     assert_eq!(
-        EntryRecord::read(&new),
-        Err(DecodeError::Version { found: 6, known: 5 })
+        ListedRecord::read(&third),
+        Err(DecodeError::Version { found: 3, known: 2 })
     );
 }

@@ -12,9 +12,9 @@
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use throng_planted::planted;
-use throng_protocol::cluster;
 use throng_protocol::encoding::{self, written};
 use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts};
+use throng_protocol::model::Level;
 use throng_protocol::model::{Change, EntryKind, KeptQualities, Qualities};
 
 use super::lived::KeyTime;
@@ -61,8 +61,8 @@ pub(super) fn hash(message: &AppendMessage) -> [u8; 16] {
     std::array::from_fn(|place| digest[place])
 }
 
-/// What the sender said of a message, without what others filled in. In the shape of the first release whatever the level is: the hash
-/// is stored, and replicas compare it.
+/// The options that the sender set, without the fields that the server resolves. Always encoded at the first level: the hash is stored,
+/// and must match a retry after an upgrade.
 fn said(qualities: Option<&Qualities>) -> Bytes {
     let said = qualities.cloned().map(|mut said| {
         said.mentions = said.mentions.said();
@@ -71,14 +71,18 @@ fn said(qualities: Option<&Qualities>) -> Bytes {
         }
         KeptQualities::from(said)
     });
-    cluster::encode(&written::<Option<encoding::Qualities>, _>(&said))
+    encoding::encode(
+        &[],
+        &written::<Option<encoding::Qualities>, _>(&said),
+        Level::FIRST,
+    )
 }
 
 /// Keys and values in one order, whatever that of the sender was.
 fn expansion(pairs: &[(String, String)]) -> Bytes {
     let mut pairs: Vec<_> = pairs.iter().collect();
     pairs.sort_unstable();
-    cluster::encode(&pairs)
+    encoding::encode(&[], &pairs, Level::FIRST)
 }
 
 /// The hash over a change: over its target, and over what becomes of it, each part after its length.

@@ -3,7 +3,7 @@
 use super::*;
 
 /// User numbers `start..end`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NumberRange {
     /// The first number.
     pub start: u64,
@@ -12,7 +12,7 @@ pub struct NumberRange {
 }
 
 /// Management: user numbers in stock.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NumberStockRecord {
     /// Leased ranges with numbers left, in the order they are used up.
     pub ranges: Vec<NumberRange>,
@@ -23,14 +23,14 @@ pub struct NumberStockRecord {
 }
 
 /// Management: a user.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRecord {
     /// The user's number.
     pub number: UserNumber,
 }
 
 /// Management: a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupRecord {
     /// The version at which it began: after all others of its name.
     pub since: u64,
@@ -52,13 +52,14 @@ pub struct GroupRecord {
     /// The epoch of new channels' logs: later than that of any deleted channel, whose name and places a new one may get.
     pub epoch: Epoch,
     /// Its own limits.
+    #[serde(with = "encoding::GroupLimits")]
     pub limits: GroupLimits,
     /// Whether users become members by the app alone.
     pub closed: bool,
 }
 
 /// Management: a group of this name was deleted, and there is no other yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GoneGroupRecord {
     /// The version that its end made: the next one goes on from there.
     pub version: u64,
@@ -67,7 +68,7 @@ pub struct GoneGroupRecord {
 }
 
 /// Management: a member of a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRecord {
     /// The group's version when this membership began.
     pub since: u64,
@@ -76,22 +77,24 @@ pub struct MemberRecord {
 }
 
 /// Management: a channel, by its name.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelRecord {
     /// The channel.
+    #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
     /// Whether members may not write to it any more.
     pub archived: bool,
     /// The version of the group that decided something of this last; 0 if none has.
     pub decided: u64,
     /// How long its entries are kept.
+    #[serde(with = "encoding::Retention")]
     pub retention: Retention,
     /// Who gets in.
     pub access: ChannelAccess,
 }
 
 /// Who gets into a channel, apart from the members on its list, who are [`ListedRecord`]s.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ChannelAccess {
     /// The version of the group that made it private; 0 for a public channel.
     pub private: u64,
@@ -102,15 +105,18 @@ pub struct ChannelAccess {
     /// User groups on the list, in the order of their names.
     pub user_groups: Vec<AssignedUserGroup>,
     /// When it was made private last, Unix milliseconds; 0 for one that was created so, and on the first level.
+    #[serde(with = "Since::<2>")]
     pub closed_ms: u64,
     /// When it was made public again, Unix milliseconds; 0 for one that is private or never was, and on the first level.
+    #[serde(with = "Since::<2>")]
     pub opened_ms: u64,
     /// The same from before it was made private last.
+    #[serde(with = "Since::<2>")]
     pub opened_before_ms: u64,
 }
 
 /// Management: channel numbers.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelCounterRecord {
     /// The shard that issues them: this one.
     pub issuer: ShardId,
@@ -120,7 +126,7 @@ pub struct ChannelCounterRecord {
 
 /// Management: what fences have taken from a user of a group. Outlives the membership, so that
 /// leaving and coming back wipes nothing out.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerRecord {
     /// The user's name when the last fence was made.
     pub name: UserId,
@@ -135,9 +141,10 @@ pub struct LedgerRecord {
 }
 
 /// Management: a role of a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleRecord {
     /// What it lets do.
+    #[serde(with = "encoding::Permissions")]
     pub permissions: Permissions,
     /// The version of the group that made it: a role that is made anew under its name is another one.
     pub since: u64,
@@ -146,7 +153,7 @@ pub struct RoleRecord {
 }
 
 /// A role that a member has.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedRole {
     /// Its name.
     pub role: RoleId,
@@ -156,18 +163,19 @@ pub struct AssignedRole {
     /// first level that which made it.
     pub held: u64,
     /// When that was, by the leader's clock, Unix milliseconds; 0 on the first level.
+    #[serde(with = "Since::<2>")]
     pub held_ms: u64,
 }
 
 /// Management: the roles of a member; absent for one who has none. Ends with the membership.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRolesRecord {
     /// The roles, in the order of their names.
     pub roles: Vec<AssignedRole>,
 }
 
 /// A user group that a member is in, or that is on an access list.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignedUserGroup {
     /// Its name.
     pub user_group: UserGroupId,
@@ -177,11 +185,12 @@ pub struct AssignedUserGroup {
     /// put it there, or on the first level that which made it.
     pub held: u64,
     /// When that was, by the leader's clock, Unix milliseconds; 0 on the first level.
+    #[serde(with = "Since::<2>")]
     pub held_ms: u64,
 }
 
 /// Management: a user group of a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserGroupRecord {
     /// The version of the group that made it.
     pub since: u64,
@@ -192,21 +201,21 @@ pub struct UserGroupRecord {
 }
 
 /// Management: the user groups of a member; absent for one who is in none. Ends with the membership.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberUserGroupsRecord {
     /// The user groups, in the order of their names.
     pub user_groups: Vec<AssignedUserGroup>,
 }
 
 /// Management: a message shard that holds channels of a group, and so must hear of its fences.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupShardRecord {
     /// The version of the group that brought its first channel there.
     pub since: u64,
 }
 
 /// Management: a user is a member of a group, by the user; from the second level on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipRecord {
     /// The group's version when this membership began.
     pub since: u64,
@@ -215,7 +224,7 @@ pub struct MembershipRecord {
 }
 
 /// Management: how many of the memberships from before the second level have their [`MembershipRecord`].
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct MembershipsRecord {
     /// The key of the last member who was looked at; empty for none.
     pub through: Bytes,

@@ -4,15 +4,17 @@ use super::*;
 
 /// Message: a channel whose log is here. Apart from the [`TailRecord`], so that an append does not
 /// rewrite the names.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogRecord {
     /// The channel.
+    #[serde(with = "encoding::ChannelInfo")]
     pub info: ChannelInfo,
     /// The incarnation of its log.
     pub epoch: Epoch,
     /// Whether members may not write to it any more.
     pub archived: bool,
     /// How long its entries are kept.
+    #[serde(with = "encoding::Retention")]
     pub retention: Retention,
     /// The version of the group that made it private; 0 for a public channel.
     pub private: u64,
@@ -22,11 +24,11 @@ pub struct LogRecord {
 
 /// Message: a channel that does not keep everything, or of which stubs of removed entries are left: sweeps look at
 /// no others.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetainedRecord {}
 
 /// Message: the end of a channel's log, rewritten by each append.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TailRecord {
     /// The last entry; 0 for an empty log.
     pub head: Seq,
@@ -47,26 +49,32 @@ pub struct TailRecord {
     /// How many of the entries that are kept are of the kind [`EntryKind::Quoted`].
     pub news: u64,
     /// The same from the second level on: how long the shard had lived when the key of that entry was used.
+    #[serde(with = "Since::<2>")]
     pub due_lived_ms: u64,
     /// The first entry from which on it is known what counts as unread for whom; 0 while there is none, as on the first level.
+    #[serde(with = "Since::<2>")]
     pub tallied: Seq,
     /// How many entries before the oldest one counted as unread; not kept on the first level.
+    #[serde(with = "Since::<2>")]
     pub gone: u64,
     /// The log index at which the channel changed last: by an entry, or by a sweep. Not kept on the first level.
+    #[serde(with = "Since::<2>")]
     pub changed: u64,
     /// The last message that is for everybody; 0 for none, and on the first level.
+    #[serde(with = "Since::<2>")]
     pub spoken: Seq,
 }
 
 /// Message: an entry of a log. The one place a message's body is stored: a modification rewrites it, and the
 /// entries of changes hold nothing of it. Begins as [`EntryStamp`] does.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryRecord {
     /// Its time stamp.
     pub ts: Ts,
     /// The log index it was applied at: what says on which side of a fence it lies.
     pub index: u64,
     /// What it is.
+    #[serde(with = "encoding::EntryKind")]
     pub kind: EntryKind,
     /// Of a change: the message it changes; 0 for a message.
     pub target: Seq,
@@ -82,6 +90,7 @@ pub struct EntryRecord {
     /// How many entries of the log up to this one count as unread.
     pub counted: u64,
     /// What a message is beside its body; of a [`EntryKind::Quoted`] which message has changed.
+    #[serde(with = "As::<Option<Box<encoding::Qualities>>>")]
     pub qualities: Option<Box<KeptQualities>>,
     /// The body of a message, opaque; of a change to an expansion the keys it touched, as [`Touched`].
     pub body: Bytes,
@@ -89,19 +98,22 @@ pub struct EntryRecord {
 
 /// Message: what changes have made of a message; absent for one that was never changed. Apart from the
 /// entry, so that a small change rewrites no body, and what has changed is found without reading any.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedRecord {
     /// Its last change.
     pub version: Seq,
     /// Why there is no content any more.
+    #[serde(with = "encoding::Hole")]
     pub hole: Hole,
     /// Keys of its expansion; they are [`ExpansionRecord`]s.
     pub keys: u16,
     /// Bytes of those keys and their values.
     pub keys_bytes: u32,
     /// The last change that changed whom it mentions; 0 for none, and on the first level.
+    #[serde(with = "Since::<2>")]
     pub mentions: Seq,
     /// [Marks](throng_protocol::cluster::Whom::mark) of whom earlier versions mentioned; [`ANYBODY`] for anybody. Not kept on the first level.
+    #[serde(with = "Since::<2>")]
     pub mentioned_before: Vec<u64>,
 }
 
@@ -109,14 +121,14 @@ pub struct ChangedRecord {
 pub const ANYBODY: u64 = 0;
 
 /// Message: where the log of a channel ended when its shard rose to the second level: who was a member by then has nothing unread from before.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct UpgradedRecord {
     /// The last entry.
     pub head: Seq,
 }
 
 /// Message: of which logs from before the second level it is recorded what counts as unread.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RecountRecord {
     /// Of all up to this channel.
     pub through: ChannelNumber,
@@ -126,28 +138,28 @@ pub struct RecountRecord {
 
 /// Message: a block of a log in which messages have changed; absent for one in which none has. It stays as long as
 /// any entry of the block is kept, also if the message that changed last is gone.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockRecord {
     /// The last change of any message in it.
     pub version: Seq,
 }
 
 /// Message: the value of a key of a message's expansion.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpansionRecord {
     /// The value.
     pub value: String,
 }
 
 /// The keys that a change to an expansion touched: the body of its entry.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Touched {
     /// The keys.
     pub keys: Vec<String>,
 }
 
 /// Message: a channel quotes a message of another one, and the shard of that one knows it or will.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotesRecord {
     /// The last entry that quotes it.
     pub last: Seq,
@@ -156,14 +168,14 @@ pub struct QuotesRecord {
 }
 
 /// Message: a message is quoted in another channel, which must hear of its changes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotedByRecord {
     /// The shard of that channel.
     pub shard: ShardId,
 }
 
 /// Message: what a sender's key was used for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentRecord {
     /// The entry.
     pub seq: Seq,
@@ -172,10 +184,11 @@ pub struct SentRecord {
     /// The hash over the fields that a retry must repeat.
     pub fields: [u8; 16],
     /// How long the shard had lived; 0 on the first level.
+    #[serde(with = "Since::<2>")]
     pub lived_ms: u64,
 }
 
-/// The beginning of an [`EntryRecord`], for searches: without the body. Every shape of entries begins like this.
+/// The beginning of an [`EntryRecord`], for searches: without the body. Every encoding of entries begins like this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 pub struct EntryStamp {
     /// Its time stamp.
@@ -204,12 +217,14 @@ impl EntryStamp {
         let value = view
             .get(key)?
             .ok_or_else(|| corrupt(key, "the record is missing".to_owned()))?;
-        codec::decode_start(EntryRecord::VERSIONS, &value).map_err(|error| corrupt(key, error.to_string()))
+        EntryRecord::split(&value)
+            .and_then(|(level, payload)| codec::decode_start(payload, level))
+            .map_err(|error| corrupt(key, error.to_string()))
     }
 }
 
 /// Message: the ends of a group's fences. Absent for a group that has none.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencesRecord {
     /// Grants of a lower version are void: fences up to here were folded together.
     pub floor: u64,
@@ -225,13 +240,14 @@ pub struct FencesRecord {
 }
 
 /// Message: a fence.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceRecord {
     /// Whom it touches; 0 for everybody.
     pub number: UserNumber,
     /// Whom it touches, by name; the app's for everybody.
     pub user: UserId,
     /// What it does.
+    #[serde(with = "encoding::FenceKind")]
     pub kind: FenceKind,
     /// The log index it was applied at: entries with a smaller one lie before it.
     pub index: u64,
@@ -240,7 +256,7 @@ pub struct FenceRecord {
 }
 
 /// Message: the last fences of a user, folded ones not among them.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencedUserRecord {
     /// The version of the last one that ended reading; 0 for none.
     pub ended: u64,
@@ -251,7 +267,7 @@ pub struct FencedUserRecord {
 }
 
 /// Message: how long the shard has lived, from the second level on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRecord {
     /// Milliseconds, from any beginning.
     pub lived_ms: u64,
@@ -262,7 +278,7 @@ pub struct ClockRecord {
 }
 
 /// Message: a message that counts as unread for a user otherwise than for everybody: one's own, or one for some users alone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExceptionRecord {
     /// What the message adds to the user's count: -1 or 1.
     pub step: i8,
@@ -272,17 +288,18 @@ pub struct ExceptionRecord {
 
 /// Message: a message that mentions somebody and counts as unread, for each user, role or user group that it names, or once for
 /// everybody.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentioningRecord {
     /// Who sent it: nobody is told what they said.
     pub sender_number: UserNumber,
     /// Whom this record is about, and since when its members are known.
+    #[serde(with = "As::<encoding::Mentions>")]
     pub mentions: KeptMentions,
 }
 
 /// Message: sums of numbers at places of a log, for each part of a stretch of it. The parts are entries, or stretches of the next level
 /// below.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SumsRecord {
     /// The parts that have some, ascending: their place in the stretch, and the sum.
     pub parts: Vec<(u8, i64)>,

@@ -3,42 +3,45 @@
 use super::*;
 
 /// Meta: the cluster map.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapRecord {
     /// The map.
+    #[serde(with = "encoding::ClusterMap")]
     pub map: ClusterMap,
 }
 
 /// Meta: a key that seals grants.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterKeyRecord {
     /// The key.
     pub key: ClusterKey,
 }
 
 /// Meta: an app.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppRecord {
     /// The keys that verify its tokens.
+    #[serde(with = "As::<Vec<encoding::AppKey>>")]
     pub keys: Vec<AppKey>,
 }
 
 /// Meta: the keys of an app for the Server API.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKeysRecord {
     /// The keys.
+    #[serde(with = "As::<Vec<encoding::ApiKey>>")]
     pub keys: Vec<ApiKey>,
 }
 
 /// Meta: where the next lease begins.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseHeadRecord {
     /// The first user number never leased.
     pub next: u64,
 }
 
 /// Meta: the last lease of one management shard.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseRecord {
     /// The request that was answered with it.
     pub request: u64,

@@ -6,35 +6,35 @@ use super::*;
 pub(crate) const HIDDEN_WORDS: usize = HIDDEN_BLOCK_SEQS as usize / u64::BITS as usize;
 
 /// Session: the mentions of a user by name in a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionsRecord {
     /// How many are kept.
     pub count: u64,
 }
 
 /// Session: where the [`MentionRecord`] of a message is.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MentionedRecord {
     /// The log index in its key.
     pub index: u64,
 }
 
 /// Session: which messages of a block of a channel's log a user has hidden; absent if none.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HiddenRecord {
     /// A bit for each place, the lowest first.
     pub bits: [u64; HIDDEN_WORDS],
 }
 
 /// Session: what a user has hidden of a channel.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HiddenBlocksRecord {
     /// How many [`HiddenRecord`]s there are.
     pub count: u64,
 }
 
 /// Session: up to where a user has read a channel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReadRecord {
     /// The last entry that was read.
     pub position: Position,
@@ -47,7 +47,7 @@ pub struct ReadRecord {
 }
 
 /// Session: that a user has read everything that there was at a moment.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReadAllRecord {
     /// How far each message shard had come then, ascending by shard.
     pub shards: Vec<(ShardId, u64)>,
@@ -56,7 +56,7 @@ pub struct ReadAllRecord {
 }
 
 /// Session: what a user keeps of a channel in the list of all channels.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KeptChannelRecord {
     /// Whether it stands before others.
     pub pinned: bool,

@@ -137,7 +137,6 @@ pub fn shards() -> Vec<MapView> {
 fn commands_and_replies_and_deliveries_are_read_as_they_were_written() {
     for (_, command) in commands() {
         let bytes = command.encode(Level::SECOND);
-        assert_eq!(bytes[0], 11);
         assert_eq!(Command::decode(&bytes), Ok(command));
     }
     let reply = Reply::OutOfOrder { expected: 7 };
@@ -172,9 +171,22 @@ fn a_command_of_another_version_or_plane_stops_the_replica() {
     bytes[0] = 1;
     assert_eq!(
         stopped(Plane::Management, &bytes),
-        DecodeError::Version { found: 1, known: 11 }.to_string()
+        DecodeError::Version { found: 1, known: 12 }.to_string()
     );
     assert_eq!(stopped(Plane::Management, &[]), DecodeError::Empty.to_string());
+}
+
+#[test]
+fn a_command_is_never_in_the_encoding_of_a_level_that_lacks_it() {
+    for level in [Level::SECOND, Level::THIRD] {
+        let raise = Command::Raise {
+            level: level.number(),
+        };
+        let mut bytes = raise.encode(Level::FIRST).to_vec();
+        assert_eq!(Command::level_of(&bytes), level);
+        bytes[0] -= 1;
+        assert!(matches!(Command::decode(&bytes), Err(DecodeError::Malformed(_))));
+    }
 }
 
 #[test]

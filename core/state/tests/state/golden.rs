@@ -17,7 +17,9 @@ use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use throng_protocol::cluster::Grant;
 use throng_protocol::model::Level;
+use throng_state::Command;
 use throng_state::format::RECORDS;
+use throng_state::outbox::Delivery;
 use throng_state::testing::MapView;
 
 use crate::decoding::shards;
@@ -142,8 +144,36 @@ fn check(level: Level, before: &Written) -> Written {
 
 #[test]
 fn what_is_stored_is_written_as_it_ever_was() {
-    let first = check(Level::FIRST, &Written::new());
-    check(Level::SECOND, &first);
+    let mut before = Written::new();
+    for level in Level::all() {
+        before = check(level, &before);
+    }
+}
+
+/// Fails if a type has a field of the newest level and no version for it in the table of `format.rs`. Records are checked in `records::of`.
+#[test]
+fn the_newest_level_stores_every_field() {
+    for (name, command) in commands::all() {
+        assert_eq!(
+            Command::decode(&command.encode(Level::NEWEST)),
+            Ok(command),
+            "{name}"
+        );
+    }
+    for (name, delivery) in deliveries::all() {
+        assert_eq!(
+            Delivery::decode(&delivery.encode(Level::NEWEST)),
+            Ok(delivery),
+            "{name}"
+        );
+    }
+    let claims = Grant::write(&words::claims(), Level::NEWEST);
+    let grant = Grant {
+        key_id: 1,
+        claims,
+        seal: [0; 32],
+    };
+    assert_eq!(grant.read(), Ok(words::claims()));
 }
 
 #[test]

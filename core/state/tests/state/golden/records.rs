@@ -1,5 +1,7 @@
 //! A record of each kind.
 
+use std::fmt::Debug;
+
 use bytes::Bytes;
 use throng_protocol::ids::{
     Badge, ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, Ts, UserNumber,
@@ -26,8 +28,14 @@ use crate::support::{NOW, app, channel, group, role, user};
 /// The name of a record's type, and what it is written as.
 type Sample = (String, Box<dyn Fn(Level) -> Bytes>);
 
-fn of<R: Record + 'static>(record: R) -> Sample {
+fn of<R: Record + Debug + PartialEq + 'static>(record: R) -> Sample {
     let name = std::any::type_name::<R>().rsplit("::").next().unwrap_or_default();
+    let stored = R::read(&record.encode(Level::NEWEST));
+    assert_eq!(
+        stored.as_ref(),
+        Ok(&record),
+        "{name} loses a field: give it a version in core/state/src/format.rs"
+    );
     (name.to_owned(), Box::new(move |level| record.encode(level)))
 }
 
