@@ -114,7 +114,7 @@ impl Effects {
 
     /// Says what changes in the lists of a group's members. On the first level nobody has lists.
     pub(crate) fn listed(&mut self, app: &AppId, group: &GroupId, change: ListChange) {
-        if self.level >= Level::SECOND {
+        if self.level.tracks_lists() {
             self.effects.push(Effect::Listed {
                 app: app.clone(),
                 group: group.clone(),

@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef};
-use throng_protocol::model::Level;
 
 use crate::effect::Effects;
 use crate::keys::Key;
@@ -51,7 +50,7 @@ pub(crate) fn remove(
         let found = view.scan(from, to, left)?;
         left -= found.len();
         for (key, _) in found {
-            if effects.level() >= Level::SECOND
+            if effects.level().indexes_memberships()
                 && let Some(membership) = keys::membership_of(&key)
             {
                 effects.delete(membership);
@@ -68,7 +67,7 @@ pub(crate) fn remove(
 /// Removes the next of what management has left, at most [`PURGED_SMALL_MAX`]. Where nothing is, it records the next memberships by user.
 pub(crate) fn purge_small(view: &dyn View, effects: &mut Effects) -> Outcome {
     let Some((key, value)) = first(view)? else {
-        let more = effects.level() >= Level::SECOND && membership::record_next(view, effects)?;
+        let more = effects.level().indexes_memberships() && membership::record_next(view, effects)?;
         return Ok(Reply::Purged { more });
     };
     let mut doomed = DoomedRecord::decode(&key, &value)?;
@@ -90,7 +89,7 @@ fn note(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
 pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
     let view = at.view;
     let Some((key, value)) = first(view)? else {
-        let more = effects.level() >= Level::SECOND && recount::next(view, at.index, effects)?;
+        let more = effects.level().counts_unread() && recount::next(view, at.index, effects)?;
         return Ok(Reply::Purged { more });
     };
     let mut doomed = DoomedRecord::decode(&key, &value)?;

@@ -60,10 +60,10 @@ pub fn is_doomed(view: &dyn View, plane: Plane) -> Result<bool, ApplyError> {
     if purge::first(view)?.is_some() {
         return Ok(true);
     }
-    Ok(level(view)? >= Level::SECOND
-        && match plane {
-            Plane::Management => !memberships_of_users::are_known(view)?,
-            Plane::Message => !recount::is_done(view)?,
-            _ => false,
-        })
+    let level = level(view)?;
+    Ok(match plane {
+        Plane::Management => level.indexes_memberships() && !memberships_of_users::are_known(view)?,
+        Plane::Message => level.counts_unread() && !recount::is_done(view)?,
+        _ => false,
+    })
 }

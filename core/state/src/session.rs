@@ -9,7 +9,6 @@ mod reading;
 
 use throng_protocol::code::Code;
 use throng_protocol::ids::{LogRef, ShardId, UserRef};
-use throng_protocol::model::Level;
 
 use crate::command::SessionCommand;
 use crate::effect::Effects;
@@ -62,7 +61,7 @@ pub(crate) fn apply(
                 bounds.hidden_blocks,
                 effects,
             )?;
-            if effects.level() >= Level::SECOND {
+            if effects.level().tracks_lists() {
                 kept::touch(view, index, UserRef { app, user }, *channel, effects)?;
             }
             Ok(Reply::Done)

@@ -194,7 +194,7 @@ pub fn doomed_log(channel: ChannelNumber) -> Key {
 /// All tables that a channel on a shard of a level may have many records in, as ranges.
 pub fn of_channel(channel: ChannelNumber, level: Level) -> Vec<(Bytes, Bytes)> {
     let first: &[u8] = &[ENTRY, SENT, EXPANSION, CHANGED, QUOTES, QUOTED_BY, LET_IN, BLOCK];
-    let later: &[u8] = match level >= Level::SECOND {
+    let later: &[u8] = match level.counts_unread() {
         true => &[EXCEPTION, SUMS, MENTIONING, UPGRADED],
         false => &[],
     };

@@ -12,7 +12,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{
     AppId, Badge, ChannelId, ChannelNumber, Epoch, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber,
 };
-use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, Level, MemberBadge};
+use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberBadge};
 
 use super::fence::{self, Target, unchanged};
 use super::{end, group, role, user_group};
@@ -336,7 +336,7 @@ impl Access<'_> {
                 (false, true) => version,
                 (_, false) => 0,
             };
-            if level >= Level::SECOND {
+            if level.counts_unread() {
                 after.put_at(&before, version, self.at_ms);
             }
             (access.roles, access.user_groups) = (after.roles, after.user_groups);

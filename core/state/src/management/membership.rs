@@ -5,7 +5,6 @@
 //! not answered until that completes.
 
 use throng_protocol::ids::{AppId, GroupId, UserNumber};
-use throng_protocol::model::Level;
 
 use crate::effect::Effects;
 use crate::limits::MEMBERSHIPS_PER_STEP;
@@ -21,7 +20,7 @@ pub(super) fn begin(
     at_ms: u64,
     effects: &mut Effects,
 ) {
-    if effects.level() >= Level::SECOND {
+    if effects.level().indexes_memberships() {
         let key = keys::membership(app, group, number);
         effects.put(key, &MembershipRecord { since, at_ms });
     }
@@ -29,7 +28,7 @@ pub(super) fn begin(
 
 /// Records that a user is a member no longer.
 pub(super) fn end(app: &AppId, group: &GroupId, number: UserNumber, effects: &mut Effects) {
-    if effects.level() >= Level::SECOND {
+    if effects.level().indexes_memberships() {
         effects.delete(keys::membership(app, group, number));
     }
 }

@@ -5,7 +5,7 @@ use throng_planted::planted;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
-use throng_protocol::model::{EntryKind, GrantClaims, KeptQualities, Level, Permissions};
+use throng_protocol::model::{EntryKind, GrantClaims, KeptQualities, Permissions};
 
 use super::At;
 use super::access;
@@ -268,7 +268,7 @@ impl TailRecord {
         effects: &mut Effects,
     ) {
         let seq = self.head.next();
-        if self.tallied == Seq(0) && effects.level() >= Level::SECOND {
+        if self.tallied == Seq(0) && effects.level().counts_unread() {
             self.tallied = seq;
             if self.oldest > self.head {
                 self.gone = self.counted;

@@ -2,7 +2,7 @@
 //!
 //! Leaders supply wall-clock time, which can be days off on all of them when a cluster runs on one machine.
 //! Timestamps never decrease, so one bad clock advances a channel's timestamps permanently. That must neither
-//! make a message late nor expire a key. From [`Level::SECOND`] on, a shard therefore accumulates the forward
+//! make a message late nor expire a key. With [`Level::has_shard_clock`], a shard therefore accumulates the forward
 //! steps of the reported time, each capped at [`LEAP_MS`]. The leader reports the time twice per such
 //! interval, even on an idle shard. At cluster version 1, keys expire by the timestamps of their entries.
 
@@ -29,7 +29,7 @@ pub(crate) struct KeyTime {
 impl KeyTime {
     /// At a time that a leader tells; `log` is that of the channel's log.
     pub fn at(view: &dyn View, level: Level, told_ms: u64, log: Ts) -> Result<Self, ApplyError> {
-        if level < Level::SECOND {
+        if !level.has_shard_clock() {
             return Ok(Self::by_stamps(log));
         }
         let stored = read::<ClockRecord>(view, &keys::clock())?;
@@ -47,7 +47,7 @@ impl KeyTime {
     pub fn last(view: &dyn View, log: Ts) -> Result<Self, ApplyError> {
         let level = level::read(view)?;
         let stored = read::<ClockRecord>(view, &keys::clock())?;
-        match stored.filter(|_| level >= Level::SECOND) {
+        match stored.filter(|_| level.has_shard_clock()) {
             Some(stored) => Self::at(view, level, stored.told_ms, log),
             None => Ok(Self::by_stamps(log)),
         }
@@ -64,7 +64,7 @@ impl KeyTime {
 
     /// Whether keys go by the time stamps of their entries.
     pub fn is_by_stamps(self) -> bool {
-        self.level < Level::SECOND
+        !self.level.has_shard_clock()
     }
 
     /// How long the shard has lived; 0 on the first level.
@@ -115,7 +115,7 @@ impl KeyTime {
 
 /// Whether a leader is to tell a shard the time, since nobody has for long.
 pub(crate) fn is_to_be_told(view: &dyn View, now_ms: u64) -> Result<bool, ApplyError> {
-    if level::read(view)? < Level::SECOND {
+    if !level::read(view)?.has_shard_clock() {
         return Ok(false);
     }
     let stored = read::<ClockRecord>(view, &keys::clock())?;

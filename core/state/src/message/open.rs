@@ -43,7 +43,7 @@ pub(super) fn open_channel(
             effects.put(keys::log(info.number), &log);
             effects.put(keys::tail(info.number), &empty_tail(effects.level()));
             fence::begin(view, info.group_ref(), floor, effects)?;
-            if private == 0 && effects.level() >= Level::SECOND {
+            if private == 0 && effects.level().tracks_lists() {
                 // It is news to everybody in the group. Whom a private one lets in is decided afterwards.
                 let (channel, head) = (info.number, Seq(0));
                 effects.push(Effect::Advanced { channel, head });
@@ -65,7 +65,7 @@ pub(crate) fn empty_tail(level: Level) -> TailRecord {
         bytes: 0,
         news: 0,
         due_lived_ms: 0,
-        tallied: Seq(u64::from(level >= Level::SECOND)),
+        tallied: Seq(u64::from(level.counts_unread())),
         gone: 0,
         changed: 0,
         spoken: Seq(0),

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use throng_planted::planted;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Seq, Ts};
-use throng_protocol::model::{ChannelInfo, KeptQualities, Level, Retention};
+use throng_protocol::model::{ChannelInfo, KeptQualities, Retention};
 
 use super::At;
 use super::lived::KeyTime;
@@ -202,7 +202,7 @@ impl<'a> Log<'a> {
             if !self.goes(entry.ts, &kept) || passed_soon {
                 break;
             }
-            if effects.level() >= Level::SECOND {
+            if effects.level().counts_unread() {
                 beside += exceptions(&entry).len() + mentioning::mentioned(&entry).len();
                 if beside > SWEPT_RECORDS_MAX && !going.is_empty() {
                     break;
@@ -216,7 +216,7 @@ impl<'a> Log<'a> {
         let removed = seqs(self.tail.oldest, until);
         let mut uncounted = Removed::of(self.view, self.channel);
         for (seq, entry) in going.into_iter().take_while(|(seq, _)| *seq < until) {
-            if effects.level() >= Level::SECOND {
+            if effects.level().counts_unread() {
                 self.tail.gone = entry.counted;
             }
             if self.tail.tallies(seq) {

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use throng_planted::planted;
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
-use throng_protocol::model::{EntryKind, Hole, Level};
+use throng_protocol::model::{EntryKind, Hole};
 
 use super::mentioning;
 use super::sums::{self, EVERYBODY, Of, Sums};
@@ -32,7 +32,7 @@ pub(super) fn note(
     entry: &EntryRecord,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
-    if effects.level() < Level::SECOND {
+    if !effects.level().counts_unread() {
         return Ok(());
     }
     for (user, step) in exceptions(entry) {
