@@ -11,7 +11,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use throng_planted::planted;
 use throng_protocol::cluster::{
-    MetaRequest, NEWEST_VERSION, NodeRequest, NodesReply, NodesRequest, Reply, Request,
+    JOIN_SINCE, MetaRequest, NodeRequest, NodesReply, NodesRequest, Reply, Request,
 };
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, Plane};
@@ -324,7 +324,7 @@ async fn call(
 ) -> Result<Option<RaftAnswer>, String> {
     let client = cluster.peers.rpc(node, VOTE_LANE).await;
     let client = client.map_err(|error| error.to_string())?;
-    if client.version() < NEWEST_VERSION {
+    if client.version() < JOIN_SINCE {
         return Ok(None);
     }
     let time_limit = match &body {

@@ -17,7 +17,6 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, META_SHARD};
 use throng_raft_store::wire::Stand;
 use throng_state::command::{Command, MetaCommand};
@@ -142,7 +141,7 @@ async fn change_members(
         _ => Candidate::Unreachable("it was not queried".to_owned()),
     };
     let seen = survey(cluster, map).await;
-    if cluster.replica(META_SHARD)?.level()? == Level::FIRST {
+    if !cluster.replica(META_SHARD)?.level()?.allows_reconfiguration() {
         return Ok(NodesReply::Hindered(plan::upgrade_unfinished()));
     }
     let map = match seen.plan(change, &candidate, force) {

@@ -9,7 +9,6 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId, UserNumber, UserRef};
-use throng_protocol::model::Level;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::command::{self, Command, SessionCommand};
 use throng_state::query;
@@ -94,7 +93,7 @@ pub(super) async fn mark_all_read(
 
 /// Refuses while the shard is on the first level, which knows of no reading.
 pub(super) fn require_unread_support(replica: &Replica) -> Result<(), Refusal> {
-    match replica.level()? >= Level::SECOND {
+    match replica.level()?.counts_unread() {
         true => Ok(()),
         false => {
             let text = "unread counts are unavailable until the cluster upgrade is finished";

@@ -10,7 +10,6 @@ use futures_util::FutureExt as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use parking_lot::RwLock;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::model::Level;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{ShardTiming, SnapshotReceiver, StateReader, TypeConfig};
 use tokio::sync::Mutex;
@@ -219,7 +218,7 @@ impl Group {
     ) -> Result<RaftAnswer, String> {
         let group = self.handle.group()?;
         let level = self.reader.read(|view, _| throng_state::query::level(view));
-        if level.map_err(text)? == Level::FIRST {
+        if !level.map_err(text)?.allows_reconfiguration() {
             return Err(
                 "the cluster upgrade must be finished first, since older releases cannot admit such a replica"
                     .to_owned(),

@@ -2,12 +2,15 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use throng_core::CoreNode;
+use throng_core::{CoreNode, CoreParts, SystemClock};
 use throng_protocol::cluster::{
     ChannelInfo, Grant, NodeRequest, PeerId, Reply, Request, UpgradeReply, UpgradeRequest,
 };
 use throng_protocol::model::Level;
+use throng_raft_store::{NodeStore, StoreOptions};
+use throng_transport::{ClusterEndpoint, ClusterTls};
 
 use crate::faults::Ahead;
 use crate::support::{TestCluster, TestPeer, append, now_ms, until, until_async};
@@ -95,6 +98,44 @@ impl Writer {
 
 fn says(node: &CoreNode, part: &str) -> bool {
     node.unready().iter().any(|line| line.contains(part))
+}
+
+/// Peers on wire 10 report that they hold data. To ignore that would give the empty node its old vote.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
+    let mut cluster = TestCluster::start().await;
+    Writer::new(&cluster).await.write(3).await;
+    cluster.kill(0).await;
+    let folder = cluster.closed_store(0).await;
+    std::fs::remove_dir_all(&folder).unwrap();
+    let config = cluster.configs[0].clone();
+    let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
+    let bound = std::cell::RefCell::new(None);
+    until("the address is free", || {
+        *bound.borrow_mut() = ClusterEndpoint::bind_with_versions(config.listen, &tls, vec![10]).ok();
+        bound.borrow().is_some()
+    })
+    .await;
+    let parts = CoreParts {
+        clock: Arc::new(SystemClock),
+        store: NodeStore::open(&folder, &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
+        endpoint: bound.take().unwrap(),
+        observe: None,
+        sweep_every: Duration::from_secs(10),
+    };
+    cluster.nodes[0] = Some(CoreNode::start_on(config, parts).await.unwrap());
+    until("it finds the data of the others", || {
+        says(cluster.node(0), "upgrade")
+    })
+    .await;
+    assert!(
+        cluster
+            .node(0)
+            .status()
+            .shards
+            .iter()
+            .all(|shard| shard.last_log == 0)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -112,7 +112,7 @@ impl Host for ClusterHost {
             return true;
         }
         let versions = self.admin.versions().await;
-        versions.is_ok_and(|versions| versions.level >= Level::SECOND.number())
+        versions.is_ok_and(|versions| Level::new(versions.level).is_none_or(Level::counts_unread))
     }
 
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {

@@ -209,7 +209,7 @@ impl ClusterEndpoint {
 
     /// Speaks these versions alone from now on, in connections of both directions. Those that are open go on.
     pub fn speak(&self, versions: &[u16]) {
-        versions.clone_into(&mut self.hello.versions.write());
+        self.hello.restrict(versions);
     }
 
     /// The cluster's name.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use throng_protocol::cluster::{self, BUILD_SINCE, ClusterHello, NEWEST_VERSION, PeerId};
+use throng_protocol::cluster::{self, BUILD_SINCE, ClusterHello, FIRST_VERSION, NEWEST_VERSION, PeerId};
 
 use crate::cluster::error::{AcceptError, CLOSE_VERSION, close_for};
 use crate::cluster::lane::{CONTROL_LANE, LaneReader, LaneWriter};
@@ -48,6 +48,12 @@ impl Hello {
             versions: RwLock::new(versions),
             settled: Mutex::default(),
         }
+    }
+
+    /// Offers nodes only those of the initial versions that are in `allowed`.
+    pub(super) fn restrict(&self, allowed: &[u16]) {
+        let supported = self.for_tools.iter().copied();
+        *self.versions.write() = supported.filter(|version| allowed.contains(version)).collect();
     }
 
     /// The connecting side: speaks first.
@@ -153,16 +159,17 @@ impl Hello {
     }
 
     fn frame(&self, peer: PeerId) -> Bytes {
-        cluster::encode(&ClusterHello {
+        let hello = ClusterHello {
             versions: self.spoken_with(peer),
             cluster: self.cluster.to_string(),
-        })
+        };
+        cluster::encode_at(&hello, FIRST_VERSION)
     }
 
     async fn read(&self, link: &dyn Link, reader: &mut LaneReader, peer: PeerId) -> Result<u16, AcceptError> {
         let frame = next(link, reader).await?;
-        let hello: ClusterHello =
-            cluster::decode(&frame).map_err(|error| AcceptError::Hello(error.to_string()))?;
+        let hello: ClusterHello = cluster::decode_at(&frame, FIRST_VERSION)
+            .map_err(|error| AcceptError::Hello(error.to_string()))?;
         if *hello.cluster != *self.cluster {
             return Err(AcceptError::OtherCluster(hello.cluster));
         }
