@@ -42,10 +42,19 @@ impl TestPeer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_level_rises_when_all_nodes_know_it_and_older_ones_are_refused_from_then_on() {
+async fn an_edge_of_the_first_release_blocks_the_upgrade_and_is_refused_after_it() {
+    upgrade_past_an_edge_of(&[FIRST_VERSION]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_edge_of_the_second_release_blocks_the_upgrade_and_is_refused_after_it() {
+    upgrade_past_an_edge_of(&[10, 9, FIRST_VERSION]).await;
+}
+
+async fn upgrade_past_an_edge_of(versions: &[u16]) {
     let mut cluster = TestCluster::start().await;
     let admin = cluster.peer(PeerId::Admin);
-    let older = cluster.peer_speaking(EDGE, &[FIRST_VERSION]);
+    let older = cluster.peer_speaking(EDGE, versions);
     assert!(!older.map_of(0).await.shards.is_empty());
     assert_eq!(
         admin.finish(&[2]).await,
@@ -59,7 +68,7 @@ async fn the_level_rises_when_all_nodes_know_it_and_older_ones_are_refused_from_
         })
         .await;
     assert_eq!(admin.finish(&[]).await, (1, vec![(EDGE, HoldsBack::Away)]));
-    assert_eq!(admin.finish(&[2]).await, (2, vec![]));
+    assert_eq!(admin.finish(&[2]).await, (Level::NEWEST.number(), vec![]));
     let newest = Some(Level::NEWEST.number());
     let has_risen = |seen: &ClusterVersions| {
         let mut cores = seen
@@ -69,12 +78,12 @@ async fn the_level_rises_when_all_nodes_know_it_and_older_ones_are_refused_from_
         cores.all(|node| (node.format, node.level) == (newest, newest))
     };
     admin.until("all replicas have the level", has_risen).await;
-    let older = cluster.peer_speaking(EDGE, &[FIRST_VERSION]);
+    let older = cluster.peer_speaking(EDGE, versions);
     for place in 0..3 {
         let why = older.refused_by(place).await.expect("it is refused");
         assert!(why.ends_with("start edge 2 with the newer release"), "{why}");
     }
-    let tool = cluster.peer_speaking(PeerId::Admin, &[FIRST_VERSION]);
+    let tool = cluster.peer_speaking(PeerId::Admin, versions);
     let told = tool.ask(&Request::Node(NodeRequest::Status)).await;
     assert!(matches!(told, Ok(Reply::Status(_))), "scripts go on: {told:?}");
     // A node that starts again goes by what its folder may hold.
@@ -83,7 +92,11 @@ async fn the_level_rises_when_all_nodes_know_it_and_older_ones_are_refused_from_
     assert!(older.refused_by(1).await.is_some());
     cluster.ready().await;
     admin.until("the node is back", has_risen).await;
-    assert_eq!(admin.finish(&[]).await.0, 2, "asked for again");
+    assert_eq!(
+        admin.finish(&[]).await.0,
+        Level::NEWEST.number(),
+        "asked for again"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -98,5 +111,5 @@ async fn a_core_node_that_is_away_holds_the_level_back() {
     admin
         .until("all are there", |seen| seen.holding_back().next().is_none())
         .await;
-    assert_eq!(admin.finish(&[]).await, (2, vec![]));
+    assert_eq!(admin.finish(&[]).await, (Level::NEWEST.number(), vec![]));
 }

@@ -9,6 +9,7 @@ use throng_protocol::cluster::{
     Request, UpgradeReply, UpgradeRequest,
 };
 use throng_protocol::ids::{EdgeId, NodeId};
+use throng_protocol::model::Level;
 use throng_transport::cluster::LaneReader;
 
 use super::{ANSWER_TIMEOUT, Admin, PATIENCE, Silence, surprise};
@@ -54,14 +55,24 @@ impl Admin {
             .map(|(id, addr)| self.ask_node(*id, addr, &request, ANSWER_TIMEOUT))
             .collect();
         let (mut older, mut last) = (0, "no node responded".to_owned());
+        let mut surveys = Vec::new();
         while let Some(answer) = asked.next().await {
             match answer {
-                Ok(Ok(Reply::Upgrade(UpgradeReply::Cluster(versions)))) => return Ok(versions),
+                Ok(Ok(Reply::Upgrade(UpgradeReply::Cluster(versions)))) => {
+                    if versions.newest >= Level::NEWEST.number() {
+                        return Ok(versions);
+                    }
+                    // A node of an earlier release considers the upgrade finished at its own newest level.
+                    surveys.push(versions);
+                }
                 Ok(Ok(other)) => return Err(surprise(&other)),
                 Ok(Err(Refusal::Code { text, .. })) | Err(Silence::Untrusted(text)) => last = text,
                 Ok(Err(_)) | Err(Silence::NoAnswer) => {}
                 Err(Silence::Older) => older += 1,
             }
+        }
+        if let Some(versions) = surveys.into_iter().max_by_key(|versions| versions.newest) {
+            return Ok(versions);
         }
         match older {
             0 => Err(self.failure(

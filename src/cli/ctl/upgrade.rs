@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use throng_protocol::cluster::{ClusterVersions, HoldsBack, KnownNode, PeerId};
+use throng_protocol::cluster::{ClusterVersions, FIRST_VERSION, HoldsBack, KnownNode, PeerId};
 use throng_protocol::ids::EdgeId;
 
 use crate::cli::admin::Admin;
@@ -65,13 +65,12 @@ fn is_finished(seen: &ClusterVersions) -> bool {
     seen.level >= seen.newest
 }
 
-/// Adds the edges that `cluster.json` has and no core node knows: they have not come back since these started. Where there are
-/// older core nodes, which say nothing of edges, they may be at these.
+/// Adds the edges of `cluster.json` that no core node has seen since it started. Not while a core node of the first release runs: it
+/// reports no edges, and they may be connected to it.
 fn with_edges_of(file: &ClusterFile, mut seen: ClusterVersions, without: &[EdgeId]) -> ClusterVersions {
-    if seen
-        .holding_back()
-        .any(|(peer, why)| matches!((peer, why), (PeerId::Core(_), HoldsBack::Older)))
-    {
+    let is_first_release =
+        |node: &KnownNode| matches!(node.peer, PeerId::Core(_)) && node.wire == Some(FIRST_VERSION);
+    if seen.nodes.iter().any(is_first_release) {
         return seen;
     }
     let edges = file

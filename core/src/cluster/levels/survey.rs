@@ -1,11 +1,12 @@
 //! Finalizing an upgrade: collects the versions of all nodes, finds those that block it, and raises the cluster version.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use throng_protocol::cluster::{
     Answer, ClusterVersions, EdgeVersions, FIRST_VERSION, HoldsBack, KnownNode, NodeRequest, NodeVersions,
-    PeerId, Refusal, Reply, Request, SECOND_LEVEL_SINCE, UpgradeReply, UpgradeRequest,
+    PeerId, Refusal, Reply, Request, UpgradeReply, UpgradeRequest, level_of_wire,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{EdgeId, NodeId};
@@ -60,22 +61,27 @@ async fn send(cluster: &Cluster, node: NodeId, request: UpgradeRequest) -> Resul
 
 /// Merges the replies, and marks the nodes that block the upgrade.
 fn summarize(level: Level, replies: Vec<(NodeId, SurveyAnswer)>, without: &[EdgeId]) -> ClusterVersions {
-    let mut edges: BTreeMap<EdgeId, EdgeVersions> = BTreeMap::new();
-    // These say nothing of edges, which may be at them alone.
+    let mut edges: BTreeMap<EdgeId, EdgeReport> = BTreeMap::new();
+    // Nodes of the first release report no edges, so an edge that seems to be away may be connected to one of them.
     let has_older = replies
         .iter()
         .any(|(_, reply)| matches!(reply, SurveyAnswer::Older));
     let mut nodes = Vec::new();
     for (node, reply) in replies {
         if let SurveyAnswer::Versions(versions) = &reply {
-            versions.edges.iter().for_each(|edge| add(&mut edges, edge));
+            for edge in &versions.edges {
+                let report = EdgeReport::new(versions.wire, edge);
+                let best = edges.entry(edge.edge).or_insert_with(|| report.clone());
+                if report.rank() > best.rank() {
+                    *best = report;
+                }
+            }
         }
         nodes.push(core_node(node, reply));
     }
-    nodes.extend(edges.into_values().map(|edge| {
+    nodes.extend(edges.into_values().map(|EdgeReport { edge, is_exact }| {
         let holds_back = match edge.connected {
-            true if edge.wire >= SECOND_LEVEL_SINCE => None,
-            true => Some(HoldsBack::Older),
+            true => (is_exact && level_of_wire(edge.wire) < Level::NEWEST).then_some(HoldsBack::Older),
             false => (!has_older && !without.contains(&edge.edge)).then_some(HoldsBack::Away),
         };
         KnownNode {
@@ -87,7 +93,7 @@ fn summarize(level: Level, replies: Vec<(NodeId, SurveyAnswer)>, without: &[Edge
             holds_back,
         }
     }));
-    // The node that was asked may not have heard of the newest one yet.
+    // This node may not have applied the latest raise yet.
     let level = nodes
         .iter()
         .filter_map(|node| node.level)
@@ -99,15 +105,25 @@ fn summarize(level: Level, replies: Vec<(NodeId, SurveyAnswer)>, without: &[Edge
     }
 }
 
-/// Takes over what another core node knows of an edge: where it is connected counts, and there the oldest it speaks.
-fn add(edges: &mut BTreeMap<EdgeId, EdgeVersions>, found: &EdgeVersions) {
-    let known = edges.entry(found.edge).or_insert_with(|| found.clone());
-    let counts_more = match (found.connected, known.connected) {
-        (true, true) => found.wire < known.wire,
-        (now, before) => now && !before,
-    };
-    if counts_more {
-        known.clone_from(found);
+/// One core node's view of an edge.
+#[derive(Debug, Clone)]
+struct EdgeReport {
+    edge: EdgeVersions,
+    /// Whether the negotiated wire version is the edge's own. An older core node limits it, and then it is only a lower bound.
+    is_exact: bool,
+}
+
+impl EdgeReport {
+    fn new(node_wire: u16, edge: &EdgeVersions) -> Self {
+        Self {
+            is_exact: edge.wire < node_wire || level_of_wire(node_wire) == Level::NEWEST,
+            edge: edge.clone(),
+        }
+    }
+
+    /// An open connection wins over a closed one, then an exact version over a bound, then the older version.
+    fn rank(&self) -> (bool, bool, Reverse<u16>) {
+        (self.edge.connected, self.is_exact, Reverse(self.edge.wire))
     }
 }
 
@@ -189,6 +205,8 @@ async fn hold(cluster: &Cluster, node: NodeId) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use throng_protocol::cluster::NEWEST_VERSION;
+
     use super::*;
 
     fn versions(node: u64, edges: &[(u64, u16, bool)]) -> SurveyAnswer {
@@ -201,7 +219,7 @@ mod tests {
         SurveyAnswer::Versions(NodeVersions {
             node: NodeId(node),
             build: "1.0.0".to_owned(),
-            wire: SECOND_LEVEL_SINCE,
+            wire: NEWEST_VERSION,
             newest: Level::NEWEST.number(),
             format: 1,
             level: 1,
@@ -219,26 +237,44 @@ mod tests {
 
     #[test]
     fn nodes_that_are_older_or_away_hold_the_level_back() {
-        let (cluster, edge) = (|id| PeerId::Core(NodeId(id)), |id| PeerId::Edge(EdgeId(id)));
+        let (core, edge) = (|id| PeerId::Core(NodeId(id)), |id| PeerId::Edge(EdgeId(id)));
         let all_new = [
-            versions(1, &[(1, 9, true)]),
-            versions(2, &[(1, 9, true)]),
+            versions(1, &[(1, NEWEST_VERSION, true)]),
+            versions(2, &[(1, NEWEST_VERSION, true)]),
             versions(3, &[]),
         ];
         assert_eq!(holding_back(all_new, &[]), []);
         let some = [
-            versions(1, &[(1, 1, true), (2, 9, false)]),
+            versions(1, &[(1, 1, true), (2, NEWEST_VERSION, false)]),
             SurveyAnswer::Older,
             SurveyAnswer::Unreachable,
         ];
         assert_eq!(
             holding_back(some, &[]),
             [
-                (cluster(2), HoldsBack::Older),
-                (cluster(3), HoldsBack::Away),
+                (core(2), HoldsBack::Older),
+                (core(3), HoldsBack::Away),
                 (edge(1), HoldsBack::Older),
             ],
             "edge 2 may be at node 2"
+        );
+    }
+
+    #[test]
+    fn an_edge_of_the_previous_release_blocks_the_upgrade_and_a_new_edge_at_an_older_node_does_not() {
+        let mut older = versions(3, &[(1, 10, true), (2, 10, true), (3, 10, true)]);
+        if let SurveyAnswer::Versions(versions) = &mut older {
+            (versions.wire, versions.newest) = (10, 2);
+        }
+        let replies = [
+            versions(1, &[(1, NEWEST_VERSION, true), (2, 10, true)]),
+            versions(2, &[]),
+            older,
+        ];
+        let blocking = [PeerId::Core(NodeId(3)), PeerId::Edge(EdgeId(2))];
+        assert_eq!(
+            holding_back(replies, &[]),
+            blocking.map(|peer| (peer, HoldsBack::Older))
         );
     }
 
@@ -258,7 +294,7 @@ mod tests {
         let back = || {
             [
                 versions(1, &[(1, 1, false)]),
-                versions(2, &[(1, 9, true)]),
+                versions(2, &[(1, NEWEST_VERSION, true)]),
                 versions(3, &[]),
             ]
         };
