@@ -83,7 +83,7 @@ pub(crate) async fn serve(
             // Requests first: an unfollow ends a feed before it is read again.
             biased;
             request = reader.next() => match request? {
-                Some(request) => lane.request(cluster::decode(&request)?).await,
+                Some(request) => lane.request(cluster::decode_at(&request, version)?).await,
                 None => {
                     writer.finish();
                     return Ok(());

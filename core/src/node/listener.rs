@@ -123,11 +123,16 @@ impl Listener {
                     .await
                     .map_err(|error| error.to_string())
             }
-            (PRESENCE_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_presence() => {
-                presence::serve(&self.ctx.cluster, &self.ctx.presence, peer, writer, reader)
-                    .await
-                    .map_err(|error| error.to_string())
-            }
+            (PRESENCE_LANE, PeerId::Edge(_) | PeerId::Admin) if self.room_for_presence() => presence::serve(
+                &self.ctx.cluster,
+                &self.ctx.presence,
+                peer,
+                version,
+                writer,
+                reader,
+            )
+            .await
+            .map_err(|error| error.to_string()),
             (BACKUP_LANE, PeerId::Admin) => {
                 let served = backup::serve(self.ctx.cluster.shards.store(), writer).await;
                 served.map_err(|error| error.to_string())

@@ -68,11 +68,12 @@ pub(crate) async fn serve(
     cluster: &Cluster,
     presence: &Presence,
     edge: PeerId,
+    version: u16,
     mut writer: LaneWriter,
     mut reader: LaneReader,
 ) -> Result<(), PresenceError> {
     let replica = match reader.next().await? {
-        Some(request) => match cluster::decode(&request)? {
+        Some(request) => match cluster::decode_at(&request, version)? {
             PresenceRequest::Open { shard } => cluster.replica_of(shard, Plane::Session),
             _ => return Err(PresenceError::Unopened),
         },
@@ -82,7 +83,9 @@ pub(crate) async fn serve(
     if !leads(&replica).await {
         return Ok(());
     }
-    writer.write_one(cluster::encode(&PresenceEvent::Opened)).await?;
+    writer
+        .write_one(cluster::encode_at(&PresenceEvent::Opened, version))
+        .await?;
     let mut users = Users::new(cluster, presence, replica.shard(), edge);
     let edge_presence = Arc::clone(&users.edge_presence);
     let mut leadership = replica.handle().watch_leadership();
@@ -90,10 +93,10 @@ pub(crate) async fn serve(
     loop {
         tokio::select! {
             request = reader.next() => match request? {
-                Some(request) => users.take(cluster::decode(&request)?)?,
+                Some(request) => users.take(cluster::decode_at(&request, version)?)?,
                 None => return Ok(()),
             },
-            () = edge_presence.wait_for_events() => users.signal(&mut writer).await?,
+            () = edge_presence.wait_for_events() => users.signal(&mut writer, version).await?,
             // Fails only when the replica has stopped, and leads no more.
             changed = leadership.changed() => if changed.is_err() || !leads(&replica).await {
                 return Ok(());
@@ -103,7 +106,7 @@ pub(crate) async fn serve(
                 if !leads(&replica).await {
                     return Ok(());
                 }
-                writer.write_one(cluster::encode(&PresenceEvent::Leading)).await?;
+                writer.write_one(cluster::encode_at(&PresenceEvent::Leading, version)).await?;
                 beat_at = Instant::now() + PRESENCE_BEAT;
             }
         }
@@ -147,14 +150,14 @@ impl Users<'_> {
     }
 
     /// Hands over all signals that wait.
-    async fn signal(&self, writer: &mut LaneWriter) -> Result<(), LaneWriteError> {
+    async fn signal(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
         for some in self.edge_presence.take_listed().chunks(LISTED_PER_FRAME_MAX) {
             let event = PresenceEvent::Listed(some.to_vec());
-            writer.write_one(cluster::encode(&event)).await?;
+            writer.write_one(cluster::encode_at(&event, version)).await?;
         }
         for some in self.edge_presence.take_reads().chunks(DEVICE_READS_PER_FRAME) {
             let event = PresenceEvent::Read(some.to_vec());
-            writer.write_one(cluster::encode(&event)).await?;
+            writer.write_one(cluster::encode_at(&event, version)).await?;
         }
         loop {
             let (waiting, late) = self.edge_presence.take(Instant::now());
@@ -166,7 +169,7 @@ impl Users<'_> {
                 users,
                 signal: Box::new(waiting.signal),
             };
-            writer.write_one(cluster::encode(&event)).await?;
+            writer.write_one(cluster::encode_at(&event, version)).await?;
         }
     }
 }

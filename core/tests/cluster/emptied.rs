@@ -125,7 +125,7 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
     };
     cluster.nodes[0] = Some(CoreNode::start_on(config, parts).await.unwrap());
     until("it finds the data of the others", || {
-        says(cluster.node(0), "upgrade")
+        says(cluster.node(0), "others have data")
     })
     .await;
     assert!(

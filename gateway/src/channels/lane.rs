@@ -115,7 +115,7 @@ impl Lane {
         queued: mpsc::Receiver<FeedRequest>,
     ) {
         let reason = tokio::select! {
-            reason = write(writer, queued) => reason,
+            reason = write(version, writer, queued) => reason,
             reason = self.read(version, reader) => reason,
         };
         let channels = self.channels.lock().take().unwrap_or_default();
@@ -188,9 +188,9 @@ impl Lane {
     }
 }
 
-async fn write(mut writer: LaneWriter, mut queued: mpsc::Receiver<FeedRequest>) -> String {
+async fn write(version: u16, mut writer: LaneWriter, mut queued: mpsc::Receiver<FeedRequest>) -> String {
     while let Some(request) = queued.recv().await {
-        if let Err(error) = writer.write_one(cluster::encode(&request)).await {
+        if let Err(error) = writer.write_one(cluster::encode_at(&request, version)).await {
             return error.to_string();
         }
     }

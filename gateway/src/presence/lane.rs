@@ -47,8 +47,8 @@ impl Over {
     }
 }
 
-/// Both ends of a lane, and whether its node takes what users have read.
-type Opened = (LaneWriter, LaneReader, bool);
+/// Both ends of a lane, and the wire version of its connection.
+type Opened = (LaneWriter, LaneReader, u16);
 
 /// Keeps the leader of one session shard told.
 pub(super) struct Lane {
@@ -118,7 +118,7 @@ impl Lane {
 
     /// Serves the lane to a node until it ends; says why.
     async fn serve(&mut self, node: NodeId, patience: Duration, silence: Duration) -> Over {
-        let (writer, mut reader, tells_reads) = match self.connect(node, patience).await {
+        let (writer, mut reader, version) = match self.connect(node, patience).await {
             Ok(lane) => lane,
             Err(over) => return over,
         };
@@ -126,8 +126,8 @@ impl Lane {
         self.upstream.leads(self.shard, node);
         // Side by side: while one end waits for the other to read, it reads itself.
         tokio::select! {
-            Err(over) = self.tell(writer, tells_reads) => over,
-            Err(over) = self.listen(&mut reader, silence) => over,
+            Err(over) = self.tell(writer, version) => over,
+            Err(over) = self.listen(&mut reader, version, silence) => over,
             () = self.upstream.led_elsewhere(self.shard, node) => Over::LedElsewhere,
         }
     }
@@ -140,36 +140,37 @@ impl Lane {
     }
 
     async fn open(&self, connection: &ClusterConnection) -> Result<Opened, Over> {
+        let version = connection.version();
         let lane = connection.open_lane(PRESENCE_LANE).await;
         let (mut writer, mut reader) = lane.map_err(Over::broken)?;
-        write(&mut writer, &PresenceRequest::Open { shard: self.shard }).await?;
-        match next(&mut reader).await? {
+        write(&mut writer, version, &PresenceRequest::Open { shard: self.shard }).await?;
+        match next(&mut reader, version).await? {
             PresenceEvent::Opened => {}
             other => return Err(Over::Broken(format!("the lane begins with {other:?}"))),
         }
-        let knows_lists = connection.version() >= EDGE_PLACE_SINCE;
-        if knows_lists {
+        if version >= EDGE_PLACE_SINCE {
             let place = EdgePlace::clone(&self.place);
-            write(&mut writer, &PresenceRequest::At(place)).await?;
+            write(&mut writer, version, &PresenceRequest::At(place)).await?;
         }
-        Ok((writer, reader, knows_lists))
+        Ok((writer, reader, version))
     }
 
     /// Says who is online, and then who comes and goes, and what they read.
-    async fn tell(&self, mut writer: LaneWriter, tells_reads: bool) -> Result<Infallible, Over> {
+    async fn tell(&self, mut writer: LaneWriter, version: u16) -> Result<Infallible, Over> {
+        let sends_reads = version >= EDGE_PLACE_SINCE;
         let mut untold = self.online.begin();
         self.online.all_listed();
         loop {
             let Untold { online, offline } = untold;
             for users in online.chunks(ONLINE_PER_FRAME_MAX).map(<[UserNumber]>::to_vec) {
-                write(&mut writer, &PresenceRequest::Online { users }).await?;
+                write(&mut writer, version, &PresenceRequest::Online { users }).await?;
             }
             for users in offline.chunks(ONLINE_PER_FRAME_MAX).map(<[UserNumber]>::to_vec) {
-                write(&mut writer, &PresenceRequest::Offline { users }).await?;
+                write(&mut writer, version, &PresenceRequest::Offline { users }).await?;
             }
             let reads = self.online.take_reads();
-            for reads in reads.chunks(DEVICE_READS_PER_FRAME).filter(|_| tells_reads) {
-                write(&mut writer, &PresenceRequest::Read(reads.to_vec())).await?;
+            for reads in reads.chunks(DEVICE_READS_PER_FRAME).filter(|_| sends_reads) {
+                write(&mut writer, version, &PresenceRequest::Read(reads.to_vec())).await?;
             }
             self.online.changes().await;
             untold = self.online.take();
@@ -177,9 +178,14 @@ impl Lane {
     }
 
     /// Hands over what is for users here, until the lane ends; says why.
-    async fn listen(&self, reader: &mut LaneReader, silence: Duration) -> Result<Infallible, Over> {
+    async fn listen(
+        &self,
+        reader: &mut LaneReader,
+        version: u16,
+        silence: Duration,
+    ) -> Result<Infallible, Over> {
         loop {
-            let event = timeout(silence, next(reader)).await;
+            let event = timeout(silence, next(reader, version)).await;
             match event.map_err(Over::silent)?? {
                 PresenceEvent::Signal { group, users, signal } => {
                     let signal = Signal::new(self.clock.now_ms(), &group, None, *signal);
@@ -196,16 +202,16 @@ impl Lane {
     }
 }
 
-async fn write(writer: &mut LaneWriter, request: &PresenceRequest) -> Result<(), Over> {
+async fn write(writer: &mut LaneWriter, version: u16, request: &PresenceRequest) -> Result<(), Over> {
     writer
-        .write_one(cluster::encode(request))
+        .write_one(cluster::encode_at(request, version))
         .await
         .map_err(Over::broken)
 }
 
-async fn next(reader: &mut LaneReader) -> Result<PresenceEvent, Over> {
+async fn next(reader: &mut LaneReader, version: u16) -> Result<PresenceEvent, Over> {
     match reader.next().await.map_err(Over::broken)? {
-        Some(frame) => cluster::decode(&frame).map_err(Over::broken),
+        Some(frame) => cluster::decode_at(&frame, version).map_err(Over::broken),
         None => Err(Over::LedElsewhere),
     }
 }

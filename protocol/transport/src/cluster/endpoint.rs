@@ -207,7 +207,7 @@ impl ClusterEndpoint {
         }
     }
 
-    /// Speaks these versions alone from now on, in connections of both directions. Those that are open go on.
+    /// Restricts new connections of both directions to those of its versions that are in `versions`. Open connections are unaffected.
     pub fn speak(&self, versions: &[u16]) {
         self.hello.restrict(versions);
     }
