@@ -23,7 +23,7 @@ fn generated_code_is_what_the_schema_gives() {
         .count();
     assert!(
         committed == written,
-        "{COMMITTED} differs from line {line} on from what {SCHEMA} gives; CONTRIBUTING.md says how to generate it"
+        "{COMMITTED} differs from line {line} on from what {SCHEMA} gives; docs/develop/recipes.md has the command that generates it"
     );
 }
 
