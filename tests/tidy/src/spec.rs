@@ -27,8 +27,8 @@ const TYPES: &str = "### 2.2";
 /// In the table of fields: every table with the field that no other row names.
 const ALL: [&str; 2] = ["all", "all others"];
 
-/// In the table of codes: no frame of a client is answered by it.
-const NOT_TOLD: &str = "told to back ends alone";
+/// In the table of codes: marks a code that is never the response to a client frame.
+const SERVER_API_ONLY: &str = "Server API only";
 
 /// All findings about the text.
 ///
@@ -169,7 +169,7 @@ fn types(spec: &str) -> Vec<Finding> {
 fn codes(spec: &str) -> Vec<Finding> {
     let given = |cell: &str| {
         let mut ids = cell.split([',', ' ']);
-        cell == NOT_TOLD || ids.any(|id| spec.contains(&format!("- **[{id}]**")))
+        cell == SERVER_API_ONLY || ids.any(|id| spec.contains(&format!("- **[{id}]**")))
     };
     let rows = rows(spec, CODES).into_iter();
     rows.filter(|row| !row.last().is_some_and(|cell| given(cell)))
@@ -248,7 +248,7 @@ See [the schema](schema/client.fbs) and §2.2.
 | Code | Given by |
 |---|---|
 | 100 | ZZ-1.1-M1 |
-| 101 | told to back ends alone |
+| 101 | Server API only |
 
 ## Appendix C. Fields
 
