@@ -7,19 +7,19 @@ use throng_transport::Lifetime;
 
 use super::when;
 
-/// How long before its end a certificate is told of that nobody renews by itself.
-const TOLD_BEFORE_S: u64 = 14 * 24 * 3_600;
+/// How long before expiry a manually renewed certificate is reported.
+const EXPIRY_WARNING_S: u64 = 14 * 24 * 3_600;
 
-/// What is known of a process.
+/// The facts that a process reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct About {
-    /// Whether it was asked, and answered.
+    /// Whether its metrics were fetched.
     pub heard: bool,
     /// The region it was given.
     pub region: Option<String>,
     /// The release it runs.
     pub version: Option<String>,
-    /// The newest wire that it speaks with other nodes; none for the first release, which does not say it.
+    /// The newest wire version that it supports; none for the first release, which does not report it.
     pub wire: Option<u16>,
     /// The level of the cluster, as it knows it.
     pub level: Option<u16>,
@@ -30,16 +30,16 @@ pub struct About {
 /// A certificate in use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// What for, in a word.
+    /// Its purpose, in one word.
     pub what: String,
-    /// When it ends, Unix seconds.
+    /// The expiry time, Unix seconds.
     pub ends_s: u64,
-    /// Whether the process gets the next one by itself, as for development.
+    /// Whether the process renews it automatically, as with development certificates.
     pub renews_itself: bool,
 }
 
 impl About {
-    /// Reads what Prometheus reads.
+    /// Parses the Prometheus text format.
     pub fn read(metrics: &str) -> Self {
         let series: Vec<Series<'_>> = metrics.lines().filter_map(series).collect();
         let of = |ending: &'static str| series.iter().filter(move |series| series.name.ends_with(ending));
@@ -48,7 +48,7 @@ impl About {
         let certificate = |series: &Series<'_>| {
             Some(Certificate {
                 what: series.labels.get("certificate")?.clone(),
-                // Whole seconds, which Prometheus may be told as 1.8e9.
+                // Whole seconds, possibly written as 1.8e9.
                 ends_s: series.value.parse::<f64>().ok()? as u64,
                 renews_itself: series.labels.get("renews").is_some_and(|who| who == "itself"),
             })
@@ -58,7 +58,7 @@ impl About {
             region: label("region").filter(|region| !region.is_empty()),
             version: label("version"),
             wire: label("wire").and_then(|wire| wire.parse().ok()),
-            // An edge that has not heard of it says 0.
+            // An edge reports 0 until it has learned the level.
             level: level.filter(|level| *level > 0),
             certificates: of("_certificate_end_timestamp_seconds")
                 .filter_map(certificate)
@@ -68,18 +68,18 @@ impl About {
 }
 
 impl Certificate {
-    /// What somebody has to do about it, if that is soon.
+    /// A warning with the fix, if the certificate needs manual renewal soon.
     pub fn problem(&self, now_s: u64) -> Option<String> {
-        if self.renews_itself || self.ends_s >= now_s.saturating_add(TOLD_BEFORE_S) {
+        if self.renews_itself || self.ends_s >= now_s.saturating_add(EXPIRY_WARNING_S) {
             return None;
         }
         let when = match self.ends_s.checked_sub(now_s) {
-            None => "has ended".to_owned(),
-            Some(left) => format!("ends in {}", when::span(Duration::from_secs(left))),
+            None => "has expired".to_owned(),
+            Some(left) => format!("expires in {}", when::span(Duration::from_secs(left))),
         };
         let what = &self.what;
         Some(format!(
-            "its certificate `{what}` {when}: put a new one in the place of its files, and send the process a SIGHUP"
+            "its certificate `{what}` {when}: replace its files, then send SIGHUP to the process"
         ))
     }
 }
@@ -200,10 +200,10 @@ mod tests {
         let soon = told(13);
         assert_eq!(soon.len(), 1, "the other renews itself");
         assert!(
-            soon[0].starts_with("its certificate `clients` ends in 13 days: "),
+            soon[0].starts_with("its certificate `clients` expires in 13 days: "),
             "{soon:?}"
         );
-        assert!(told(1)[0].contains("ends in 1 day: "));
-        assert!(told(-1)[0].contains("has ended"));
+        assert!(told(1)[0].contains("expires in 1 day: "));
+        assert!(told(-1)[0].contains("has expired"));
     }
 }

@@ -83,7 +83,7 @@ pub fn public(tls: &TlsFiles) -> Result<(PathBuf, PathBuf), Failure> {
 
 /// What to do where core nodes and an operator's command do not take each other's certificates.
 pub const RENEW_ADMIN: &str =
-    "renew ca.pem, admin.pem and admin.key in the folder that `tls` of cluster.json names";
+    "renew ca.pem, admin.pem and admin.key in the directory given by `tls` in cluster.json";
 
 /// The operator's certificate in the folder of a development CA.
 pub fn admin_files(dir: &Path) -> Files {

@@ -323,7 +323,7 @@ impl System {
         if let Some(api) = &self.file.server_api {
             let _ = writeln!(
                 out,
-                "Back ends find the Server API at {api}, what it can do at {api}/openapi.json, and a key in {dir}/cluster.json."
+                "Back ends find the Server API at {api}, its OpenAPI description at {api}/openapi.json, and a key in {dir}/cluster.json."
             );
         }
         let _ = writeln!(

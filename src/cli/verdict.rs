@@ -11,22 +11,22 @@ use super::about::{self, About};
 use super::health::Health;
 use super::tls::RENEW_ADMIN;
 
-/// A core node, as it answered.
+/// A core node and its reported status.
 #[derive(Debug, Clone)]
 pub struct Core {
     pub id: u64,
     pub name: String,
     pub address: String,
-    /// None if it did not.
+    /// None if the node did not respond.
     pub status: Option<NodeStatus>,
-    /// Why it and this command do not take each other's certificates, if that is what kept it from answering.
+    /// The TLS error, if the query failed because either side rejected the other's certificate.
     pub untrusted: Option<String>,
     pub about: About,
-    /// The node to which the way is longer than the timings of elections bear, if it says so.
+    /// The peer whose round-trip time is too long for the election timings, if the node reports one.
     pub too_far: Option<TooFar>,
 }
 
-/// An edge.
+/// An edge and its reported health.
 #[derive(Debug, Clone)]
 pub struct Edge {
     pub name: String,
@@ -42,14 +42,14 @@ pub struct Seen {
     pub edges: Vec<Edge>,
 }
 
-/// What they come to.
+/// The diagnosis of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// Whether clients are served everything; none where nobody who could be asked knows.
+    /// Whether all shards are available to clients; none if the reachable processes cannot determine that.
     pub serves: Option<bool>,
-    /// In one line.
+    /// A one-line summary. Scripts may match the two that report no problem, so those keep their released wording.
     pub text: String,
-    /// What is wrong, each with what to do.
+    /// The problems, each with a suggested fix.
     pub problems: Vec<String>,
 }
 
@@ -79,7 +79,7 @@ impl fmt::Display for Core {
         }
         match failed().filter(|shard| shard.waits().is_some()).count() {
             0 => Ok(()),
-            waiting => write!(f, ", {waiting} of its replicas wait"),
+            waiting => write!(f, ", {waiting} of its replicas are waiting"),
         }
     }
 }
@@ -102,7 +102,7 @@ impl fmt::Display for Edge {
 }
 
 impl Seen {
-    /// Judges what was seen.
+    /// Diagnoses the cluster.
     pub fn verdict(&self) -> Verdict {
         let leaders = self.leaders();
         let unled = leaders.values().filter(|led| !**led).count();
@@ -117,7 +117,7 @@ impl Seen {
         let waits: Vec<String> = self.cores.iter().filter_map(waits).collect();
         match waits.is_empty() {
             true => problems.extend(self.core_problem(unled, leaders.len(), &silent)),
-            // They say whom they miss, and what to do.
+            // Waiting replicas already name the missing nodes and the fix.
             false => problems.extend(waits),
         }
         problems.extend(self.cores.iter().filter_map(stopped));
@@ -136,18 +136,18 @@ impl Seen {
         );
         problems.extend(self.certificate_problems(about::now_s()));
         let text = match (serves, problems.is_empty()) {
-            (None, _) if leaders.is_empty() => "nobody could say whether anything is served:".to_owned(),
+            (None, _) if leaders.is_empty() => "availability is unknown:".to_owned(),
             (None, true) => format!(
                 "the core serves; edges were not asked: {}",
                 self.sums(leaders.len())
             ),
             (None, false) => {
-                "the core serves; not every edge was asked, and not everything is well:".to_owned()
+                "the core is available but there are problems, and some edges were not checked:".to_owned()
             }
             (Some(true), true) => format!("everything serves: {}", self.sums(leaders.len())),
-            (Some(true), false) => "clients are served, but not everything is well:".to_owned(),
+            (Some(true), false) => "clients are served, but there are problems:".to_owned(),
             (Some(false), _) if unled == leaders.len() => "nothing is served:".to_owned(),
-            (Some(false), _) if unled == 0 => "no client is served, as no edge serves:".to_owned(),
+            (Some(false), _) if unled == 0 => "no client is served, because no edge is ready:".to_owned(),
             (Some(false), _) => format!("{unled} of {} shards are not served:", leaders.len()),
         };
         Verdict {
@@ -157,7 +157,7 @@ impl Seen {
         }
     }
 
-    /// Why core nodes could not go on without one of them, each with what to do.
+    /// The problems that make it unsafe to stop a core node, each with a suggested fix.
     pub fn core_problems(&self) -> Vec<String> {
         let cores = self.cores.iter();
         cores
@@ -166,7 +166,7 @@ impl Seen {
             .collect()
     }
 
-    /// Whether one of the edges serves, if there are any; none where those that may have not been asked.
+    /// Whether one of the edges serves, if there are any; none if no edge is ready and some were not checked.
     fn is_edge_serving(&self) -> Option<bool> {
         let any = |is: fn(&Health) -> bool| self.edges.iter().any(|edge| is(&edge.health));
         let is_ready = any(|health| matches!(health, Health::Told { missing: None, .. }));
@@ -182,7 +182,7 @@ impl Seen {
         self.cores.iter().any(|core| core.status.is_some())
     }
 
-    /// The same where no core node has answered: an edge that is ready reaches them, though this command does not.
+    /// Availability when no core node has responded: a ready edge reaches the core even if this command does not.
     fn is_served_unheard(&self) -> Option<bool> {
         let is_untrusted = self.cores.iter().any(|core| core.untrusted.is_some());
         match self.is_edge_serving().filter(|_| !self.edges.is_empty()) {
@@ -191,7 +191,7 @@ impl Seen {
         }
     }
 
-    /// Core nodes that this command cannot ask, as the certificates do not fit.
+    /// Core nodes that cannot be queried because of a certificate mismatch.
     fn trust_problem(&self) -> Option<String> {
         let untrusted = self
             .cores
@@ -199,13 +199,13 @@ impl Seen {
             .filter_map(|core| Some((&*core.name, core.untrusted.as_deref()?)));
         let (names, reasons): (Vec<_>, Vec<_>) = untrusted.unzip();
         Some(format!(
-            "{} and this command do not take each other's certificates ({}): {RENEW_ADMIN}",
+            "mutual TLS authentication with {} failed ({}): {RENEW_ADMIN}",
             names.join(", "),
             reasons.first()?
         ))
     }
 
-    /// Certificates that somebody has to renew soon.
+    /// Certificates that need manual renewal soon.
     fn certificate_problems(&self, now_s: u64) -> Vec<String> {
         let cores = self.cores.iter().map(|core| (&core.name, &core.about));
         let edges = self.edges.iter().map(|edge| (&edge.name, &edge.about));
@@ -236,7 +236,7 @@ impl Seen {
         let (nodes, majority) = (self.cores.len(), self.cores.len() / 2 + 1);
         if silent.len() == nodes {
             return Some(format!(
-                "no core node answers ({}): start them, or check the way from here to them",
+                "no core node answers ({}): start them, or check the network path to them",
                 silent.join(", ")
             ));
         }
@@ -251,23 +251,24 @@ impl Seen {
             (0, gone) => {
                 let spare = (nodes - gone).saturating_sub(majority);
                 let then = match spare {
-                    0 => "if one more fails, nothing is served".to_owned(),
-                    spare => format!("{spare} more may fail"),
+                    0 => "one more failure loses the quorum".to_owned(),
+                    1 => "the quorum tolerates 1 more failure".to_owned(),
+                    spare => format!("the quorum tolerates {spare} more failures"),
                 };
                 Some(format!("{}: start {them} again; {then}", no_answer(silent)))
             }
             (_, 0) => Some(format!(
-                "{which}, though all core nodes answer: if that lasts, their logs say why"
+                "{which}, though all core nodes answer: if this persists, check their logs"
             )),
             _ => Some(format!(
                 "{which}, and {}: {majority} of {nodes} core nodes must run and reach each other; start {them} again, or \
-                 mend the network to {them}",
+                 fix the network to {them}",
                 no_answer(silent)
             )),
         }
     }
 
-    /// How far a node's replicas are behind the others, if that is so far that they cannot take the place of one that fails.
+    /// A node's replication lag, if it is too large for the node to take over from a failed one.
     fn behind(&self, core: &Core) -> Option<String> {
         let shards = |core: &Core| {
             core.status
@@ -297,7 +298,7 @@ impl Seen {
         })
     }
 
-    /// Timings that do not fit, as the node says that needs the longest: they are to be the same on all.
+    /// Timings that are too short, as reported by the node that needs the longest: all nodes must use the same ones.
     fn distance_problem(&self) -> Option<String> {
         let told = self
             .cores
@@ -342,19 +343,19 @@ fn stopped(core: &Core) -> Option<String> {
     let stopped = shards.filter(|shard| shard.waits().is_none());
     let (count, reason) = one_reason(stopped.filter_map(|shard| shard.failed.as_deref()))?;
     Some(format!(
-        "{}: {count} replicas have stopped: {reason}. Mend that and start the node again",
+        "{}: {count} replicas have stopped: {reason}. Fix the cause and restart the node",
         core.name
     ))
 }
 
-/// What replicas of a node wait for.
+/// Why replicas of a node are waiting.
 fn waits(core: &Core) -> Option<String> {
     let shards = core.status.iter().flat_map(|status| &status.shards);
     let (count, reason) = one_reason(shards.filter_map(ShardStatus::waits))?;
-    Some(format!("{}: {count} replicas wait: {reason}", core.name))
+    Some(format!("{}: {count} replicas are waiting: {reason}", core.name))
 }
 
-/// How many reasons there are, and one of them: mostly it is that of all.
+/// The number of reasons and one example; usually they are all the same.
 fn one_reason<'a>(reasons: impl Iterator<Item = &'a str>) -> Option<(usize, String)> {
     let reasons: Vec<&str> = reasons.collect();
     let different: BTreeSet<&str> = reasons.iter().copied().collect();
@@ -366,7 +367,7 @@ fn one_reason<'a>(reasons: impl Iterator<Item = &'a str>) -> Option<(usize, Stri
     Some((reasons.len(), text))
 }
 
-/// What is wrong with an edge; that no edge reaches a leader where there is none is said already.
+/// An edge's problem. Unreachable leaders are omitted while shards are leaderless, which is reported separately.
 fn edge_problem(edge: &Edge, leaderless: bool) -> Option<String> {
     match &edge.health {
         Health::Silent => Some(format!("{} does not answer: start it again", edge.name)),
@@ -375,7 +376,7 @@ fn edge_problem(edge: &Edge, leaderless: bool) -> Option<String> {
             ..
         } if !leaderless => Some(format!("{}: {missing}", edge.name)),
         Health::Told { unreached: 1.., .. } if !leaderless => Some(format!(
-            "{} reaches no leader of some shards, though they have one: its log says which, and what to do",
+            "{} cannot reach the leaders of some shards: its log names the shards and suggests a fix",
             edge.name
         )),
         _ => None,
@@ -474,33 +475,33 @@ mod tests {
             (
                 seen(all, &[Health::Unasked, Health::Silent]),
                 None,
-                "the core serves; not every edge was asked, and not everything is well:",
+                "the core is available but there are problems, and some edges were not checked:",
                 "edge-2 does not answer: start it again",
             ),
             (
                 seen([Some(1), None, Some(1)], &[READY]),
                 Some(true),
-                "clients are served, but not everything is well:",
-                "core-2 does not answer: start it again; if one more fails, nothing is served",
+                "clients are served, but there are problems:",
+                "core-2 does not answer: start it again; one more failure loses the quorum",
             ),
             (
                 seen([Some(0), None, None], &[lost()]),
                 Some(false),
                 "nothing is served:",
                 "none of the 4 shards has a leader, and core-2, core-3 do not answer: 2 of 3 core nodes must run and \
-                 reach each other; start them again, or mend the network to them",
+                 reach each other; start them again, or fix the network to them",
             ),
             (
                 seen([None; 3], &[lost()]),
                 Some(false),
                 "nothing is served:",
-                "no core node answers (core-1, core-2, core-3): start them, or check the way from here to them",
+                "no core node answers (core-1, core-2, core-3): start them, or check the network path to them",
             ),
             (
                 seen([None; 3], &[READY]),
                 Some(true),
-                "clients are served, but not everything is well:",
-                "no core node answers (core-1, core-2, core-3): start them, or check the way from here to them",
+                "clients are served, but there are problems:",
+                "no core node answers (core-1, core-2, core-3): start them, or check the network path to them",
             ),
         ];
         judged(cases);
@@ -513,13 +514,13 @@ mod tests {
             (
                 seen(all, &[lost(), READY]),
                 Some(true),
-                "clients are served, but not everything is well:",
+                "clients are served, but there are problems:",
                 "edge-1: no core node answers this edge",
             ),
             (
                 seen(all, &[Health::Silent]),
                 Some(false),
-                "no client is served, as no edge serves:",
+                "no client is served, because no edge is ready:",
                 "edge-1 does not answer: start it again",
             ),
         ];
@@ -538,16 +539,14 @@ mod tests {
                 panic!("{verdict:?}")
             };
             assert!(
-                problem.starts_with(
-                    "core-1, core-2, core-3 and this command do not take each other's certificates (Unk"
-                ),
+                problem.starts_with("mutual TLS authentication with core-1, core-2, core-3 failed (Unk"),
                 "{problem}"
             );
             (verdict.serves, verdict.text)
         };
-        let served = "clients are served, but not everything is well:";
+        let served = "clients are served, but there are problems:";
         assert_eq!(judged(READY), (Some(true), served.to_owned()));
-        let unknown = "nobody could say whether anything is served:";
+        let unknown = "availability is unknown:";
         assert_eq!(judged(Health::Unasked), (None, unknown.to_owned()));
     }
 
@@ -560,7 +559,8 @@ mod tests {
         };
         let verdict = seen([Some(1); 3], &[partly]).verdict();
         assert_eq!(verdict.serves, Some(true));
-        let problem = "edge-1 reaches no leader of some shards, though they have one: its log says which, and what to do";
+        let problem =
+            "edge-1 cannot reach the leaders of some shards: its log names the shards and suggests a fix";
         assert_eq!(verdict.problems, [problem]);
     }
 
@@ -581,7 +581,7 @@ mod tests {
             panic!("{verdict:?}")
         };
         assert!(
-            problem.starts_with("edge-1: its certificate `clients` has ended: "),
+            problem.starts_with("edge-1: its certificate `clients` has expired: "),
             "{problem}"
         );
     }
@@ -621,7 +621,7 @@ mod tests {
         let problems = seen.verdict().problems;
         assert_eq!(
             problems,
-            ["core-2: 4 replicas have stopped: no space left. Mend that and start the node again"]
+            ["core-2: 4 replicas have stopped: no space left. Fix the cause and restart the node"]
         );
     }
 
@@ -653,7 +653,7 @@ mod tests {
         let problems = seen.verdict().problems;
         assert_eq!(
             problems,
-            ["core-1: 4 replicas wait: a majority has lost its data"]
+            ["core-1: 4 replicas are waiting: a majority has lost its data"]
         );
     }
 }

@@ -155,7 +155,7 @@ fn line(node: &KnownNode) -> String {
         (None, None) => String::new(),
     };
     let known = [
-        is_away.then(|| "is away".to_owned()),
+        is_away.then(|| "is offline".to_owned()),
         Some(runs).filter(|runs| !runs.is_empty()),
         wire.map(|wire| format!("wire {wire}")),
         format.map(|format| format!("data format {format}")),
@@ -165,17 +165,17 @@ fn line(node: &KnownNode) -> String {
     format!("{:<8} {}", name(node.peer), known.join(", "))
 }
 
-/// What to do about a node on whose account the level cannot rise.
+/// The suggested fix for a node that blocks raising the level.
 fn remedy(peer: PeerId, why: HoldsBack) -> String {
     let name = name(peer);
     match (why, peer) {
         (HoldsBack::Older, _) => {
-            format!("{name} runs an older release: stop it, and start it with the newer one")
+            format!("{name} runs an older release: stop it and start it with the newer one")
         }
         (HoldsBack::Away, PeerId::Edge(edge)) => format!(
-            "{name} is away: start it; if it never comes back, say `--without-edge {edge}` to `throng ctl upgrade finish`"
+            "{name} is offline: start it; if it is permanently gone, pass `--without-edge {edge}` to `throng ctl upgrade finish`"
         ),
-        (HoldsBack::Away, _) => format!("{name} does not answer: start it, or mend the way to it"),
+        (HoldsBack::Away, _) => format!("{name} does not answer: start it, or fix the network to it"),
     }
 }
 
@@ -269,13 +269,13 @@ mod tests {
             [
                 "core-1   runs 0.2.0, wire 9, data format 1, level 1",
                 "core-2   runs an older release, wire 1",
-                "core-3   is away",
+                "core-3   is offline",
                 "edge-1   runs 0.2.0, wire 9",
-                "edge-2   is away, runs 0.2.0, wire 9",
+                "edge-2   is offline, runs 0.2.0, wire 9",
                 "The cluster is at level 1 and cannot rise to 2 yet. Until then, you can roll back by starting the older release. Blocked by:",
-                "  core-2 runs an older release: stop it, and start it with the newer one",
-                "  core-3 does not answer: start it, or mend the way to it",
-                "  edge-2 is away: start it; if it never comes back, say `--without-edge 2` to `throng ctl upgrade finish`",
+                "  core-2 runs an older release: stop it and start it with the newer one",
+                "  core-3 does not answer: start it, or fix the network to it",
+                "  edge-2 is offline: start it; if it is permanently gone, pass `--without-edge 2` to `throng ctl upgrade finish`",
             ]
         );
         let ready = text(&seen(1, vec![node(core(1), Some(9), None)]));

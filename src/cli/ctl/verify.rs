@@ -134,7 +134,7 @@ pub fn whole_store(store: &Path) -> Result<Holding, Failure> {
     })
 }
 
-/// Looks at a store in a process of its own: a damaged file may end whoever reads it.
+/// Verifies a store in a child process, because a corrupt file can crash its reader.
 pub fn apart(store: &Path) -> Result<Found, Failure> {
     let failed = |error: std::io::Error| Failure::io("verifying the store", store, &error);
     let program = std::env::current_exe().map_err(failed)?;
@@ -160,7 +160,7 @@ pub fn apart(store: &Path) -> Result<Found, Failure> {
     }
     Ok(Found {
         store: store.to_owned(),
-        damage: Some(format!("whoever reads it crashes ({})", output.status)),
+        damage: Some(format!("the process that read it crashed ({})", output.status)),
         holds: None,
     })
 }

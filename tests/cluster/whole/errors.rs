@@ -50,8 +50,8 @@ fn an_operator_with_a_certificate_of_another_ca_reads_that_and_not_that_nothing_
     let output = output.expect("it runs");
     let said = String::from_utf8(output.stdout).expect("text");
     assert_eq!(output.status.code(), Some(1), "{said}");
-    let problem = "clients are served, but not everything is well:\n  core-1, core-2, core-3 and this command do not take \
-                   each other's certificates (";
+    let problem = "clients are served, but there are problems:\n  mutual TLS authentication with core-1, core-2, core-3 \
+                   failed (";
     assert!(said.starts_with(problem), "{said}");
     // Others do not wait for what no waiting mends.
     let (code, text) = refused(&["ctl", "user", "--cluster", &other, "ann"]);

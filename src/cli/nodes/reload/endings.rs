@@ -74,7 +74,7 @@ mod tests {
         let named = told(&tls, 5);
         assert_eq!(named.len(), 1, "{named:?}");
         assert!(
-            named[0].contains("`clients` ends in 8 days 23 hours"),
+            named[0].contains("`clients` expires in 8 days 23 hours"),
             "{named:?}"
         );
     }
