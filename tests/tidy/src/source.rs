@@ -50,7 +50,7 @@ pub fn findings(tree: &Tree) -> Vec<Finding> {
         }
         if !has_module_doc(file) {
             found.push(format!(
-                "{}: begins without `//!`; say what the module is and what it refuses to be",
+                "{}: has no module documentation; begin the file with a `//!` comment that states the module's purpose",
                 file.path
             ));
         }

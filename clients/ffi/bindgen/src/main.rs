@@ -1,4 +1,4 @@
-//! Writes what a language needs to load `throng-ffi`: UniFFI's program, of the version that the library has. Under
+//! Generates the language bindings for `throng-ffi`: UniFFI's generator, in the version that the library uses. Under
 //! its usual name, maturin would look for it in the root of this workspace.
 
 fn main() {

@@ -1,4 +1,4 @@
-//! What is acknowledged when, and what a lost datagram costs.
+//! Tests of ACK timing and of the latency that a lost datagram adds.
 
 use std::time::Duration;
 
