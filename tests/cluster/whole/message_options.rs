@@ -58,7 +58,6 @@ async fn restored_message_keeps_its_options(ann: &App, bob: &Client, quoted: Pos
         content_type: "text/plain".to_owned(),
         quote: Some(Quote {
             position: quoted,
-            number: ack.channel,
             ..Quote::default()
         }),
         mentions: Mentions {
