@@ -22,6 +22,7 @@ pub mod originals;
 pub mod placement;
 pub mod rate;
 pub mod session;
+pub mod settings;
 pub mod steady;
 pub mod timeline;
 mod wire;
