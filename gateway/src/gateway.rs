@@ -25,7 +25,7 @@ use crate::limits::FAREWELL;
 use crate::metrics::Metrics;
 use crate::observe;
 use crate::pages::{PageStore, Pages};
-use crate::renewal;
+use crate::reload;
 use crate::service;
 use crate::shared::{DrainNotice, Shared};
 use crate::upstream::Upstream;
@@ -162,8 +162,8 @@ impl Gateway {
         };
         let gateway = Self::start_on(config, parts)?;
         let in_use = gateway.certificates();
-        in_use.begin(renewal::CLIENTS, tls.certificate());
-        renewal::begin_cluster(in_use, &cluster_tls);
+        in_use.begin(reload::CLIENTS, tls.certificate());
+        reload::begin_cluster(in_use, &cluster_tls);
         Ok(gateway)
     }
 

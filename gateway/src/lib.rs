@@ -33,7 +33,7 @@ mod pages;
 mod presence;
 mod reads;
 mod refused;
-mod renewal;
+mod reload;
 mod service;
 mod session;
 mod shared;
