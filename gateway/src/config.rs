@@ -1,6 +1,7 @@
-//! The settings of an edge.
+//! The configuration of an edge as a library: identity, addresses, certificate files and the settings of the first releases.
 //!
-//! Plain data: reading files, environment and flags is the command line's. Unknown keys are refused.
+//! These types are released and exhaustive, so they cannot get further fields. New settings go into [`GatewaySettings`]. The
+//! command line reads files, the environment and flags.
 
 use std::net::SocketAddr;
 use std::num::NonZero;
@@ -10,100 +11,79 @@ use serde::{Deserialize, Serialize};
 use throng_fanout::{RING_BYTES_MAX, RING_FRAMES_MAX, RingLimits};
 use throng_protocol::ids::{EdgeId, NodeId, Region};
 use throng_protocol::rate::Rate;
+use throng_protocol::settings::escape_id;
 use throng_transport::{Limits, NetworkLimits, WORKERS_MAX};
 
-/// The settings of an edge.
+use crate::settings::{CONNECTIONS_MAX, GatewaySettings, HandshakeLimits, PageSettings};
+
+/// The configuration of an edge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GatewayConfig {
-    /// This edge's id, as its certificate on the cluster wire has it: unique in the cluster.
+    /// The edge's id, as in its cluster certificate. Unique in the cluster.
     pub id: EdgeId,
-    /// The name clients are told; `edge-<id>` if not given.
+    /// The name sent to clients; `edge-<id>` by default.
     #[serde(default)]
     pub name: Option<String>,
-    /// Where this edge stands, as operators call it: told by its metrics and by `throng ctl`, and of no other effect.
+    /// The edge's region: a label in its metrics and in `throng ctl`, with no other effect.
     #[serde(default)]
     pub region: Option<Region>,
-    /// The cluster's name, as all its certificates have it.
+    /// The cluster name, as in all its certificates.
     pub cluster: String,
-    /// Where this edge listens for clients (UDP).
+    /// Listen address for clients (UDP).
     pub listen: SocketAddr,
-    /// Where clients reach it, `host:port`, if that is another address than `listen`; for operators.
+    /// The `host:port` at which clients reach the edge, if it differs from `listen`. Shown to operators.
     #[serde(default)]
     pub advertise: Option<String>,
-    /// Address of the HTTP endpoints `/healthz`, `/readyz` and `/metrics`; none without it. Whoever reaches it may ask: there is
-    /// neither a password nor TLS.
+    /// Listen address for `/healthz`, `/readyz` and `/metrics`: plain HTTP without authentication. Disabled if `None`.
     #[serde(default)]
     pub observe: Option<SocketAddr>,
-    /// Core nodes to learn the cluster's map from; one that is up is enough.
+    /// Seed nodes for fetching the cluster map. One reachable node is enough.
     pub cores: Vec<CoreAddress>,
-    /// The certificate clients see.
+    /// The certificate presented to clients.
     pub tls: ClientTlsFiles,
-    /// Certificates of the cluster wire.
+    /// The certificates for connections to core nodes.
     pub cluster_tls: ClusterTlsFiles,
-    /// Other edges, `host:port`, which clients are told when this one drains or does not reach the core. In the second case it
-    /// also takes nobody new, unless there are none.
+    /// The `host:port` of the other edges. Clients are redirected to them when this edge drains or cannot reach the core. In the
+    /// second case it also refuses new clients, unless this list is empty.
     #[serde(default)]
     pub edges: Vec<String>,
-    /// Threads that serve clients, each with a socket of its own, at most [`WORKERS_MAX`]; as many as there
-    /// are processors if not given.
+    /// See [`GatewaySettings::workers`]. At most [`WORKERS_MAX`].
     #[serde(default)]
     pub workers: Option<usize>,
-    /// Where this edge takes WebSocket connections (TCP); none without it. On a loopback address there is no TLS.
+    /// Listen address for WebSocket connections (TCP), without TLS on a loopback address. Disabled if `None`.
     #[serde(default)]
     pub web_socket: Option<SocketAddr>,
-    /// Origins of web pages that may connect, as `https://chat.example`; `*` stands for all.
+    /// See [`GatewaySettings::web_origins`].
     #[serde(default)]
     pub web_origins: Vec<String>,
-    /// What it keeps of channels' logs.
+    /// The history cache.
     #[serde(default)]
     pub pages: KeptPages,
-    /// Bounds of this edge.
+    /// Resource limits.
     #[serde(default)]
     pub limits: GatewayLimits,
 }
 
-/// Bytes of memory for logs unless it is set: some 100,000 messages.
-const PAGE_MEMORY_BYTES: usize = 64 * 1024 * 1024;
-
-/// Bytes of disk for logs unless it is set.
-const PAGE_DISK_BYTES: u64 = 1024 * 1024 * 1024;
-
-/// Fewest bytes of disk that can be set: what is oldest leaves by parts, and there are to be some.
-const PAGE_DISK_BYTES_MIN: u64 = 64 * 1024 * 1024;
-
-/// What an edge keeps of channels' logs, so that many readers of the same history cost the core little.
+/// The history cache of one edge: [`PageSettings`] with `{id}` expanded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct KeptPages {
-    /// Bytes of memory; with 0 nothing is kept.
+    /// See [`PageSettings::memory_bytes`].
     pub memory_bytes: usize,
-    /// A folder on a local disk for what the memory has no room for. It belongs to this edge alone.
+    /// The directory of the disk cache, used by this edge only.
     pub folder: Option<PathBuf>,
-    /// Bytes that the folder takes, from the first start on.
+    /// See [`PageSettings::disk_bytes`].
     pub disk_bytes: u64,
 }
 
 impl Default for KeptPages {
     fn default() -> Self {
+        let pages = PageSettings::default();
         Self {
-            memory_bytes: PAGE_MEMORY_BYTES,
+            memory_bytes: pages.memory_bytes,
             folder: None,
-            disk_bytes: PAGE_DISK_BYTES,
-        }
-    }
-}
-
-impl KeptPages {
-    fn check(&self) -> Result<(), String> {
-        if self.folder.is_some() && self.memory_bytes == 0 {
-            return Err(
-                "pages.folder needs pages.memory_bytes: what is on disk is read through memory".to_owned(),
-            );
-        }
-        match self.folder.is_some() && self.disk_bytes < PAGE_DISK_BYTES_MIN {
-            true => Err(format!("pages.disk_bytes must be {PAGE_DISK_BYTES_MIN} or more")),
-            false => Ok(()),
+            disk_bytes: pages.disk_bytes,
         }
     }
 }
@@ -112,48 +92,45 @@ impl KeptPages {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoreAddress {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
-    /// Where it listens, `host:port`.
+    /// The node's `host:port`.
     pub address: String,
 }
 
-/// Certificate files for clients, PEM.
+/// The certificate presented to clients, as PEM files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientTlsFiles {
     /// The certificate chain.
     pub cert: PathBuf,
-    /// Its key.
+    /// The private key.
     pub key: PathBuf,
 }
 
-/// Certificate files of the cluster wire, PEM.
+/// The certificates for mutual TLS with core nodes, as PEM files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterTlsFiles {
-    /// The certificate authority of the cluster.
+    /// The cluster's certificate authority.
     pub ca: PathBuf,
     /// This edge's certificate.
     pub cert: PathBuf,
-    /// Its key.
+    /// The private key.
     pub key: PathBuf,
 }
 
-/// Client connections of an edge unless it is set: 2 GiB of memory when all of them are idle.
-pub const CONNECTIONS_MAX: usize = 100_000;
-
-/// Bounds of an edge.
+/// Resource limits of an edge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct GatewayLimits {
-    /// Most client connections at once; further ones are refused in their handshake.
+    /// See [`GatewaySettings::connections_max`].
     pub connections_max: usize,
-    /// What the edge takes of handshakes.
+    /// Admission control for handshakes.
     pub handshakes: HandshakeLimits,
-    /// Bytes of frames kept per followed channel.
+    /// Capacity of each channel's hot ring, in bytes.
     pub ring_bytes_max: usize,
-    /// Frames kept per followed channel.
+    /// Capacity of each channel's hot ring, in frames.
     pub ring_frames_max: usize,
 }
 
@@ -168,68 +145,13 @@ impl Default for GatewayLimits {
     }
 }
 
-/// What an edge takes of handshakes. A *network* is an IPv4 /24 or an IPv6 /56; to *prove* an
-/// address costs its client a round trip.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct HandshakeLimits {
-    /// Most open at once; further ones are refused.
-    pub open_max: usize,
-    /// Milliseconds one may take.
-    pub timeout_ms: u64,
-    /// Open ones above which clients prove their addresses first.
-    pub retry_above: usize,
-    /// Handshakes a second above which clients prove their addresses first.
-    pub unproven_per_second: u32,
-    /// Most open ones of a network; further ones are refused.
-    pub network_open_max: usize,
-    /// Open ones of a network above which its clients prove their addresses first.
-    pub network_retry_above: usize,
-    /// Handshakes a second of a network in the long run; further ones are refused, and not answered
-    /// if they do not cease.
-    pub network_per_second: u32,
-    /// Handshakes of a network at once after a pause.
-    pub network_burst: u32,
-}
-
-impl Default for HandshakeLimits {
-    fn default() -> Self {
-        let limits = Limits::default();
-        Self {
-            open_max: 1_024,
-            timeout_ms: 5_000,
-            retry_above: limits.retry_above,
-            unproven_per_second: limits.unproven_per_second,
-            network_open_max: limits.network.handshakes_max,
-            network_retry_above: limits.network.retry_above,
-            network_per_second: limits.network.rate.per_second,
-            network_burst: limits.network.rate.burst,
-        }
-    }
-}
-
-impl HandshakeLimits {
-    fn check(&self) -> Result<(), String> {
-        let zero = [
-            ("open_max", self.open_max == 0),
-            ("timeout_ms", self.timeout_ms == 0),
-            ("network_open_max", self.network_open_max == 0),
-            ("network_per_second", self.network_per_second == 0),
-            ("network_burst", self.network_burst == 0),
-        ];
-        match zero.into_iter().find(|(_, is_zero)| *is_zero) {
-            Some((key, _)) => Err(format!("limits.handshakes.{key} must be 1 or more")),
-            None => Ok(()),
-        }
-    }
-}
-
 impl GatewayLimits {
-    pub(crate) fn check(&self) -> Result<(), String> {
-        if self.connections_max == 0 {
-            return Err("limits.connections_max must be 1 or more".to_owned());
+    pub(crate) fn with_settings(self, settings: &GatewaySettings) -> Self {
+        Self {
+            connections_max: settings.connections_max,
+            handshakes: settings.handshakes,
+            ..self
         }
-        self.handshakes.check()
     }
 
     pub(crate) fn of_endpoint(&self) -> Limits {
@@ -260,45 +182,67 @@ impl GatewayLimits {
 }
 
 impl GatewayConfig {
-    /// The name clients are told.
+    /// The name sent to clients.
     pub fn name(&self) -> String {
         self.name.clone().unwrap_or_else(|| format!("edge-{}", self.id))
     }
 
-    /// Where clients reach an edge that listens at this address, if anything says so.
-    pub(crate) fn address(&self, listen: SocketAddr) -> Option<String> {
-        let is_a_place = !listen.ip().is_unspecified();
+    /// The address at which clients reach the edge; `None` if it listens on a wildcard address and advertises none.
+    pub(crate) fn address(&self) -> Option<String> {
+        let is_routable = !self.listen.ip().is_unspecified();
         self.advertise
             .clone()
-            .or_else(|| is_a_place.then(|| listen.to_string()))
+            .or_else(|| is_routable.then(|| self.listen.to_string()))
     }
 
-    /// How many threads serve clients.
+    /// The number of worker threads.
     pub fn workers(&self) -> usize {
-        let processors = || std::thread::available_parallelism().map_or(1, NonZero::get);
-        self.workers.unwrap_or_else(processors).clamp(1, WORKERS_MAX)
+        let cores = || std::thread::available_parallelism().map_or(1, NonZero::get);
+        self.workers.unwrap_or_else(cores).clamp(1, WORKERS_MAX)
     }
 
-    /// Validates the settings before anything is opened. An error about one setting begins with its key.
+    /// The settings that this configuration has fields for, with defaults for all others.
+    pub fn settings(&self) -> GatewaySettings {
+        let mut settings = GatewaySettings {
+            connections_max: self.limits.connections_max,
+            workers: self.workers,
+            web_origins: self.web_origins.clone(),
+            handshakes: self.limits.handshakes,
+            ..GatewaySettings::default()
+        };
+        settings.pages.memory_bytes = self.pages.memory_bytes;
+        settings.pages.folder = self.pages.folder.as_deref().map(escape_id);
+        settings.pages.disk_bytes = self.pages.disk_bytes;
+        settings
+    }
+
+    /// This configuration with the values of `settings` in the fields that both have.
+    #[must_use]
+    pub fn with_settings(self, settings: &GatewaySettings) -> Self {
+        Self {
+            workers: settings.workers,
+            web_origins: settings.web_origins.clone(),
+            pages: KeptPages {
+                memory_bytes: settings.pages.memory_bytes,
+                folder: settings.pages.folder_of(self.id.0),
+                disk_bytes: settings.pages.disk_bytes,
+            },
+            limits: self.limits.with_settings(settings),
+            ..self
+        }
+    }
+
+    /// Validates the configuration without any IO. An error about one setting begins with its key in [`GatewaySettings`].
     pub fn check(&self) -> Result<(), String> {
         check_cores(&self.cores)?;
-        if self
-            .workers
-            .is_some_and(|workers| !(1..=WORKERS_MAX).contains(&workers))
-        {
-            return Err(format!(
-                "workers must be between 1 and {WORKERS_MAX} on this system"
-            ));
-        }
-        self.pages.check()?;
-        self.limits.check()
+        self.settings().check()
     }
 }
 
-/// Whether core nodes can be found by these addresses.
+/// Validates the list of seed nodes.
 pub(crate) fn check_cores(cores: &[CoreAddress]) -> Result<(), String> {
     if cores.is_empty() {
-        return Err("cores names no core node; at least one is needed".to_owned());
+        return Err("cores is empty; at least one core node is needed".to_owned());
     }
     let mut ids: Vec<NodeId> = cores.iter().map(|core| core.id).collect();
     ids.sort_unstable();
@@ -347,11 +291,28 @@ mod tests {
     }
 
     #[test]
+    fn a_configuration_and_its_settings_convert_into_each_other() {
+        let mut changed = config(&[1]);
+        changed.workers = Some(1);
+        changed.web_origins = vec!["*".to_owned()];
+        changed.limits.connections_max = 2;
+        changed.limits.handshakes.open_max = 3;
+        changed.pages = KeptPages {
+            memory_bytes: 4,
+            folder: Some("cache-{id}".into()),
+            disk_bytes: 5,
+        };
+        assert_eq!(config(&[1]).with_settings(&changed.settings()), changed);
+        assert_eq!(config(&[1]).settings(), GatewaySettings::default());
+    }
+
+    #[test]
     fn settings_that_cannot_work_are_named() {
         assert_eq!(config(&[1, 2]).check(), Ok(()));
         assert_eq!(config(&[1]).name(), "edge-1");
-        let everywhere = ([0, 0, 0, 0], 7443).into();
-        assert_eq!(config(&[1]).address(everywhere), None, "nobody is there");
+        let mut wildcard = config(&[1]);
+        wildcard.listen = ([0, 0, 0, 0], 7443).into();
+        assert_eq!(wildcard.address(), None);
         assert!(config(&[]).check().unwrap_err().contains("cores"));
         assert!(config(&[2, 2]).check().unwrap_err().contains("id 2"));
         let mut open = config(&[1]);
@@ -363,7 +324,7 @@ mod tests {
         let mut closed = config(&[1]);
         closed.limits.handshakes.network_burst = 0;
         assert!(closed.check().unwrap_err().contains("network_burst"));
-        for (memory_bytes, disk_bytes, named) in [(0, PAGE_DISK_BYTES, "memory_bytes"), (1, 1, "disk_bytes")]
+        for (memory_bytes, disk_bytes, named) in [(0, 1 << 30, "memory_bytes"), (1, 1, "disk_bytes")]
         {
             let mut odd = config(&[1]);
             odd.pages = KeptPages {

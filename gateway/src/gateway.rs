@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use throng_protocol::cluster::{EdgePlace, PeerId};
+use throng_protocol::cluster::PeerId;
 use throng_protocol::code::Code;
+use throng_transport::clock::now_ms;
 use throng_transport::tcp::TcpTls;
 use throng_transport::web_socket::IpNetwork;
 use throng_transport::{
@@ -27,6 +28,7 @@ use crate::observe;
 use crate::pages::{PageStore, Pages};
 use crate::reload;
 use crate::service;
+use crate::settings::GatewaySettings;
 use crate::shared::{DrainNotice, Shared};
 use crate::upstream::Upstream;
 use crate::workers::{Serving, Workers};
@@ -45,7 +47,6 @@ pub struct Gateway {
     observe: Option<SocketAddr>,
     /// Other edges, as clients are told.
     pub(crate) edges: watch::Sender<Arc<[String]>>,
-    pub(crate) handshake_timeout: watch::Sender<Duration>,
 }
 
 /// Where an edge listens for clients.
@@ -110,21 +111,29 @@ impl Gateway {
         config: GatewayConfig,
         balancers: Vec<IpNetwork>,
     ) -> Result<Self, GatewayError> {
-        Self::open(
-            config,
-            TimeSource::Clock(throng_transport::clock::now_ms),
-            balancers,
-        )
-        .await
+        let (settings, time) = (config.settings(), TimeSource::Clock(now_ms));
+        Self::open(config, settings, time, balancers).await
+    }
+
+    /// [`Self::start`] with all settings. They override the fields of `config` that mean the same.
+    pub async fn start_with_settings(
+        config: GatewayConfig,
+        settings: GatewaySettings,
+    ) -> Result<Self, GatewayError> {
+        let balancers = settings.balancers().map_err(GatewayError::Config)?;
+        let config = config.with_settings(&settings);
+        Self::open(config, settings, TimeSource::Clock(now_ms), balancers).await
     }
 
     /// [`Self::start`] with another clock than the machine's.
     pub async fn start_by(config: GatewayConfig, time: TimeSource) -> Result<Self, GatewayError> {
-        Self::open(config, time, Vec::new()).await
+        let settings = config.settings();
+        Self::open(config, settings, time, Vec::new()).await
     }
 
     async fn open(
         config: GatewayConfig,
+        settings: GatewaySettings,
         time: TimeSource,
         balancers: Vec<IpNetwork>,
     ) -> Result<Self, GatewayError> {
@@ -160,7 +169,7 @@ impl Gateway {
             web_socket,
             pages: PageStore::open(&config).await,
         };
-        let gateway = Self::start_on(config, parts)?;
+        let gateway = Self::start_on_with_settings(config, settings, parts)?;
         let in_use = gateway.certificates();
         in_use.begin(reload::CLIENTS, tls.certificate());
         reload::begin_cluster(in_use, &cluster_tls);
@@ -170,12 +179,25 @@ impl Gateway {
     /// [`Self::start`] on parts that are there already; of the settings, those that say where they
     /// would come from are not read.
     pub fn start_on(config: GatewayConfig, parts: GatewayParts) -> Result<Self, GatewayError> {
-        config.check().map_err(GatewayError::Config)?;
+        let settings = config.settings();
+        Self::start_on_with_settings(config, settings, parts)
+    }
+
+    /// [`Self::start_on`] with all settings. They override the fields of `config` that mean the same.
+    pub fn start_on_with_settings(
+        config: GatewayConfig,
+        settings: GatewaySettings,
+        parts: GatewayParts,
+    ) -> Result<Self, GatewayError> {
+        let mut config = config.with_settings(&settings);
+        let checked = config.check().and_then(|()| settings.check());
+        checked.map_err(GatewayError::Config)?;
         let cluster = Arc::new(parts.cluster);
         let listen = parts
             .clients
             .local_addr()
             .map_err(|error| GatewayError::listen(config.listen, &error))?;
+        config.listen = listen;
         let metrics = Metrics::default();
         metrics.identify(config.id, config.region.as_ref());
         let clock = Clock::start(parts.time);
@@ -193,11 +215,8 @@ impl Gateway {
             metrics.clone(),
         ));
         let shared = Arc::new(Shared::new(
-            config.name(),
-            EdgePlace {
-                region: config.region.clone(),
-                address: config.address(listen),
-            },
+            &config,
+            settings,
             clock,
             upstream,
             directory,
@@ -205,14 +224,11 @@ impl Gateway {
             metrics,
         ));
         let (clients, stop) = (TaskTracker::new(), CancellationToken::new());
-        let handshake_timeout = Duration::from_millis(config.limits.handshakes.timeout_ms);
-        let handshake_timeout = watch::Sender::new(handshake_timeout);
         let web_socket = parts.web_socket.map(Arc::new);
         let workers = parts.clients.serve(Serving {
             shared: Arc::clone(&shared),
             clients: clients.clone(),
             stop: stop.clone(),
-            handshake_timeout: handshake_timeout.subscribe(),
             web_socket: web_socket.clone(),
         })?;
         workers.set_origins(&config.web_origins);
@@ -226,7 +242,6 @@ impl Gateway {
             listen,
             observe: None,
             edges: watch::Sender::new(config.edges.clone().into()),
-            handshake_timeout,
         };
         gateway.spawn(parts.observe);
         tracing::info!(

@@ -36,16 +36,15 @@ mod refused;
 mod reload;
 mod service;
 mod session;
+mod settings;
 mod shared;
 pub mod token;
 mod upstream;
 mod workers;
 
 pub use clock::TimeSource;
-pub use config::{
-    CONNECTIONS_MAX, ClientTlsFiles, ClusterTlsFiles, CoreAddress, GatewayConfig, GatewayLimits,
-    HandshakeLimits, KeptPages,
-};
+pub use config::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, GatewayConfig, GatewayLimits, KeptPages};
 pub use error::GatewayError;
 pub use gateway::{ClientSide, Gateway, GatewayParts};
 pub use pages::PageStore;
+pub use settings::{CONNECTIONS_MAX, GatewaySettings, HandshakeLimits, PageSettings};

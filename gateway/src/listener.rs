@@ -6,7 +6,6 @@ use std::sync::Arc;
 use throng_transport::server::Handshake;
 use throng_transport::web_socket::{Screened, WebSocketHandshake, WebSocketUpgrade};
 use throng_transport::{HandshakeError, Link, ServerEndpoint, WebSocketPort};
-use tokio::sync::watch;
 use tokio::time::{Duration, sleep, timeout};
 use tokio_util::task::TaskTracker;
 
@@ -22,7 +21,6 @@ pub(crate) struct Place {
     pub shared: Arc<Shared>,
     pub worker: Arc<Worker>,
     pub endpoint: Arc<ServerEndpoint>,
-    pub handshake_timeout: watch::Receiver<Duration>,
     pub clients: TaskTracker,
 }
 
@@ -33,7 +31,7 @@ pub(crate) async fn run(place: Place) {
             Arc::clone(&place.shared),
             Arc::clone(&place.worker),
             handshake,
-            *place.handshake_timeout.borrow(),
+            place.shared.settings.borrow().handshake_timeout(),
         ));
     }
 }
@@ -87,7 +85,7 @@ pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
 
 /// Answers a health check, or starts the task of a client.
 async fn screen(place: Place, handshake: WebSocketHandshake) {
-    let within = *place.handshake_timeout.borrow();
+    let within = place.shared.settings.borrow().handshake_timeout();
     let is_ready = || observe::missing(&place.shared).is_none();
     match handshake.screen(&place.endpoint, within, is_ready).await {
         Screened::Upgrade(upgrade) => {

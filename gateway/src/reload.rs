@@ -1,10 +1,9 @@
-//! What changes while an edge runs: its certificates, and those settings that nothing was built from.
+//! Hot reload of an edge's certificates and settings.
 //!
-//! Nobody who is connected notices. What begins afterwards goes by what is new.
-
-use std::time::Duration;
+//! Open connections are not interrupted. New connections and requests use the new values.
 
 use throng_protocol::cluster::PeerId;
+use throng_protocol::settings::Value as _;
 use throng_transport::tcp::TcpTls;
 use throng_transport::web_socket::IpNetwork;
 use throng_transport::{CertificatesInUse, ClusterTls, ServerTls};
@@ -12,25 +11,26 @@ use throng_transport::{CertificatesInUse, ClusterTls, ServerTls};
 use crate::config::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, GatewayLimits, check_cores};
 use crate::error::GatewayError;
 use crate::gateway::Gateway;
+use crate::settings::GatewaySettings;
 
-/// What an edge uses certificates for: the one that clients see, its own on the cluster wire, and the CA there.
+/// Names of the certificates in use: the one presented to clients, the edge's cluster certificate and the cluster CA.
 pub(crate) const CLIENTS: &str = "clients";
 const CLUSTER: &str = "cluster";
 const CLUSTER_CA: &str = "cluster_ca";
 
-/// Notes the certificates of the cluster wire. Whether one of them is another one than before.
+/// Records the cluster certificate and CA as in use. Returns whether either has changed.
 pub(crate) fn begin_cluster(in_use: &CertificatesInUse, tls: &ClusterTls) -> bool {
-    // Both are noted, whatever the first one says.
+    // No short circuit: both must be recorded.
     in_use.begin(CLUSTER, tls.certificate()) | in_use.begin(CLUSTER_CA, tls.ca())
 }
 
 impl Gateway {
-    /// The certificates in use, by what they are for: `clients`, `cluster` and `cluster_ca`.
+    /// The certificates in use, by purpose: `clients`, `cluster` and `cluster_ca`.
     pub fn certificates(&self) -> &CertificatesInUse {
         &self.shared.certificates
     }
 
-    /// Reads the certificate that clients see anew; the old one stays if that fails. Whether it is another one.
+    /// Reloads the certificate presented to clients, and returns whether it has changed. On an error the old one stays in use.
     pub fn renew_certificate(&self, files: &ClientTlsFiles) -> Result<bool, GatewayError> {
         let tls = ServerTls::load(&files.cert, &files.key)?;
         let of_port = TcpTls::load(&files.cert, &files.key)?;
@@ -44,8 +44,7 @@ impl Gateway {
         Ok(is_new)
     }
 
-    /// Reads the certificate of the cluster wire and the CA there anew; the old ones stay if that fails. Whether one is
-    /// another one.
+    /// Reloads the cluster certificate and CA, and returns whether either has changed. On an error the old ones stay in use.
     pub fn renew_cluster_certificate(&self, files: &ClusterTlsFiles) -> Result<bool, GatewayError> {
         let (cluster, me) = (&self.cluster, self.cluster.me());
         let tls = ClusterTls::load_anew(&files.ca, &files.cert, &files.key, cluster.cluster())?;
@@ -72,9 +71,21 @@ impl Gateway {
         }
     }
 
-    /// Goes by other settings from now on, which are those that can change while the edge runs: how many clients it takes
-    /// and in which handshakes, where core nodes are, which other edges clients are told of, and
-    /// which web pages may connect.
+    /// Applies those of `settings` that are declared as live, the addresses of the core nodes, and the other edges that clients
+    /// are redirected to. On an error nothing changes.
+    pub fn reload(
+        &self,
+        settings: &GatewaySettings,
+        cores: Vec<CoreAddress>,
+        edges: Vec<String>,
+    ) -> Result<(), GatewayError> {
+        let balancers = settings.balancers().map_err(GatewayError::Config)?;
+        self.apply(settings, cores, edges)?;
+        self.trust_proxies(balancers);
+        Ok(())
+    }
+
+    /// [`Self::reload`] for the connection and handshake limits and the allowed web origins only.
     pub fn reconfigure(
         &self,
         limits: &GatewayLimits,
@@ -82,14 +93,29 @@ impl Gateway {
         edges: Vec<String>,
         web_origins: &[String],
     ) -> Result<(), GatewayError> {
-        limits
-            .check()
-            .and_then(|()| check_cores(&cores))
-            .map_err(GatewayError::Config)?;
+        let settings = GatewaySettings {
+            connections_max: limits.connections_max,
+            handshakes: limits.handshakes,
+            web_origins: web_origins.to_vec(),
+            ..self.shared.settings.borrow().clone()
+        };
+        self.apply(&settings, cores, edges)
+    }
+
+    fn apply(
+        &self,
+        settings: &GatewaySettings,
+        cores: Vec<CoreAddress>,
+        edges: Vec<String>,
+    ) -> Result<(), GatewayError> {
+        let checked = settings.check().and_then(|()| check_cores(&cores));
+        checked.map_err(GatewayError::Config)?;
+        let current = &self.shared.settings;
+        current.send_modify(|current| current.reload(settings, true));
+        // The transport keeps its own copy of these.
+        let limits = GatewayLimits::default().with_settings(settings);
         self.workers.set_limits(limits.of_endpoint());
-        self.workers.set_origins(web_origins);
-        let timeout = Duration::from_millis(limits.handshakes.timeout_ms);
-        self.handshake_timeout.send_replace(timeout);
+        self.workers.set_origins(&settings.web_origins);
         self.shared.upstream.configure(cores);
         self.edges.send_replace(edges.into());
         Ok(())

@@ -13,6 +13,7 @@ use tokio::time::{Duration, Instant};
 use crate::auth::Auth;
 use crate::channels::Channels;
 use crate::clock::Clock;
+use crate::config::GatewayConfig;
 use crate::directory::Directory;
 use crate::floods::Floods;
 use crate::limits::LEAVING_PER_SECOND;
@@ -22,6 +23,7 @@ use crate::pages::Pages;
 use crate::presence::Presence;
 use crate::reads::Reads;
 use crate::service;
+use crate::settings::GatewaySettings;
 use crate::upstream::Upstream;
 
 /// What clients are told when the edge drains.
@@ -52,6 +54,8 @@ impl DrainNotice {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub name: String,
+    /// The current settings: `borrow()` reads them, and `subscribe()` follows reloads.
+    pub settings: watch::Sender<GatewaySettings>,
     pub clock: Clock,
     pub upstream: Arc<Upstream>,
     pub directory: Arc<Directory>,
@@ -74,16 +78,21 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub fn new(
-        name: String,
-        place: EdgePlace,
+        config: &GatewayConfig,
+        settings: GatewaySettings,
         clock: Clock,
         upstream: Arc<Upstream>,
         directory: Arc<Directory>,
         channels: Arc<Channels>,
         metrics: Metrics,
     ) -> Self {
+        let place = EdgePlace {
+            region: config.region.clone(),
+            address: config.address(),
+        };
         Self {
-            name,
+            name: config.name(),
+            settings: watch::Sender::new(settings),
             clock,
             directory,
             auth: Auth::new(Arc::clone(&upstream)),

@@ -20,8 +20,7 @@ use throng_transport::{
     HandedCounts, HandshakeCounts, Limits, PortWorker, ServerEndpoint, ServerPort, ServerTls, WebSocketPort,
 };
 use tokio::runtime::Builder;
-use tokio::sync::watch;
-use tokio::time::{Duration, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -66,7 +65,6 @@ pub(crate) struct Serving {
     /// The tasks of all clients.
     pub clients: TaskTracker,
     pub stop: CancellationToken,
-    pub handshake_timeout: watch::Receiver<Duration>,
     /// Where clients come that no UDP gets through to.
     pub web_socket: Option<Arc<WebSocketPort>>,
 }
@@ -90,7 +88,6 @@ impl Serving {
             shared: self.shared,
             worker,
             endpoint,
-            handshake_timeout: self.handshake_timeout,
             clients: self.clients,
         };
         if let Some(port) = self.web_socket {
