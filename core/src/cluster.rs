@@ -24,11 +24,13 @@ use throng_protocol::cluster::{NodeStatus, Refusal, ShardStatus};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, PlacementKey, Plane};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::counters::Counters;
 use crate::raft::GroupParts;
 use crate::refusal::refused;
+use crate::settings::CoreSettings;
 use crate::shard::ShardHost;
 use crate::shard::replica::Replica;
 use clock_skew::ClockSkew;
@@ -69,6 +71,11 @@ impl Cluster {
     /// The wall clock, in Unix milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.shards.context().clock.now_ms()
+    }
+
+    /// The current settings of the node: `borrow()` reads them, and `subscribe()` follows reloads.
+    pub fn settings(&self) -> &watch::Sender<CoreSettings> {
+        &self.shards.context().settings
     }
 
     pub fn counters(&self) -> &Counters {

@@ -33,7 +33,6 @@ mod user;
 mod user_numbers;
 
 use std::future::ready;
-use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
@@ -141,8 +140,8 @@ fn is_new_group_of_client(peer: PeerId, request: &Request) -> bool {
 
 /// Authorizes and executes a request. The future is moved several times before it runs, so it holds only what the reply needs.
 pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output = Answer> + Send {
-    let clients_create = ctx.clients_create_groups.load(Ordering::Relaxed);
-    let answer = if !clients_create && is_new_group_of_client(peer, &request) {
+    let clients_create = || ctx.cluster.settings().borrow().clients_create_groups;
+    let answer = if is_new_group_of_client(peer, &request) && !clients_create() {
         let text = "only the app's back end may create groups";
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
     } else if permitted(peer, &request) {

@@ -21,17 +21,21 @@ mod node;
 mod presence;
 mod raft;
 mod refusal;
+mod settings;
 mod shard;
 mod text;
 
 pub use clock::{Clock, SharedClock, SystemClock};
-pub use cluster::placement::{Leaders, Preferred};
+pub use cluster::placement::Leaders;
 pub use limits::FAR_BEHIND;
-pub use node::config::{CoreConfig, GroupLimitsTable, InitialShards, PeerConfig, Storage, Timings, TlsFiles};
+pub use node::config::{CoreConfig, GroupLimitsTable, PeerConfig, Storage, TlsFiles};
 pub use node::error::CoreError;
 pub use node::recover::{LeftOver, left_over, recover};
 pub use node::repair::{DiscardBlocker, PeerReport, discard_blocker};
 pub use node::{BackEnds, CoreNode, CoreParts, STORE_FOLDER};
+pub use settings::{
+    CoreSettings, GroupLimitSettings, InitialShards, LeaderSettings, Preferred, StorageSettings, Timings,
+};
 pub use shard::replica::Progress;
 pub use throng_raft_store::{
     BackupFolder, ClosedStore, CopyReader, Damage, Holding, OpenError, is_store, verify,

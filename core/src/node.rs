@@ -33,6 +33,7 @@ use crate::cluster::Cluster;
 use crate::dispatch::{Context, forward};
 use crate::limits::SWEEP_INTERVAL;
 use crate::refusal::refused;
+use crate::settings::CoreSettings;
 use crate::shard::replica::Progress;
 use config::CoreConfig;
 use error::CoreError;
@@ -84,12 +85,24 @@ impl CoreNode {
     /// Starts a node. Done when it listens; the shards have leaders a moment later, see
     /// [`Self::ready`]. Must be called inside a multi-threaded tokio runtime.
     pub async fn start(config: CoreConfig) -> Result<Self, CoreError> {
+        let settings = config.settings();
+        Self::start_with_settings(config, settings).await
+    }
+
+    /// [`Self::start`] with all settings. They override the fields of `config` that mean the same.
+    pub async fn start_with_settings(config: CoreConfig, settings: CoreSettings) -> Result<Self, CoreError> {
+        let config = config.with_settings(&settings);
         throng_raft_store::align_ticks(config.shard_timing());
-        Self::start_with_clock(config, Arc::new(SystemClock)).await
+        Self::open(config, settings, Arc::new(SystemClock)).await
     }
 
     /// [`Self::start`] with another clock.
     pub async fn start_with_clock(config: CoreConfig, clock: SharedClock) -> Result<Self, CoreError> {
+        let settings = config.settings();
+        Self::open(config, settings, clock).await
+    }
+
+    async fn open(config: CoreConfig, settings: CoreSettings, clock: SharedClock) -> Result<Self, CoreError> {
         config.check().map_err(CoreError::Config)?;
         let tls = start::load_tls(&config)?;
         let store = start::open_store(&config).await?;
@@ -105,7 +118,7 @@ impl CoreNode {
             observe,
             sweep_every: SWEEP_INTERVAL,
         };
-        let node = Self::start_on(config, parts).await?;
+        let node = Self::start_on_with_settings(config, settings, parts).await?;
         reload::begin(node.certificates(), &tls);
         Ok(node)
     }
@@ -113,8 +126,20 @@ impl CoreNode {
     /// [`Self::start`] on parts that are there already; of the settings, those that say where they
     /// would come from are not read.
     pub async fn start_on(config: CoreConfig, parts: CoreParts) -> Result<Self, CoreError> {
-        config.check().map_err(CoreError::Config)?;
-        start::start(&config, parts).await
+        let settings = config.settings();
+        Self::start_on_with_settings(config, settings, parts).await
+    }
+
+    /// [`Self::start_on`] with all settings. They override the fields of `config` that mean the same.
+    pub async fn start_on_with_settings(
+        config: CoreConfig,
+        settings: CoreSettings,
+        parts: CoreParts,
+    ) -> Result<Self, CoreError> {
+        let config = config.with_settings(&settings);
+        let checked = config.check().and_then(|()| settings.check());
+        checked.map_err(CoreError::Config)?;
+        start::start(&config, settings, parts).await
     }
 
     /// Where the node listens.

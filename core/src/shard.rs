@@ -19,10 +19,12 @@ use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, Request};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::ShardTiming;
+use tokio::sync::watch;
 
 use crate::clock::SharedClock;
 use crate::counters::Counters;
 use crate::raft::GroupParts;
+use crate::settings::CoreSettings;
 pub(crate) use host::{Loaded, Opened, ShardHost, StartError, until_cancelled};
 pub(crate) use observer::LogListener;
 use replica::Replica;
@@ -36,6 +38,8 @@ pub(crate) struct ShardContext {
     /// The interval of retention passes, and of checks for deleted data.
     pub sweep_every: Duration,
     pub counters: Counters,
+    /// The current settings of the node: `borrow()` reads them, and `subscribe()` follows reloads.
+    pub settings: watch::Sender<CoreSettings>,
 }
 
 /// The calls from a replica into the layers above.

@@ -9,12 +9,12 @@ mod balancer;
 mod transfer;
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use throng_protocol::ids::{NodeId, Region};
 
 use crate::limits::LEADER_QUIET;
+use crate::settings::Preferred;
 
 pub(crate) use balancer::run;
 pub(crate) use transfer::{evacuate, evacuate_all, transfer_leadership};
@@ -30,25 +30,6 @@ pub struct Leaders {
     pub regions: BTreeMap<NodeId, Region>,
     /// Milliseconds for which a shard and the node that gets it must have been quiet: half a minute, but in tests.
     pub quiet_ms: u64,
-}
-
-/// A region whose nodes are to lead, or a single node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, expecting = "a region, as \"eu\", or the id of a core node, as 2")]
-pub enum Preferred {
-    /// A core node.
-    Node(NodeId),
-    /// All core nodes of a region.
-    Region(Region),
-}
-
-impl fmt::Display for Preferred {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => write!(f, "core node {node}"),
-            Self::Region(region) => write!(f, "region {region}"),
-        }
-    }
 }
 
 impl Default for Leaders {

@@ -12,7 +12,7 @@ use throng_protocol::cluster::TooFar;
 use throng_protocol::ids::NodeId;
 use throng_raft_store::ShardTiming;
 
-use crate::node::config::Timings;
+use crate::settings::Timings;
 
 /// Samples kept per node: five minutes, at one per clock comparison.
 const SAMPLES_MAX: usize = 150;

@@ -1,10 +1,8 @@
 //! The context of request handlers, which also serves the replicas' calls into the layers above them.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use futures_util::future::BoxFuture;
-use parking_lot::RwLock;
 use throng_protocol::cluster::{Answer, GroupLimits, Request};
 use throng_protocol::ids::ShardId;
 use tokio_util::task::TaskTracker;
@@ -25,10 +23,6 @@ pub(crate) struct Context {
     pub feeds: Arc<FeedRegistry>,
     pub presence: Presence,
     pub list_notifier: ListNotifier,
-    /// The limits of groups that have none of their own. Reloadable.
-    pub limits: RwLock<GroupLimits>,
-    /// Whether clients may create groups. Reloadable.
-    pub clients_create_groups: AtomicBool,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
 }
@@ -36,7 +30,7 @@ pub(crate) struct Context {
 impl Context {
     /// The currently configured default limits of groups.
     pub fn group_limits(&self) -> GroupLimits {
-        *self.limits.read()
+        self.cluster.settings().borrow().group_limits.limits()
     }
 }
 

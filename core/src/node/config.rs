@@ -1,6 +1,7 @@
-//! The settings of a core node.
+//! The configuration of a core node as a library: identity, addresses, certificate files and the settings of the first releases.
 //!
-//! Plain data: reading files, environment and flags is the command line's. Unknown keys are refused.
+//! These types are released and exhaustive, so they cannot get further fields. New settings go into [`CoreSettings`]. The command
+//! line reads files, the environment and flags.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,35 +10,35 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::GroupLimits;
 use throng_protocol::ids::NodeId;
-use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, SHARDS_PER_PLANE_MAX};
+use throng_protocol::placement::{ClusterMap, NodeInfo, Plane};
 use throng_raft_store::heed_store::MAP_BYTES;
 use throng_raft_store::{NODE_MAX, ShardTiming};
 
 use crate::cluster::placement::Leaders;
+use crate::settings::{CoreSettings, InitialShards, StorageSettings, Timings};
 use crate::text::{NAMED_MAX, list};
 
 const MIB: usize = 1024 * 1024;
 
-/// Smallest store: below it not even an empty cluster fits.
+/// Smallest size limit of the store that holds an empty cluster.
 const STORE_MIB_MIN: usize = 4;
 
-/// The settings of a core node.
+/// The configuration of a core node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoreConfig {
-    /// This node's id, as its certificate has it: unique in the cluster, and the same for ever.
+    /// The node's id, as in its certificate. It is unique in the cluster and never changes.
     pub id: NodeId,
-    /// The cluster's name, as all its certificates have it.
+    /// The cluster name, as in all its certificates.
     pub cluster: String,
-    /// Where this node listens for other nodes (UDP).
+    /// Listen address for other nodes and edges (UDP).
     pub listen: SocketAddr,
-    /// Where other nodes and edges reach this node, `host:port`; `listen` if not given.
+    /// The `host:port` at which other nodes and edges reach this node; `listen` by default.
     #[serde(default)]
     pub advertise: Option<String>,
-    /// The folder of this node's data; only one process at a time may use it.
+    /// The data directory. Only one process at a time may use it.
     pub data: PathBuf,
-    /// Address of the HTTP endpoints `/healthz`, `/readyz` and `/metrics`; none without it. Whoever reaches it may ask: there is
-    /// neither a password nor TLS.
+    /// Listen address for `/healthz`, `/readyz` and `/metrics`: plain HTTP without authentication. Disabled if `None`.
     #[serde(default)]
     pub observe: Option<SocketAddr>,
     /// Certificate files.
@@ -45,27 +46,27 @@ pub struct CoreConfig {
     /// The other core nodes of a new cluster.
     #[serde(default)]
     pub peers: Vec<PeerConfig>,
-    /// The shards of a new cluster; read at the very first start only, and the same on all nodes.
+    /// See [`CoreSettings::shards`].
     #[serde(default)]
     pub shards: InitialShards,
-    /// Timings of elections; the same on all nodes.
+    /// See [`CoreSettings::timings`].
     #[serde(default)]
     pub timings: Timings,
-    /// Which nodes are to lead; the same on all nodes.
+    /// Leader placement. Must be the same on all nodes.
     #[serde(default)]
     pub leaders: Leaders,
-    /// Bounds of what is kept on disk.
+    /// Size limit of the store, and log compaction.
     #[serde(default)]
     pub storage: Storage,
-    /// Limits of groups whose app has set none; the same on all nodes. A change holds as grants are made anew.
+    /// See [`CoreSettings::group_limits`].
     #[serde(default, with = "GroupLimitsTable")]
     pub group_limits: GroupLimits,
-    /// Whether clients may create groups, and not the back ends of apps alone; the same on all nodes.
-    #[serde(default = "yes")]
+    /// See [`CoreSettings::clients_create_groups`].
+    #[serde(default = "clients_create_groups")]
     pub clients_create_groups: bool,
 }
 
-/// Limits of groups as a configuration has them.
+/// The `serde` form of [`GroupLimits`] in a [`CoreConfig`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(remote = "GroupLimits", deny_unknown_fields, default)]
 pub struct GroupLimitsTable {
@@ -77,30 +78,30 @@ pub struct GroupLimitsTable {
     channels: Option<u32>,
 }
 
-fn yes() -> bool {
-    true
+fn clients_create_groups() -> bool {
+    CoreSettings::default().clients_create_groups
 }
 
-/// Bounds of what a node keeps on disk.
+/// Size limit of the store, and log compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Storage {
-    /// Mebibytes to which the store may grow; when it is full, the node stops serving. The default
-    /// of 1 TiB is address space, not disk.
+    /// Maximum size of the store, in MiB. When it is full, the node stops serving. The default of 1 TiB reserves address space, not
+    /// disk space.
     pub mib_max: usize,
-    /// Log entries of a shard between snapshots.
+    /// See [`StorageSettings::snapshot_every`].
     pub snapshot_every: u64,
-    /// Log entries of a shard kept after a snapshot, for replicas that are a little late.
+    /// See [`StorageSettings::log_keep`].
     pub log_keep: u64,
 }
 
 impl Default for Storage {
     fn default() -> Self {
-        let timing = ShardTiming::default();
+        let storage = StorageSettings::default();
         Self {
             mib_max: MAP_BYTES / MIB,
-            snapshot_every: timing.snapshot_every,
-            log_keep: timing.log_keep,
+            snapshot_every: storage.snapshot_every,
+            log_keep: storage.log_keep,
         }
     }
 }
@@ -121,115 +122,47 @@ pub struct TlsFiles {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PeerConfig {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
-    /// Where it listens, `host:port`.
+    /// The node's `host:port`.
     pub address: String,
 }
 
-/// The shards of a new cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct InitialShards {
-    /// Management shards.
-    pub management: u32,
-    /// Message shards. One for each core node is best, as the messages of a shard share the cost of a commit.
-    pub message: u32,
-    /// Session shards; few do, as users are written to seldom.
-    pub session: u32,
-    /// Replicas of each shard.
-    pub replicas: usize,
-}
-
-impl Default for InitialShards {
-    fn default() -> Self {
-        Self {
-            management: 4,
-            message: 8,
-            session: 2,
-            replicas: 3,
-        }
-    }
-}
-
-/// Timings of elections, in milliseconds. A leader is replaced after `election_max_ms` and a random
-/// time between the two election timeouts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Timings {
-    /// Between two beats of a node; the heartbeats of a group come each second beat or so.
-    pub heartbeat_ms: u64,
-    /// Shortest election timeout; above the heartbeat.
-    pub election_min_ms: u64,
-    /// Longest election timeout, which is also how long followers stand by a silent leader.
-    pub election_max_ms: u64,
-}
-
-impl Default for Timings {
-    fn default() -> Self {
-        Self {
-            // A leader that is killed is replaced within 1.0 to 1.2 s, so that with an edge's attempt that
-            // went to it a gap in service stays below 2 s. Two beats fit into the shortest timeout, and two
-            // heartbeats of a group, of 300 ms, into the longest, which is the leader's lease.
-            heartbeat_ms: 150,
-            election_min_ms: 400,
-            election_max_ms: 600,
-        }
-    }
-}
-
-/// Longest timing: a leader that dies is missed for longer than the longest election timeout, and no way between two nodes
-/// asks for a minute of that.
-const TIMING_MS_MAX: u64 = 60_000;
-
-impl Timings {
-    /// Timings for nodes whose round trips take so long: in proportion as the defaults are, with a fifth to spare.
-    pub(crate) fn for_round_trip(round_trip: Duration) -> Self {
-        let ms = u64::try_from(round_trip.as_millis()).unwrap_or(u64::MAX);
-        let rounded = |ms: u64| ms.div_ceil(10) * 10;
-        let heartbeat_ms = rounded(ms.min(TIMING_MS_MAX / 5) * 6 / 5).max(Self::default().heartbeat_ms);
-        Self {
-            heartbeat_ms,
-            election_min_ms: rounded(heartbeat_ms * 8 / 3),
-            election_max_ms: heartbeat_ms * 4,
-        }
-    }
-
-    /// What cannot work, wherever the nodes are.
-    pub(crate) fn check(self) -> Result<(), String> {
-        let Self {
-            heartbeat_ms,
-            election_min_ms,
-            election_max_ms,
-        } = self;
-        for (key, value, below) in [
-            ("heartbeat_ms", heartbeat_ms, 0),
-            ("election_min_ms", election_min_ms, heartbeat_ms),
-            ("election_max_ms", election_max_ms, election_min_ms),
-        ] {
-            if value <= below {
-                return Err(format!(
-                    "timings.{key} is {value}, but timings must ascend: 0 < heartbeat_ms ({heartbeat_ms}) < election_min_ms \
-                     ({election_min_ms}) < election_max_ms ({election_max_ms})"
-                ));
-            }
-        }
-        if election_max_ms > TIMING_MS_MAX {
-            return Err(format!(
-                "timings.election_max_ms is {election_max_ms}, at most {TIMING_MS_MAX} are possible"
-            ));
-        }
-        Ok(())
-    }
-}
-
 impl CoreConfig {
-    /// Bytes to which the store may grow.
+    /// The settings that this configuration has fields for, with defaults for all others.
+    pub fn settings(&self) -> CoreSettings {
+        let mut settings = CoreSettings {
+            clients_create_groups: self.clients_create_groups,
+            shards: self.shards,
+            timings: self.timings,
+            ..CoreSettings::default()
+        };
+        settings.leaders.prefer.clone_from(&self.leaders.prefer);
+        settings.storage.snapshot_every = self.storage.snapshot_every;
+        settings.storage.log_keep = self.storage.log_keep;
+        settings.group_limits.set(self.group_limits);
+        settings
+    }
+
+    /// This configuration with the values of `settings` in the fields that both have.
+    #[must_use]
+    pub fn with_settings(mut self, settings: &CoreSettings) -> Self {
+        self.clients_create_groups = settings.clients_create_groups;
+        self.shards = settings.shards;
+        self.timings = settings.timings;
+        self.leaders.prefer.clone_from(&settings.leaders.prefer);
+        self.storage.snapshot_every = settings.storage.snapshot_every;
+        self.storage.log_keep = settings.storage.log_keep;
+        self.group_limits = settings.group_limits.limits();
+        self
+    }
+
+    /// Maximum size of the store, in bytes.
     pub(crate) fn store_bytes_max(&self) -> usize {
         self.storage.mib_max.saturating_mul(MIB)
     }
 
-    /// When a shard's group elects and snapshots.
+    /// The election and snapshot parameters of each Raft group.
     pub(crate) fn shard_timing(&self) -> ShardTiming {
         ShardTiming {
             heartbeat: Duration::from_millis(self.timings.heartbeat_ms),
@@ -273,36 +206,9 @@ impl CoreConfig {
         ClusterMap::initial(nodes, (management, message, session), replicas)
     }
 
-    /// Validates the settings before anything is opened. An error about one setting begins with its key.
+    /// Validates the configuration without any IO. An error about one setting begins with its key.
     pub fn check(&self) -> Result<(), String> {
-        self.group_limits
-            .check()
-            .map_err(|error| format!("group_limits.{error}"))?;
-        let InitialShards {
-            management,
-            message,
-            session,
-            replicas,
-        } = self.shards;
-        let zero = [
-            ("management", management == 0),
-            ("message", message == 0),
-            ("replicas", replicas == 0),
-        ];
-        if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
-            return Err(format!("shards.{key} must be 1 or more"));
-        }
-        for (plane, count) in [
-            ("management", management),
-            ("message", message),
-            ("session", session),
-        ] {
-            if count > SHARDS_PER_PLANE_MAX {
-                return Err(format!(
-                    "shards.{plane} is {count}, at most {SHARDS_PER_PLANE_MAX} are possible"
-                ));
-            }
-        }
+        self.settings().check()?;
         let mut ids: Vec<NodeId> = self.peers.iter().map(|peer| peer.id).collect();
         ids.sort_unstable();
         if let Some(pair) = ids.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -313,24 +219,14 @@ impl CoreConfig {
                 "the id {id} is too large: core nodes have ids up to {NODE_MAX}"
             ));
         }
-        let Storage {
-            mib_max,
-            snapshot_every,
-            ..
-        } = self.storage;
-        if !(STORE_MIB_MIN..=usize::MAX / MIB).contains(&mib_max) {
+        if !(STORE_MIB_MIN..=usize::MAX / MIB).contains(&self.storage.mib_max) {
             return Err(format!("storage.mib_max must be {STORE_MIB_MIN} or more"));
         }
-        if snapshot_every == 0 {
-            return Err("storage.snapshot_every must be 1 or more".to_owned());
-        }
-        self.timings.check()?;
         ids.push(self.id);
         self.leaders.check(&ids)
     }
 
-    /// Settings of shards that come to something else than they say. `known` is the map of a cluster that exists: they are of its
-    /// beginning.
+    /// Warnings about settings that are ignored or unwise. `known` is the map of the cluster, if it exists already.
     pub(crate) fn advice(&self, known: Option<&ClusterMap>) -> Vec<String> {
         let wanted = self.shards;
         let Some(map) = known else {
@@ -345,20 +241,20 @@ impl CoreConfig {
         let other = settings.into_iter().filter(|(_, wanted, has)| wanted != has);
         let other = other.map(|(name, wanted, has)| {
             format!(
-                "shards.{name} is {wanted}, and this cluster has {has} since it began: the setting is for new clusters alone"
+                "shards.{name} is {wanted}, and this cluster has {has}: the setting applies only when a cluster is created"
             )
         });
         other.chain(self.added_advice(map)).collect()
     }
 
-    /// What nodes come to that the configuration names and the cluster does not know.
+    /// A warning about configured nodes that are not members of the cluster.
     fn added_advice(&self, map: &ClusterMap) -> Option<String> {
         let configured = self.initial_map().nodes.into_iter().map(|node| node.id);
         let added: Vec<NodeId> = configured.filter(|id| map.node(*id).is_none()).collect();
         let text = || {
             format!(
-                "`nodes` names core nodes that are not of this cluster ({}): `throng ctl node add` adds one, and those that were \
-                 removed are to be taken out of `nodes`",
+                "`nodes` lists core nodes that are not members of this cluster ({}): `throng ctl node add` adds one; delete the \
+                 entries of removed nodes",
                 list(&added, NAMED_MAX)
             )
         };
@@ -366,12 +262,12 @@ impl CoreConfig {
     }
 }
 
-/// What an even number of nodes comes to.
+/// A warning about an even number of nodes, which adds no fault tolerance.
 fn even_advice(nodes: usize) -> Option<String> {
     nodes.is_multiple_of(2).then(|| {
         let (spare, fewer) = ((nodes - 1) / 2, nodes - 1);
         format!(
-            "{nodes} core nodes bear the loss of {spare} of them, as {fewer} do: an odd number costs less"
+            "{nodes} core nodes tolerate the loss of {spare} of them, as {fewer} do: an odd number costs less"
         )
     })
 }
@@ -407,6 +303,26 @@ mod tests {
             leaders: Leaders::default(),
             storage: Storage::default(),
         }
+    }
+
+    #[test]
+    fn a_configuration_and_its_settings_convert_into_each_other() {
+        let mut changed = config(1, &[]);
+        changed.clients_create_groups = false;
+        changed.shards.message = 1;
+        changed.timings.heartbeat_ms = 2;
+        changed.leaders.prefer = vec![crate::settings::Preferred::Node(NodeId(1))];
+        (changed.storage.snapshot_every, changed.storage.log_keep) = (3, 4);
+        changed.group_limits = GroupLimits {
+            body_bytes: Some(5),
+            expansion_keys: Some(6),
+            expansion_value_bytes: Some(7),
+            targets: Some(8),
+            mentions: Some(9),
+            channels: Some(10),
+        };
+        assert_eq!(config(1, &[]).with_settings(&changed.settings()), changed);
+        assert_eq!(config(1, &[]).settings(), CoreSettings::default());
     }
 
     #[test]

@@ -1,34 +1,33 @@
-//! What changes while a node runs: its certificates, and those settings that nothing was built from.
+//! Hot reload of a core node's certificates and settings.
 //!
-//! Open connections go on; what begins afterwards goes by what is new.
-
-use std::sync::atomic::Ordering;
+//! Open connections are not interrupted. New connections and requests use the new values.
 
 use throng_protocol::cluster::{GroupLimits, PeerId};
+use throng_protocol::settings::Value as _;
 use throng_transport::{CertificatesInUse, ClusterTls};
 
 use super::CoreNode;
 use crate::node::config::{PeerConfig, TlsFiles};
 use crate::node::error::CoreError;
+use crate::settings::CoreSettings;
 
-/// What a node uses certificates for: its own on the cluster wire, and the CA there.
+/// Names of the certificates in use: the node's cluster certificate and the cluster CA.
 const CLUSTER: &str = "cluster";
 const CLUSTER_CA: &str = "cluster_ca";
 
-/// Notes the certificates of the cluster wire. Whether one of them is another one than before.
+/// Records the cluster certificate and CA as in use. Returns whether either has changed.
 pub(super) fn begin(in_use: &CertificatesInUse, tls: &ClusterTls) -> bool {
-    // Both are noted, whatever the first one says.
+    // No short circuit: both must be recorded.
     in_use.begin(CLUSTER, tls.certificate()) | in_use.begin(CLUSTER_CA, tls.ca())
 }
 
 impl CoreNode {
-    /// The certificates in use, by what they are for: `cluster` and `cluster_ca`. Whoever serves the Server API adds its own.
+    /// The certificates in use, by purpose: `cluster` and `cluster_ca`. The host of the Server API adds its own.
     pub fn certificates(&self) -> &CertificatesInUse {
         &self.certificates
     }
 
-    /// Reads the certificate of the cluster wire and the CA there anew; the old ones stay if that fails. Whether one is
-    /// another one.
+    /// Reloads the cluster certificate and CA, and returns whether either has changed. On an error the old ones stay in use.
     pub fn renew_certificate(&self, files: &TlsFiles) -> Result<bool, CoreError> {
         let (endpoint, me) = (&self.endpoint, self.cluster.id());
         let tls = ClusterTls::load_anew(&files.ca, &files.cert, &files.key, endpoint.cluster())?;
@@ -45,22 +44,26 @@ impl CoreNode {
         Ok(is_new)
     }
 
-    /// Goes by other settings from now on, which are those that can change while the node runs: limits of groups that have
-    /// none of their own, whether clients may create groups, and where the nodes of the cluster are.
+    /// Applies those of `settings` that are declared as live, and the addresses of the core nodes. On an error nothing changes.
+    pub fn reload(&self, settings: &CoreSettings, nodes: &[PeerConfig]) -> Result<(), CoreError> {
+        settings.check().map_err(CoreError::Config)?;
+        let current = self.cluster.settings();
+        current.send_modify(|current| current.reload(settings, true));
+        let addresses = nodes.iter().map(|node| (node.id, &node.address));
+        self.cluster.peers.configure(addresses);
+        Ok(())
+    }
+
+    /// [`Self::reload`] for the default limits of groups and the permission of clients to create groups only.
     pub fn reconfigure(
         &self,
         group_limits: GroupLimits,
         clients_create_groups: bool,
         nodes: &[PeerConfig],
     ) -> Result<(), CoreError> {
-        let checked = group_limits.check();
-        checked.map_err(|error| CoreError::Config(format!("group_limits: {error}")))?;
-        let ctx = &self.ctx;
-        *ctx.limits.write() = group_limits;
-        ctx.clients_create_groups
-            .store(clients_create_groups, Ordering::Relaxed);
-        let addresses = nodes.iter().map(|node| (node.id, &node.address));
-        self.cluster.peers.configure(addresses);
-        Ok(())
+        let mut settings = self.cluster.settings().borrow().clone();
+        settings.group_limits.set(group_limits);
+        settings.clients_create_groups = clients_create_groups;
+        self.reload(&settings, nodes)
     }
 }

@@ -2,15 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-use parking_lot::RwLock;
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::{ClusterMap, FIRST_MAP, META_SHARD, Plane};
 use throng_raft_store::{NodeStore, OpenError, StoreOptions};
 use throng_transport::{ClusterPool, ClusterTls};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -36,11 +35,16 @@ use crate::dispatch::list_notifier::{self, ListNotifier};
 use crate::feed::FeedRegistry;
 use crate::presence::Presence;
 use crate::raft::leaderless_timeout;
+use crate::settings::CoreSettings;
 use crate::shard::{Loaded, Opened, ShardContext, ShardHost, StartError, until_cancelled};
 use crate::text::{NAMED_MAX, list};
 
 /// Starts a node on its clock, store and endpoint.
-pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreNode, CoreError> {
+pub(super) async fn start(
+    config: &CoreConfig,
+    settings: CoreSettings,
+    parts: CoreParts,
+) -> Result<CoreNode, CoreError> {
     let endpoint = Arc::new(parts.endpoint);
     check_identity(config, endpoint.me())?;
     let address = endpoint.local_addr().map_err(|error| CoreError::Listen {
@@ -61,6 +65,7 @@ pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreN
         clock: parts.clock,
         sweep_every: parts.sweep_every,
         counters: Counters::default(),
+        settings: watch::Sender::new(settings),
     };
     let shards = ShardHost::new(
         context,
@@ -90,7 +95,7 @@ pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreN
         shards,
     });
     let node = CoreNode {
-        ctx: Arc::new(dispatch_context(config, Arc::clone(&cluster), feeds)),
+        ctx: Arc::new(dispatch_context(Arc::clone(&cluster), feeds)),
         cluster,
         certificates: Arc::default(),
         endpoint,
@@ -104,14 +109,12 @@ pub(super) async fn start(config: &CoreConfig, parts: CoreParts) -> Result<CoreN
     Ok(node)
 }
 
-fn dispatch_context(config: &CoreConfig, cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
+fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
     Context {
         cluster,
         feeds,
         presence: Presence::default(),
         list_notifier: ListNotifier::default(),
-        limits: RwLock::new(config.group_limits),
-        clients_create_groups: AtomicBool::new(config.clients_create_groups),
         requests: TaskTracker::new(),
     }
 }

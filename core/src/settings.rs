@@ -1,0 +1,254 @@
+//! The settings of a core node, each declared once with its default, its description and whether it reloads.
+//!
+//! The doc comments of the fields are operator documentation: `throng config core` and docs/operate/settings.md are generated from
+//! them. Every layer reads the current values from `ShardContext::settings`, so this module imports none.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::GroupLimits;
+use throng_protocol::ids::{NodeId, Region};
+use throng_protocol::limits::{
+    BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX,
+};
+use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
+use throng_protocol::settings;
+use throng_protocol::settings::{Kind, Value};
+use throng_raft_store::ShardTiming;
+
+/// Longest election timeout. Failover takes longer than the timeout, and no network latency justifies more than a minute.
+const TIMING_MS_MAX: u64 = 60_000;
+
+settings! {
+    /// The settings of a core node, apart from its identity, addresses and certificates.
+    #[non_exhaustive]
+    pub struct CoreSettings {
+        /// Whether clients may create groups. If false, only back ends can, through the Server API. Use the same value on all nodes.
+        clients_create_groups: bool = true => Live;
+        /// The shards of a new cluster. An existing cluster keeps its shards, and a node that joins it needs the same numbers.
+        ///
+        /// If the numbers of a joining node differ, its log names the right ones.
+        shards: InitialShards = InitialShards::default();
+        /// Raft heartbeat and election timeouts. Use the same values on all nodes. The defaults suit round-trip times between core
+        /// nodes of up to 150 ms; `throng ctl status` recommends values for longer ones.
+        ///
+        /// With the defaults, a dead leader is replaced within 1.2 s. The three values must ascend. Change them on one node at a
+        /// time, and wait for its `/readyz`.
+        timings: Timings = Timings::default();
+        /// Leader placement. Use the same values on all nodes. Every message goes through the leader of its shard, so place
+        /// leaders near most users.
+        leaders: LeaderSettings = LeaderSettings::default();
+        /// Raft log compaction and the integrity check of the store.
+        storage: StorageSettings = StorageSettings::default();
+        /// Limits for groups whose app has set none through the Server API. An unset limit is the protocol's maximum, which is also
+        /// the example value. Use the same values on all nodes. A change reaches a group within minutes, as grants are renewed.
+        group_limits: GroupLimitSettings = GroupLimitSettings::default();
+    }
+}
+
+settings! {
+    /// The shards of a new cluster. This type is released and exhaustive, so it cannot get further fields.
+    #[derive(Copy, Eq)]
+    #[serde(deny_unknown_fields)]
+    pub struct InitialShards {
+        /// Number of management shards (groups, channels and members), 1 to 100.
+        management: u32 = 4 => NewCluster;
+        /// Number of message shards (channel logs), 1 to 100. Choose as many as the cluster will have core nodes: the messages of
+        /// one shard share a group commit.
+        // Clusters that were created without this key have 8, and a node that joins one needs the same default.
+        message: u32 = 8 => NewCluster, example(3);
+        /// Number of session shards (per-user state and presence), at most 100. A few are enough, because their write rate is low.
+        session: u32 = 2 => NewCluster;
+        /// Replicas of each shard. Every core node holds every shard regardless of this value. Run 3 or 5 nodes: a majority must be up.
+        replicas: usize = 3 => NewCluster;
+    }
+}
+
+settings! {
+    /// Raft heartbeat and election timeouts. This type is released and exhaustive, so it cannot get further fields.
+    // With the defaults, failover takes 1.0 to 1.2 s, so an outage stays below 2 s including an edge's attempt at the dead leader.
+    // Two node heartbeats fit into the shortest timeout, and two Raft heartbeats of 300 ms into the longest, the leader's lease.
+    #[derive(Copy, Eq)]
+    #[serde(deny_unknown_fields)]
+    pub struct Timings {
+        /// Interval between node heartbeats, in milliseconds.
+        ///
+        /// Raft heartbeats are carried by about every second node heartbeat.
+        heartbeat_ms: u64 = 150 => Restart;
+        /// Lower bound of the randomized election timeout, in milliseconds.
+        election_min_ms: u64 = 400 => Restart;
+        /// Upper bound of the randomized election timeout, in milliseconds, at most 60,000. It is also the leader lease: followers
+        /// start an election after this time plus the randomized timeout.
+        election_max_ms: u64 = 600 => Restart;
+    }
+}
+
+settings! {
+    /// Leader placement.
+    #[non_exhaustive]
+    pub struct LeaderSettings {
+        /// Regions and node ids that should lead, most preferred first. If the list is empty, leaders stay where they are.
+        ///
+        /// Nodes of one region have the same rank and share the shards. A node receives leadership after it has been up for 30 s and
+        /// has the whole log.
+        prefer: Vec<Preferred> = Vec::new() => Restart, commented(r#"["eu", 3]"#);
+    }
+}
+
+settings! {
+    /// Raft log compaction and the integrity check of the store.
+    #[non_exhaustive]
+    pub struct StorageSettings {
+        /// Number of log entries of a shard between snapshots.
+        snapshot_every: u64 = ShardTiming::default().snapshot_every => Restart;
+        /// Number of log entries kept from before a snapshot, so that a lagging replica can catch up without a snapshot transfer.
+        log_keep: u64 = ShardTiming::default().log_keep => Restart;
+        /// Whether the node verifies its whole store at startup. A damaged store is replaced with the data of the other nodes.
+        check: bool = true => Restart;
+    }
+}
+
+settings! {
+    /// Limits for groups whose app has set none.
+    #[non_exhaustive]
+    pub struct GroupLimitSettings {
+        /// Maximum size of a message body, in bytes.
+        body_bytes: Option<u32> = None => Live, example(BODY_BYTES_MAX);
+        /// Maximum number of key-value extensions (`expansion`) of a message.
+        expansion_keys: Option<u32> = None => Live, example(EXPANSION_KEYS_MAX);
+        /// Maximum size of the value of an extension, in bytes.
+        expansion_value_bytes: Option<u32> = None => Live, example(EXPANSION_VALUE_BYTES_MAX);
+        /// Maximum number of recipients of a targeted message.
+        targets: Option<u32> = None => Live, example(TARGETS_MAX);
+        /// Maximum number of roles, user groups and users that one message mentions, in total.
+        mentions: Option<u32> = None => Live, example(MENTIONS_MAX);
+        /// Maximum number of channels in a group.
+        channels: Option<u32> = None => Live, example(GroupLimits::default().channels());
+    }
+}
+
+/// An element of `leaders.prefer`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged, expecting = "a region, as \"eu\", or the id of a core node, as 2")]
+pub enum Preferred {
+    /// A core node.
+    Node(NodeId),
+    /// All core nodes of a region.
+    Region(Region),
+}
+
+impl fmt::Display for Preferred {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(node) => write!(f, "core node {node}"),
+            Self::Region(region) => write!(f, "region {region}"),
+        }
+    }
+}
+
+impl Value for Preferred {
+    fn kind() -> Kind {
+        Kind::Text
+    }
+
+    fn to_toml(&self) -> Option<String> {
+        match self {
+            Self::Node(node) => node.0.to_toml(),
+            Self::Region(region) => region.to_toml(),
+        }
+    }
+}
+
+impl CoreSettings {
+    /// Validates the values. An error message begins with the key of the setting.
+    pub fn check(&self) -> Result<(), String> {
+        let limits = self.group_limits.limits().check();
+        limits.map_err(|error| format!("group_limits.{error}"))?;
+        let shards = self.shards;
+        let zero = [
+            ("shards.management", shards.management == 0),
+            ("shards.message", shards.message == 0),
+            ("shards.replicas", shards.replicas == 0),
+            ("storage.snapshot_every", self.storage.snapshot_every == 0),
+        ];
+        if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
+            return Err(format!("{key} must be 1 or more"));
+        }
+        for (plane, count) in [
+            ("management", shards.management),
+            ("message", shards.message),
+            ("session", shards.session),
+        ] {
+            if count > SHARDS_PER_PLANE_MAX {
+                return Err(format!(
+                    "shards.{plane} is {count}, but must be at most {SHARDS_PER_PLANE_MAX}"
+                ));
+            }
+        }
+        self.timings.check()
+    }
+}
+
+impl GroupLimitSettings {
+    pub(crate) fn limits(&self) -> GroupLimits {
+        GroupLimits {
+            body_bytes: self.body_bytes,
+            expansion_keys: self.expansion_keys,
+            expansion_value_bytes: self.expansion_value_bytes,
+            targets: self.targets,
+            mentions: self.mentions,
+            channels: self.channels,
+        }
+    }
+
+    pub(crate) fn set(&mut self, limits: GroupLimits) {
+        self.body_bytes = limits.body_bytes;
+        self.expansion_keys = limits.expansion_keys;
+        self.expansion_value_bytes = limits.expansion_value_bytes;
+        self.targets = limits.targets;
+        self.mentions = limits.mentions;
+        self.channels = limits.channels;
+    }
+}
+
+impl Timings {
+    /// Recommended timings for a round-trip time between nodes: the proportions of the defaults, with a margin of 20%.
+    pub(crate) fn for_round_trip(round_trip: Duration) -> Self {
+        let ms = u64::try_from(round_trip.as_millis()).unwrap_or(u64::MAX);
+        let rounded = |ms: u64| ms.div_ceil(10) * 10;
+        let heartbeat_ms = rounded(ms.min(TIMING_MS_MAX / 5) * 6 / 5).max(Self::default().heartbeat_ms);
+        Self {
+            heartbeat_ms,
+            election_min_ms: rounded(heartbeat_ms * 8 / 3),
+            election_max_ms: heartbeat_ms * 4,
+        }
+    }
+
+    /// Rejects timings that cannot work on any network.
+    pub(crate) fn check(self) -> Result<(), String> {
+        let Self {
+            heartbeat_ms,
+            election_min_ms,
+            election_max_ms,
+        } = self;
+        for (key, value, below) in [
+            ("heartbeat_ms", heartbeat_ms, 0),
+            ("election_min_ms", election_min_ms, heartbeat_ms),
+            ("election_max_ms", election_max_ms, election_min_ms),
+        ] {
+            if value <= below {
+                return Err(format!(
+                    "timings.{key} is {value}, but timings must ascend: 0 < heartbeat_ms ({heartbeat_ms}) < election_min_ms \
+                     ({election_min_ms}) < election_max_ms ({election_max_ms})"
+                ));
+            }
+        }
+        if election_max_ms > TIMING_MS_MAX {
+            return Err(format!(
+                "timings.election_max_ms is {election_max_ms}, but must be at most {TIMING_MS_MAX}"
+            ));
+        }
+        Ok(())
+    }
+}
