@@ -36,7 +36,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use self::failure::{Exit, Failure};
 
@@ -61,11 +61,9 @@ enum Command {
     Core(nodes::NodeArgs),
     /// Run an edge
     Gateway(nodes::NodeArgs),
-    /// Print a commented example of a configuration
-    Config {
-        /// Whose configuration
-        kind: ConfigKind,
-    },
+    /// Print an example configuration, or check one
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
     /// Generate man pages and shell completions
     Manual {
         /// Output directory, laid out like /usr/share, such as ~/.local/share
@@ -92,14 +90,6 @@ enum Command {
     Export(export::ExportArgs),
     /// Replay a chat trace against a cluster and audit every delivery
     Replay(Box<replay::ReplayArgs>),
-}
-
-#[derive(Debug, Clone, Copy, ValueEnum)]
-enum ConfigKind {
-    /// A core node
-    Core,
-    /// An edge
-    Gateway,
 }
 
 /// Parses the command line and runs it.
@@ -170,10 +160,7 @@ async fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Up(args) => up::run(args).await,
         Command::Core(args) => nodes::core(args).await,
         Command::Gateway(args) => nodes::gateway(args).await,
-        Command::Config { kind } => {
-            print_example(kind);
-            Ok(Exit::Holds)
-        }
+        Command::Config(command) => config::run(command),
         Command::Manual { dir } => manual::run(&dir, Cli::command()).map(|()| Exit::Holds),
         Command::Ctl(command) => ctl::run(command).await,
         Command::Token {
@@ -185,13 +172,6 @@ async fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Export(args) => export::run(args).await,
         Command::Replay(args) => replay::run(*args).await,
     }
-}
-
-fn print_example(kind: ConfigKind) {
-    tell::say(match kind {
-        ConfigKind::Core => config::CORE_EXAMPLE.trim_end(),
-        ConfigKind::Gateway => config::GATEWAY_EXAMPLE.trim_end(),
-    });
 }
 
 #[cfg(test)]

@@ -324,8 +324,7 @@ mod tests {
         let mut closed = config(&[1]);
         closed.limits.handshakes.network_burst = 0;
         assert!(closed.check().unwrap_err().contains("network_burst"));
-        for (memory_bytes, disk_bytes, named) in [(0, 1 << 30, "memory_bytes"), (1, 1, "disk_bytes")]
-        {
+        for (memory_bytes, disk_bytes, named) in [(0, 1 << 30, "memory_bytes"), (1, 1, "disk_bytes")] {
             let mut odd = config(&[1]);
             odd.pages = KeptPages {
                 memory_bytes,

@@ -215,13 +215,7 @@ impl Gateway {
             metrics.clone(),
         ));
         let shared = Arc::new(Shared::new(
-            &config,
-            settings,
-            clock,
-            upstream,
-            directory,
-            channels,
-            metrics,
+            &config, settings, clock, upstream, directory, channels, metrics,
         ));
         let (clients, stop) = (TaskTracker::new(), CancellationToken::new());
         let web_socket = parts.web_socket.map(Arc::new);

@@ -95,14 +95,19 @@ impl GatewaySettings {
             ("handshakes.open_max", handshakes.open_max == 0),
             ("handshakes.timeout_ms", handshakes.timeout_ms == 0),
             ("handshakes.network_open_max", handshakes.network_open_max == 0),
-            ("handshakes.network_per_second", handshakes.network_per_second == 0),
+            (
+                "handshakes.network_per_second",
+                handshakes.network_per_second == 0,
+            ),
             ("handshakes.network_burst", handshakes.network_burst == 0),
         ];
         if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
             return Err(format!("{key} must be 1 or more"));
         }
         if !(1..=WORKERS_MAX).contains(&self.workers.unwrap_or(1)) {
-            return Err(format!("workers must be between 1 and {WORKERS_MAX} on this system"));
+            return Err(format!(
+                "workers must be between 1 and {WORKERS_MAX} on this system"
+            ));
         }
         self.pages.check()?;
         self.balancers().map(drop)
@@ -126,7 +131,8 @@ impl PageSettings {
     fn check(&self) -> Result<(), String> {
         if self.folder.is_some() && self.memory_bytes == 0 {
             return Err(
-                "pages.folder needs pages.memory_bytes above 0: the disk cache is read through memory".to_owned(),
+                "pages.folder needs pages.memory_bytes above 0: the disk cache is read through memory"
+                    .to_owned(),
             );
         }
         match self.folder.is_some() && self.disk_bytes < PAGE_DISK_BYTES_MIN {

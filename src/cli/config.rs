@@ -1,21 +1,54 @@
-//! Configuration of single nodes: a commented example, flags over environment over file, and
-//! refusals that name the line and the nearest key.
+//! Node configuration files and `throng config`.
 //!
-//! The examples are the one list of keys: every key, set or commented out, is in them, and what is
-//! not in them is refused.
+//! Every setting is declared once: in [`file`](mod@file) (identity, addresses, certificates), in `throng_core::CoreSettings` or in
+//! `throng_gateway::GatewaySettings`. The other modules derive the known keys, environment variables, example files, the reference
+//! page and the reload report from those declarations.
 
 mod differences;
 mod example;
 mod file;
 mod mistake;
 mod overlay;
+#[cfg(test)]
+mod reference;
+mod schema;
 mod variables;
 
 pub use differences::{Difference, differences};
-pub use example::{CORE_EXAMPLE, GATEWAY_EXAMPLE};
-pub use file::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, ShardCounts, StorageSettings, TlsFiles};
-pub use mistake::Sources;
 #[cfg(test)]
-pub use overlay::uncommented;
-pub use overlay::{Overlay, load};
+pub use example::{parsed_example, uncommented};
+pub use file::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
+pub use mistake::Sources;
+pub use overlay::{Overlay, Text};
+pub use schema::NodeFile;
 pub use variables::{for_nodes, is_for_nodes, without_effect};
+
+use super::failure::{Exit, Failure};
+use super::{nodes, tell};
+
+/// The subcommands of `throng config`.
+#[derive(Debug, clap::Subcommand)]
+pub enum ConfigCommand {
+    /// Print a commented example configuration for core nodes
+    Core,
+    /// Print a commented example configuration for edges
+    Gateway,
+    /// Validate a configuration file without starting a node
+    ///
+    /// Runs the validation of `throng core` or `throng gateway`, whichever the file is for, with the same environment variables and
+    /// flags. It reads the certificate files and the owner record of the data directory. It creates no file, opens no port and
+    /// resolves no host name.
+    ///
+    /// Exit codes: 0 valid, 2 invalid, 3 a file cannot be read or a certificate cannot be used.
+    Check(nodes::CheckArgs),
+}
+
+/// Runs `throng config`.
+pub fn run(command: ConfigCommand) -> Result<Exit, Failure> {
+    match command {
+        ConfigCommand::Core => tell::say(CoreFile::schema().example().trim_end()),
+        ConfigCommand::Gateway => tell::say(GatewayFile::schema().example().trim_end()),
+        ConfigCommand::Check(args) => nodes::check(args)?,
+    }
+    Ok(Exit::Holds)
+}

@@ -1,8 +1,10 @@
-//! `throng core` and `throng gateway`: one node from its configuration, until it is told to stop.
+//! `throng core` and `throng gateway`: run one node from its configuration file until a signal stops it.
 
+mod check;
 mod data_folder;
 mod others;
 mod ports;
+mod preflight;
 pub mod recover;
 mod reload;
 mod repair;
@@ -13,24 +15,21 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
-use throng_core::{CoreConfig, CoreError, CoreNode, InitialShards, Leaders, PeerConfig, Storage};
-use throng_gateway::{
-    ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayError, GatewayLimits,
-};
+use throng_core::{CoreConfig, CoreError, CoreNode, Leaders, PeerConfig};
+use throng_gateway::{ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayError};
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
 use throng_transport::WORKERS_MAX;
 use tokio::time::Instant;
 
+pub use self::check::{CheckArgs, check};
 use self::data_folder::Owner;
 use self::ports::Ports;
 pub use self::ports::{server_api_in_use, server_api_unusable};
 pub use self::recover::RecoverArgs;
 use self::reload::{RunningCore, RunningEdge};
 use super::config::{
-    CORE_EXAMPLE, CoreFile, EdgeEntry, GATEWAY_EXAMPLE, GatewayFile, NodeEntry, Overlay, Sources, load,
-    without_effect,
+    CoreFile, EdgeEntry, GatewayFile, NodeEntry, NodeFile, Overlay, Sources, Text, without_effect,
 };
 use super::failure::{Exit, Failure};
 use super::server_api;
@@ -38,61 +37,64 @@ use super::signals::{Hangups, Signals};
 use super::tell;
 use super::tls;
 
-/// How long a drain may take; a second signal ends it at once.
+/// Timeout of a graceful shutdown. A second signal ends it at once.
 const DRAIN: Duration = Duration::from_secs(8);
 
 /// The same under `up`, which drains edges and core nodes one after the other.
 const DRAIN_SUPERVISED: Duration = Duration::from_secs(3);
 
-/// How long a supervised node waits for what its predecessor held: after a `kill -9` of `up` the old
-/// processes end by themselves, a moment later.
+/// How long a supervised node waits for its predecessor to release the ports and the store: after a `kill -9` of `up`, the old
+/// processes exit by themselves a moment later.
 const PREDECESSOR: Duration = Duration::from_secs(5);
 
-/// Between two attempts to take over.
+/// Retry interval while waiting for the predecessor.
 const TAKE_OVER_PAUSE: Duration = Duration::from_millis(50);
 
 /// Stands in for an address that has not been resolved yet.
 const UNRESOLVED: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0));
 
-/// The arguments of both.
+/// The arguments of `throng core` and `throng gateway`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct NodeArgs {
-    /// The configuration; `throng config` prints an example
+    /// The configuration file; `throng config` prints an example
     #[arg(long)]
     config: PathBuf,
-    /// Which of the nodes in the configuration this process is
+    /// The id of this node, which selects its entry in the file
     #[arg(long)]
     id: Option<u64>,
-    /// A setting over file and environment
+    /// Override a setting of the file and the environment; repeatable
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
-    /// End when stdin closes (used by `throng up`)
+    /// Exit when stdin closes (used by `throng up`)
     #[arg(long, hide = true)]
     supervised: bool,
 }
 
 impl NodeArgs {
-    fn load<T: DeserializeOwned>(&self, prefix: &str, example: &str) -> Result<(T, Sources), Failure> {
-        let names = std::env::vars_os().map(|(name, _)| name);
-        for advice in without_effect(prefix, example, names) {
+    /// Parses the file with the environment and the flags on top.
+    fn parse<T: NodeFile>(&self, text: &Text) -> Result<(T, Sources), Failure> {
+        let (schema, names) = (T::schema(), std::env::vars_os().map(|(name, _)| name));
+        for advice in without_effect(&schema, names) {
             tracing::warn!("{advice}");
         }
-        let mut overlay = Overlay::environment(prefix, example, std::env::vars_os())?;
+        let mut overlay = Overlay::environment(&schema, std::env::vars_os())?;
         overlay.flags(&self.settings)?;
         if let Some(id) = self.id {
-            overlay.flag("id", &id.to_string());
+            overlay.id(id);
         }
-        load(&self.config, example, &overlay)
+        text.parse(&overlay)
     }
 
+    /// The validated file of a core node, without the checks of [`preflight`]: for a reload or a recovery.
     fn core_file(&self) -> Result<CoreFile, Failure> {
-        let (file, sources) = self.load("THRONG_CORE", CORE_EXAMPLE)?;
+        let (file, sources) = self.parse(&Text::read(&self.config)?)?;
         validate::core(&file, &sources)?;
         Ok(file)
     }
 
+    /// The validated file of an edge, without the checks of [`preflight`]: for a reload.
     fn gateway_file(&self) -> Result<GatewayFile, Failure> {
-        let (file, sources) = self.load("THRONG_GATEWAY", GATEWAY_EXAMPLE)?;
+        let (file, sources) = self.parse(&Text::read(&self.config)?)?;
         validate::gateway(&file, &sources)?;
         Ok(file)
     }
@@ -113,15 +115,10 @@ impl NodeArgs {
 /// Runs a core node.
 pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
-    let file = args.core_file()?;
+    let (file, sources) = preflight::core(&args, &Text::read(&args.config)?)?;
     let ports = Ports::of_core(own(&file)?).await?;
     ports.check()?;
-    let naming_path = |failure| validate::naming_path(failure, &file.tls, Some(file.folder()));
-    // Before anything is made for it, certificates too. `up` owns its folder, and says itself whose it is.
-    if !args.supervised {
-        Owner::of(&file).check(&file.folder()).map_err(naming_path)?;
-    }
-    recover::refuse_half(&file.folder())?;
+    let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, Some(file.folder()));
     let config = core_config(&file, &ports).map_err(naming_path)?;
     let until = Instant::now() + args.take_over();
     // Before its ports are open, as this may take long.
@@ -138,7 +135,9 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
         ),
         None => None,
     };
-    let node = start_core(&args, &config, &ports).await.map_err(naming_path)?;
+    let node = start_core(&args, &file, &config, &ports)
+        .await
+        .map_err(naming_path)?;
     claim(&file, &config.data).await?;
     let running = RunningCore {
         args: &args,
@@ -178,23 +177,28 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
         Some(reason) => Err(Failure::new(
             format!("the store is damaged: {reason}"),
             config.data.display().to_string(),
-            "start the node again: it gets its data from the others then",
+            "restart the node: it then restores its data from the other nodes",
         )),
     }
 }
 
-/// Writes down whose the data folder is. The node runs already, maybe on this thread, which must not wait for the sync.
+/// Records the owner of the data directory. The node may already run on this thread, which must not block on the fsync.
 async fn claim(file: &CoreFile, data: &Path) -> Result<(), Failure> {
     let (file, folder) = (file.clone(), data.to_owned());
     let claimed = tokio::task::spawn_blocking(move || Owner::of(&file).claim(&folder)).await;
     claimed.map_err(|error| Failure::io("claiming", data, &error.into()))?
 }
 
-/// Starts a core node. Waits for what its predecessor held.
-async fn start_core(args: &NodeArgs, config: &CoreConfig, ports: &Ports) -> Result<CoreNode, Failure> {
+/// Starts a core node, and retries while its predecessor still holds the store or a port.
+async fn start_core(
+    args: &NodeArgs,
+    file: &CoreFile,
+    config: &CoreConfig,
+    ports: &Ports,
+) -> Result<CoreNode, Failure> {
     let until = Instant::now() + args.take_over();
     loop {
-        match CoreNode::start(config.clone()).await {
+        match CoreNode::start_with_settings(config.clone(), file.settings.clone()).await {
             Ok(node) => return Ok(node),
             Err(CoreError::Locked { .. } | CoreError::AddressInUse { .. }) if Instant::now() < until => {
                 tokio::time::sleep(TAKE_OVER_PAUSE).await;
@@ -207,21 +211,19 @@ async fn start_core(args: &NodeArgs, config: &CoreConfig, ports: &Ports) -> Resu
 /// Runs an edge.
 pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
-    let file = args.gateway_file()?;
+    let (file, sources) = preflight::gateway(&args, &Text::read(&args.config)?)?;
     let ports = Ports::of_edge(own_edge(&file)?).await?;
     ports.check()?;
-    let naming_path = |failure| validate::naming_path(failure, &file.tls, None);
-    let mut config = gateway_config(&file, &ports).map_err(naming_path)?;
-    if args.supervised && config.workers.is_none() {
+    let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, None);
+    let config = gateway_config(&file, &ports).map_err(naming_path)?;
+    let mut settings = file.settings.clone();
+    if args.supervised && settings.workers.is_none() {
         // It shares the machine with the other nodes of `up`, which has set its share of threads.
-        config.workers = super::threads()?.map(|threads| threads.min(WORKERS_MAX));
-    }
-    if let Some(advice) = unnamed(&file.edges) {
-        tracing::warn!("{advice}");
+        settings.workers = super::threads()?.map(|threads| threads.min(WORKERS_MAX));
     }
     let until = Instant::now() + args.take_over();
     let gateway = loop {
-        match Gateway::start_behind(config.clone(), validate::balancers(&file)).await {
+        match Gateway::start_with_settings(config.clone(), settings.clone()).await {
             Ok(gateway) => break gateway,
             Err(GatewayError::AddressInUse { .. }) if Instant::now() < until => {
                 tokio::time::sleep(TAKE_OVER_PAUSE).await;
@@ -247,8 +249,8 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Says that the node is ready. To `up` that is when it serves. Others are told when it listens and takes part: they may
-/// start the next one only then, without which this one never serves. `/readyz` and the log tell them the rest.
+/// Prints `ready`: under `up` when the node serves requests, otherwise as soon as it listens. A script may wait for this line before
+/// it starts the next node, without which there is no quorum. `/readyz` and the log report full readiness.
 async fn say_ready(supervised: bool, serves: impl Future<Output = ()>) -> Infallible {
     if supervised {
         serves.await;
@@ -267,52 +269,19 @@ fn own_edge(file: &GatewayFile) -> Result<&EdgeEntry, Failure> {
     the_one("edges", &file.edges, |edge| edge.id, file.id)
 }
 
-/// Refuses core nodes that others would reach at one address or nowhere, or would know by one id.
-fn distinct(nodes: &[NodeEntry]) -> Result<(), Failure> {
-    for (place, node) in nodes.iter().enumerate() {
-        the_one("nodes", nodes, |node| node.id, node.id)?;
-        if let Some(nowhere) = node.advertise.as_ref().filter(|addr| !addr.is_a_place()) {
-            return Err(Failure::usage(
-                format!("others cannot reach core node {} at {nowhere}", node.id),
-                format!("{nowhere} (nodes.advertise)"),
-                "write the host and port at which they do, or leave `advertise` out",
-            ));
-        }
-        let address = node.address();
-        let same = |other: &&NodeEntry| other.address() == address && !address.ends_with(":0");
-        if let Some(other) = nodes[..place].iter().find(same) {
-            return Err(Failure::usage(
-                format!("core nodes {} and {} have the same address", other.id, node.id),
-                format!("{address} (nodes.addr)"),
-                "correct one, or say by `advertise` where others reach each of them",
-            ));
-        }
-    }
-    Ok(())
-}
-
 /// The entry of a list that has the id of this process.
 fn the_one<'a, T>(list: &str, entries: &'a [T], of: fn(&T) -> u64, id: u64) -> Result<&'a T, Failure> {
-    let mut found = entries.iter().filter(|entry| of(entry) == id);
-    match (found.next(), found.next()) {
-        (Some(entry), None) => Ok(entry),
-        (Some(_), Some(_)) => Err(Failure::usage(
-            format!("`{list}` has two entries with the id {id}"),
+    entries.iter().find(|entry| of(entry) == id).ok_or_else(|| {
+        let ids: Vec<String> = entries.iter().map(|entry| of(entry).to_string()).collect();
+        Failure::usage(
+            format!("`id` is {id}, but the ids in `{list}` are [{}]", ids.join(", ")),
             "the configuration",
-            "give each an id of its own",
-        )),
-        (None, _) => {
-            let ids: Vec<String> = entries.iter().map(|entry| of(entry).to_string()).collect();
-            Err(Failure::usage(
-                format!("`id` is {id}, and `{list}` has only {}", ids.join(", ")),
-                "the configuration",
-                format!("add an entry to `{list}`, or give another --id"),
-            ))
-        }
-    }
+            format!("add an entry to `{list}`, or pass another --id"),
+        )
+    })
 }
 
-/// Core nodes as others of them look for them.
+/// The peer addresses of core nodes.
 fn nodes<'a>(entries: impl Iterator<Item = &'a NodeEntry>) -> Vec<PeerConfig> {
     let entry = |node: &NodeEntry| PeerConfig {
         id: NodeId(node.id),
@@ -332,12 +301,12 @@ fn core_config(file: &CoreFile, ports: &Ports) -> Result<CoreConfig, Failure> {
             cert: files.cert,
             key: files.key,
         },
-        ..core_settings(file, me)
+        ..core_config_without_io(file, me)
     })
 }
 
-/// The settings that need no IO: without resolved addresses and certificates.
-fn core_settings(file: &CoreFile, me: &NodeEntry) -> CoreConfig {
+/// The library configuration, with placeholders for resolved addresses and certificate files.
+fn core_config_without_io(file: &CoreFile, me: &NodeEntry) -> CoreConfig {
     CoreConfig {
         id: NodeId(file.id),
         cluster: file.cluster.clone(),
@@ -351,45 +320,36 @@ fn core_settings(file: &CoreFile, me: &NodeEntry) -> CoreConfig {
             key: PathBuf::new(),
         },
         peers: nodes(file.nodes.iter().filter(|node| node.id != file.id)),
-        shards: InitialShards {
-            management: file.shards.management,
-            message: file.shards.message,
-            session: file.shards.session,
-            replicas: file.shards.replicas,
-        },
-        timings: file.timings,
+        shards: Default::default(),
+        timings: Default::default(),
         leaders: leaders(file),
-        storage: Storage {
-            snapshot_every: file.storage.snapshot_every,
-            log_keep: file.storage.log_keep,
-            ..Storage::default()
-        },
-        group_limits: file.group_limits,
-        clients_create_groups: file.clients_create_groups,
+        storage: Default::default(),
+        group_limits: Default::default(),
+        clients_create_groups: Default::default(),
     }
+    .with_settings(&file.settings)
 }
 
-/// What an entry lacks by which clients are sent to an edge.
+/// A warning about edges that clients cannot be redirected to.
 fn unnamed(edges: &[EdgeEntry]) -> Option<String> {
     let unnamed = edges.iter().filter(|edge| edge.address().is_none());
     let unnamed: Vec<String> = unnamed.map(|edge| edge.id.to_string()).collect();
     (!unnamed.is_empty()).then(|| {
         format!(
-            "`edges` does not say where clients reach edge {}, which listens at all addresses: an edge that stops sends nobody \
-             there; write advertise = \"HOST:PORT\" into its entry",
+            "edge {} listens on a wildcard address and has no `advertise`, so a draining edge cannot redirect clients to it: add \
+             advertise = \"HOST:PORT\" to its entry in `edges`",
             unnamed.join(", ")
         )
     })
 }
 
-/// Who is to lead: the wish, and where the nodes are.
+/// The regions of the nodes, for leader placement.
 fn leaders(file: &CoreFile) -> Leaders {
     let regions = file
         .nodes
         .iter()
         .filter_map(|node| Some((NodeId(node.id), node.region.clone()?)));
     Leaders {
-        prefer: file.leaders.prefer.clone(),
         regions: regions.collect(),
         ..Leaders::default()
     }
@@ -409,12 +369,12 @@ fn gateway_config(file: &GatewayFile, ports: &Ports) -> Result<GatewayConfig, Fa
             cert: files.cert,
             key: files.key,
         },
-        ..gateway_settings(file, me)
+        ..gateway_config_without_io(file, me)
     })
 }
 
-/// The settings that need no IO: without resolved addresses and certificates.
-fn gateway_settings(file: &GatewayFile, me: &EdgeEntry) -> GatewayConfig {
+/// The library configuration, with placeholders for resolved addresses and certificate files.
+fn gateway_config_without_io(file: &GatewayFile, me: &EdgeEntry) -> GatewayConfig {
     GatewayConfig {
         id: EdgeId(file.id),
         name: None,
@@ -434,15 +394,16 @@ fn gateway_settings(file: &GatewayFile, me: &EdgeEntry) -> GatewayConfig {
             key: PathBuf::new(),
         },
         edges: other_edges(file, file.id),
-        workers: file.workers,
+        workers: None,
         web_socket: None,
-        web_origins: file.web_origins.clone(),
-        pages: file.pages.of_edge(file.id),
-        limits: limits(file),
+        web_origins: Vec::new(),
+        pages: Default::default(),
+        limits: Default::default(),
     }
+    .with_settings(&file.settings)
 }
 
-/// The core nodes as an edge looks for them.
+/// The seed nodes of an edge.
 fn cores(file: &GatewayFile) -> Vec<CoreAddress> {
     let core = |node: &NodeEntry| CoreAddress {
         id: NodeId(node.id),
@@ -451,7 +412,7 @@ fn cores(file: &GatewayFile) -> Vec<CoreAddress> {
     file.nodes.iter().map(core).collect()
 }
 
-/// Where an edge that stops sends its clients.
+/// The addresses to which a draining edge redirects its clients.
 fn other_edges(file: &GatewayFile, own: u64) -> Vec<String> {
     let others = file.edges.iter().filter(|edge| edge.id != own);
     others
@@ -459,22 +420,14 @@ fn other_edges(file: &GatewayFile, own: u64) -> Vec<String> {
         .collect()
 }
 
-fn limits(file: &GatewayFile) -> GatewayLimits {
-    GatewayLimits {
-        connections_max: file.connections_max,
-        handshakes: file.handshakes,
-        ..GatewayLimits::default()
-    }
-}
-
 fn core_failure(error: &CoreError, ports: &Ports) -> Failure {
     match error {
         CoreError::AddressInUse { address } => ports.in_use(*address),
         CoreError::Listen { address, reason } => ports.unusable(*address, reason),
         CoreError::Tls(error) => tls::failure(error),
-        // Another folder would let the same node run twice, and once without what it has promised.
+        // No advice to use another directory: the node would run twice, once without its votes and log.
         CoreError::Locked { path } => Failure::new(
-            "another throng process is running on this folder",
+            "another throng process is running on this data directory",
             path.display().to_string(),
             "stop it first (Ctrl-C or SIGTERM drains it)",
         ),
@@ -483,8 +436,8 @@ fn core_failure(error: &CoreError, ports: &Ports) -> Failure {
         CoreError::OtherNodes { path, .. } => Failure::usage(
             error.to_string(),
             path.display().to_string(),
-            "correct `nodes`: a core node keeps its id and its data as long as its cluster lives; or correct `data`, if it \
-             names the folder of another cluster; nothing was changed",
+            "correct `nodes`: a core node keeps its id and its data for the lifetime of its cluster; or correct `data`, if it \
+             is the data directory of another cluster; nothing was changed",
         ),
         other => Failure::new(other.to_string(), "throng core", "correct it and start again"),
     }
@@ -503,30 +456,10 @@ fn gateway_failure(error: &GatewayError, ports: &Ports) -> Failure {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_core_node_is_advertised_at_a_place_where_others_can_reach_it() {
-        let told = |address: &str| {
-            let commented = "# advertise = \"core-1.example:7101\"";
-            assert!(CORE_EXAMPLE.contains(commented));
-            let text = CORE_EXAMPLE.replace(commented, &format!("advertise = {address:?}"));
-            let file: CoreFile = toml::from_str(&text).map_err(|error| error.to_string())?;
-            distinct(&file.nodes).map_err(|failure| failure.to_string())?;
-            Ok::<_, String>(nodes(file.nodes.iter())[0].address.clone())
-        };
-        assert_eq!(told("core-1.example:7101").as_deref(), Ok("core-1.example:7101"));
-        for (address, why) in [
-            ("core-1.example", "`core-1.example` is not an address"),
-            ("0.0.0.0:7101", "others cannot reach core node 1 at 0.0.0.0:7101"),
-        ] {
-            let refused = told(address).expect_err("refused");
-            assert!(refused.contains(why), "{refused}");
-        }
-    }
-
     #[tokio::test]
     async fn clients_are_sent_to_edges_where_these_are_reached() {
         let dir = tempfile::tempdir().expect("a folder");
-        let mut file: GatewayFile = toml::from_str(GATEWAY_EXAMPLE).expect("valid");
+        let mut file: GatewayFile = crate::cli::config::parsed_example();
         file.tls.development_ca = Some(dir.path().to_owned());
         let told = async |listen: &str, advertise: Option<&str>| {
             let mut file = file.clone();

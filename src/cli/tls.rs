@@ -39,14 +39,9 @@ pub fn development_ca(dir: &Path, cluster: &str, cores: usize, edges: usize) -> 
 
 /// The certificate of a node on the cluster wire. Files that are named win over a development CA.
 pub fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files, Failure> {
-    // Half a pair is a mistake, also in a process that needs none of it.
-    together([("client_cert", &tls.client_cert), ("client_key", &tls.client_key)])?;
-    let named = together([("ca", &tls.ca), ("cert", &tls.cert), ("key", &tls.key)])?;
-    if let Some([ca, cert, key]) = named {
-        return Ok(Files { ca, cert, key });
-    }
-    let Some(dir) = &tls.development_ca else {
-        return Err(neither("cert"));
+    let dir = match node_source(tls)? {
+        Source::Files([ca, cert, key]) => return Ok(Files { ca, cert, key }),
+        Source::DevelopmentCa(dir) => dir,
     };
     let mut files = None;
     with_ca(dir, |ca| {
@@ -65,12 +60,9 @@ pub fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files, Failur
 
 /// The certificate clients see. Files that are named win over a development CA.
 pub fn public(tls: &TlsFiles) -> Result<(PathBuf, PathBuf), Failure> {
-    let named = together([("client_cert", &tls.client_cert), ("client_key", &tls.client_key)])?;
-    if let Some([cert, key]) = named {
-        return Ok((cert, key));
-    }
-    let Some(dir) = &tls.development_ca else {
-        return Err(neither("client_cert"));
+    let dir = match public_source(tls)? {
+        Source::Files([cert, key]) => return Ok((cert, key)),
+        Source::DevelopmentCa(dir) => dir,
     };
     let mut files = None;
     with_ca(dir, |ca| {
@@ -124,6 +116,37 @@ fn together<const N: usize>(files: [(&str, &Option<PathBuf>); N]) -> Result<Opti
         (Some(_), None) => Ok(Some(files.map(|(_, path)| path.clone().unwrap_or_default()))),
         (None, _) => Ok(None),
     }
+}
+
+/// The origin of a set of `N` certificate files.
+#[derive(Debug)]
+pub enum Source<'a, const N: usize> {
+    /// The configuration names the files.
+    Files([PathBuf; N]),
+    /// The development CA in this directory issues them.
+    DevelopmentCa(&'a Path),
+}
+
+/// The origin of `ca`, `cert` and `key`, without any IO.
+pub fn node_source(tls: &TlsFiles) -> Result<Source<'_, 3>, Failure> {
+    // An incomplete pair is a mistake even in a process that does not use it.
+    together([("client_cert", &tls.client_cert), ("client_key", &tls.client_key)])?;
+    let named = together([("ca", &tls.ca), ("cert", &tls.cert), ("key", &tls.key)])?;
+    let development = || tls.development_ca.as_deref().map(Source::DevelopmentCa);
+    named
+        .map(Source::Files)
+        .or_else(development)
+        .ok_or_else(|| neither("cert"))
+}
+
+/// The origin of `client_cert` and `client_key`, without any IO.
+pub fn public_source(tls: &TlsFiles) -> Result<Source<'_, 2>, Failure> {
+    let named = together([("client_cert", &tls.client_cert), ("client_key", &tls.client_key)])?;
+    let development = || tls.development_ca.as_deref().map(Source::DevelopmentCa);
+    named
+        .map(Source::Files)
+        .or_else(development)
+        .ok_or_else(|| neither("client_cert"))
 }
 
 fn neither(key: &str) -> Failure {

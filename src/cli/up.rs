@@ -22,7 +22,7 @@ use self::layout::{LockedFolder, Process};
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
 use super::admin::Admin;
 use super::cluster_file::{self, ClusterFile, NodeRecord};
-use super::config::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, ShardCounts, StorageSettings, TlsFiles};
+use super::config::{CoreFile, EdgeEntry, GatewayFile, NodeEntry, TlsFiles};
 use super::failure::{Exit, Failure};
 use super::host_port::HostPort;
 use super::signals::{Hangups, Signals};
@@ -441,41 +441,30 @@ fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
     let mut plans = Vec::new();
     for node in &nodes {
         let name = format!("core-{}", node.id);
-        let file = CoreFile {
-            group_limits: Default::default(),
-            clients_create_groups: true,
+        let mut file = CoreFile {
             id: node.id,
             cluster: layout.cluster.clone(),
-            data: CoreFile::data_at(&held.dir.join(&name)),
+            data: throng_protocol::settings::escape_id(&held.dir.join(&name)),
             tls: tls.clone(),
-            shards: ShardCounts {
-                // Every node holds every shard.
-                replicas: nodes.len(),
-                message: layout.message_shards,
-                ..ShardCounts::default()
-            },
-            timings: Default::default(),
-            leaders: Default::default(),
-            storage: StorageSettings::default(),
+            settings: Default::default(),
             nodes: nodes.clone(),
         };
+        // Every node holds every shard.
+        file.settings.shards.replicas = nodes.len();
+        file.settings.shards.message = layout.message_shards;
         plans.push(plan(held, &logs, "core", &name, &toml::to_string(&file))?);
     }
     for edge in &edges {
         let name = format!("edge-{}", edge.id);
-        let file = GatewayFile {
+        let mut file = GatewayFile {
             id: edge.id,
             cluster: layout.cluster.clone(),
             tls: tls.clone(),
-            connections_max: throng_gateway::CONNECTIONS_MAX,
-            workers: None,
-            web_origins: layout.page.as_ref().map(page::origins).unwrap_or_default(),
-            proxy_protocol_from: Vec::new(),
-            handshakes: Default::default(),
-            pages: Default::default(),
+            settings: Default::default(),
             edges: edges.clone(),
             nodes: nodes.clone(),
         };
+        file.settings.web_origins = layout.page.as_ref().map(page::origins).unwrap_or_default();
         plans.push(plan(held, &logs, "gateway", &name, &toml::to_string(&file))?);
     }
     Ok(plans)

@@ -1,329 +1,239 @@
-//! The shape of the configuration files.
+//! The two configuration files, and the declarations of the settings that the command line itself uses: identity, addresses and
+//! certificates.
+//!
+//! The doc comments of the fields are operator documentation: the example files and docs/operate/settings.md are generated from them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use serde::{Deserialize, Deserializer, Serialize};
-use throng_core::{Preferred, Storage, Timings};
-use throng_gateway::{HandshakeLimits, KeptPages};
-use throng_protocol::cluster::GroupLimits;
+use serde::{Deserialize, Deserializer};
+use throng_core::CoreSettings;
+use throng_gateway::GatewaySettings;
 use throng_protocol::ids::Region;
+use throng_protocol::settings;
+use throng_protocol::settings::{Kind, Reload, Setting, Value};
 
+use super::schema::NodeFile;
 use crate::cli::host_port::HostPort;
 
-/// `throng core --config F`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CoreFile {
-    /// Which of `nodes` this process is.
-    pub id: u64,
-    /// The cluster's name.
-    pub cluster: String,
-    /// The data folder; `{id}` stands for the id, and `{{id}}` for `{id}` itself.
-    pub data: String,
-    /// Certificates.
-    #[serde(default)]
-    pub tls: TlsFiles,
-    /// Shards of a new cluster.
-    #[serde(default)]
-    pub shards: ShardCounts,
-    /// When shards elect; the same on all nodes.
-    #[serde(default)]
-    pub timings: Timings,
-    /// Which nodes are to lead; the same on all nodes.
-    #[serde(default)]
-    pub leaders: LeaderWish,
-    /// How much of the log is kept.
-    #[serde(default)]
-    pub storage: StorageSettings,
-    /// Whether clients may create groups, and not the back ends of apps alone.
-    #[serde(default = "yes")]
-    pub clients_create_groups: bool,
-    /// Limits of groups whose app has set none.
-    #[serde(default, with = "throng_core::GroupLimitsTable")]
-    pub group_limits: GroupLimits,
-    /// All core nodes.
-    pub nodes: Vec<NodeEntry>,
+settings! {
+    /// The file of `throng core`.
+    pub struct CoreFile {
+        /// The id of this node, which selects its entry in `nodes`. `--id` overrides it.
+        id: u64 => Restart, example(1);
+        /// The name of the cluster, as in its certificates. Nodes and edges of another cluster are refused.
+        cluster: String => Restart, example(r#""throng""#);
+        /// The data directory, with one store for all shards of the node. `{id}` is replaced by the id of the node. From the first
+        /// start on, the directory belongs to this cluster and this node.
+        ///
+        /// `belongs-to.json` in it records the cluster, the node and the CA, and a node refuses the directory of another. Write
+        /// `{{id}}` for a literal `{id}`.
+        data: String => Restart, example(r#""throng-data-by-hand/core-{id}""#);
+        /// Certificates. Name either all of `ca`, `cert` and `key` or none, and either both of `client_cert` and `client_key` or
+        /// neither. A set that is not named comes from `development_ca`. An empty path counts as unset.
+        tls: TlsFiles = TlsFiles::default(), each_key(Setting::may_be_empty);
+        /// The settings that `throng-core` declares.
+        #[serde(flatten)]
+        settings: CoreSettings, flatten();
+        /// All core nodes, one entry each. A host is an IP address or a name. To move nodes, correct their addresses here and in the
+        /// file of the edges, and restart the moved nodes, one at a time or all at once.
+        ///
+        /// These addresses override the ones that the cluster has stored. An entry does not change the membership of an existing
+        /// cluster: `throng ctl node` adds and removes nodes.
+        nodes: Vec<NodeEntry> => Restart, example(FURTHER_NODES);
+    }
+}
+
+settings! {
+    /// The file of `throng gateway`.
+    pub struct GatewayFile {
+        /// The id of this edge, which selects its entry in `edges`. `--id` overrides it.
+        id: u64 => Restart, example(1);
+        /// The name of the cluster, as in its certificates. Core nodes of another cluster are refused.
+        cluster: String => Restart, example(r#""throng""#);
+        /// Certificates. Name either all of `ca`, `cert` and `key` or none, and either both of `client_cert` and `client_key` or
+        /// neither. A set that is not named comes from `development_ca`. An empty path counts as unset.
+        tls: TlsFiles = TlsFiles::default(), each_key(Setting::may_be_empty), each_key(certificate_of_edge);
+        /// The settings that `throng-gateway` declares.
+        #[serde(flatten)]
+        settings: GatewaySettings, flatten();
+        /// All edges, one entry each. A host is an IP address or a name. A draining edge redirects its clients to the others.
+        edges: Vec<EdgeEntry> => Live, example(FURTHER_EDGES);
+        /// All core nodes, one entry each. The entries can be copied unchanged from the file of the core nodes.
+        ///
+        /// To start, an edge needs the address of one core node that is still in the cluster.
+        nodes: Vec<NodeEntry> => Live, example(FURTHER_SEEDS), each_key(node_seen_by_edge);
+    }
+}
+
+settings! {
+    /// The source of a node's certificates: a development CA on this machine, or files.
+    pub struct TlsFiles {
+        /// Directory of a development CA on this machine, created if it does not exist. It issues certificates for 14 days, and
+        /// running nodes renew them two days before they expire. In production, name certificate files instead.
+        #[serde(deserialize_with = "non_empty")]
+        development_ca: Option<PathBuf> = None => Certificate, example(r#""throng-data/tls""#);
+        /// The CA certificate for mutual TLS inside the cluster (PEM).
+        ///
+        /// While the cluster moves to another CA, the file holds both certificates.
+        #[serde(deserialize_with = "non_empty")]
+        ca: Option<PathBuf> = None => Certificate, commented(r#""/etc/throng/ca.pem""#);
+        /// The cluster certificate of this process (PEM). Its only subject alternative name under `throng.internal` is
+        /// `core-ID.CLUSTER.throng.internal` for a core node and `edge-ID.CLUSTER.throng.internal` for an edge.
+        #[serde(deserialize_with = "non_empty")]
+        cert: Option<PathBuf> = None => Certificate, commented(r#""/etc/throng/node.pem""#);
+        /// The private key of `cert` (PEM, mode 0600).
+        #[serde(deserialize_with = "non_empty")]
+        key: Option<PathBuf> = None => Certificate, commented(r#""/etc/throng/node.key""#);
+        /// The certificate chain (PEM) that a core node presents at the Server API and an edge presents to clients. It names the
+        /// host that they connect to.
+        ///
+        /// Clients also accept a certificate for `localhost`. Pass any other name to `throng ctl adopt` as `--server-name`.
+        #[serde(deserialize_with = "non_empty")]
+        client_cert: Option<PathBuf> = None => Certificate, commented(r#""/etc/throng/api.pem""#);
+        /// The private key of `client_cert` (PEM, mode 0600).
+        #[serde(deserialize_with = "non_empty")]
+        client_key: Option<PathBuf> = None => Certificate, commented(r#""/etc/throng/api.key""#);
+    }
+}
+
+settings! {
+    /// One core node.
+    pub struct NodeEntry {
+        /// The id of the node, as in its certificate. It never changes.
+        id: u64 => Restart, example(1);
+        /// The address at which the node listens for other nodes and for edges (UDP).
+        ///
+        /// A node listens at the address that its own machine resolves a name to. Many Debian systems resolve their own name to
+        /// 127.0.1.1, which no other machine can reach, and the log warns of it: correct `/etc/hosts`, or write the IP address.
+        addr: HostPort => OtherNodes, example(r#""127.0.0.1:7101""#);
+        /// The address at which others reach the node, if it differs from `addr`, as behind NAT.
+        advertise: Option<HostPort> = None => Live, commented(r#""core-1.example:7101""#);
+        /// A name of your choice for the location of the node, used by `leaders.prefer` and shown to operators.
+        region: Option<Region> = None => Restart, commented(r#""eu""#);
+        /// The address for `/healthz`, `/readyz` and `/metrics` (HTTP); off if unset. Any address is allowed. There is no
+        /// authentication: the endpoints expose counts, node and shard ids, and failure reasons.
+        observe: Option<HostPort> = None => OtherNodes, example(r#""127.0.0.1:7201""#);
+        /// The address of the Server API (HTTPS); off if unset. Every node serves the whole API.
+        server_api: Option<HostPort> = None => OtherNodes, example(r#""127.0.0.1:7401""#);
+    }
+}
+
+settings! {
+    /// One edge.
+    pub struct EdgeEntry {
+        /// The id of the edge, as in its certificate.
+        id: u64 => Restart, example(1);
+        /// The address at which the edge listens for clients (UDP).
+        listen: HostPort => OtherNodes, example(r#""127.0.0.1:7443""#);
+        /// The address for WebSocket clients (TCP), such as browsers without WebTransport and apps on networks that block UDP; off
+        /// if unset. It uses `tls.client_cert`. On a loopback address there is no TLS, so that a proxy can terminate it. A plain
+        /// HTTP GET is a health check.
+        web_socket: Option<HostPort> = None => OtherNodes, commented(r#""0.0.0.0:443""#);
+        /// The address at which clients reach the edge, if it differs from `listen`, as behind NAT. An edge that listens on a
+        /// wildcard address needs it, or other edges cannot redirect clients to it.
+        ///
+        /// Pass the same address to `throng ctl adopt` as `--edge`.
+        advertise: Option<HostPort> = None => OtherNodes, commented(r#""edge-1.example:7443""#);
+        /// The address for `/healthz`, `/readyz` and `/metrics` (HTTP); off if unset. Any address is allowed. There is no
+        /// authentication: the endpoints expose counts, node and shard ids, and failure reasons.
+        observe: Option<HostPort> = None => OtherNodes, example(r#""127.0.0.1:7301""#);
+        /// A name of your choice for the location of the edge, shown in its metrics and by `throng ctl`.
+        region: Option<Region> = None => OtherNodes, commented(r#""eu""#);
+    }
+}
+
+const FURTHER_NODES: &str = r#"[[nodes]]
+id = 2
+addr = "127.0.0.1:7102"
+observe = "127.0.0.1:7202"
+server_api = "127.0.0.1:7402"
+
+[[nodes]]
+id = 3
+addr = "127.0.0.1:7103"
+observe = "127.0.0.1:7203"
+server_api = "127.0.0.1:7403""#;
+
+const FURTHER_EDGES: &str = r#"[[edges]]
+id = 2
+listen = "127.0.0.1:7444"
+observe = "127.0.0.1:7302""#;
+
+const FURTHER_SEEDS: &str = r#"[[nodes]]
+id = 2
+addr = "127.0.0.1:7102"
+
+[[nodes]]
+id = 3
+addr = "127.0.0.1:7103""#;
+
+/// The example of an edge has other file names.
+fn certificate_of_edge(mut key: Setting) -> Setting {
+    let rename = |path: String| path.replace("/node.", "/edge.").replace("/api.", "/public.");
+    key.example = key.example.map(rename);
+    key
+}
+
+/// An edge reloads all of `nodes`, and uses only the ids and addresses.
+fn node_seen_by_edge(mut key: Setting) -> Setting {
+    key.description.truncate(1);
+    if !["id", "addr", "advertise"].contains(&key.name) {
+        key.description = vec!["Ignored by an edge.".to_owned()];
+        key.is_commented = true;
+    }
+    key.with_reload(Reload::Live)
+}
+
+/// An empty path counts as unset, because configuration templates leave such values behind.
+fn non_empty<'de, D: Deserializer<'de>>(from: D) -> Result<Option<PathBuf>, D::Error> {
+    let named = Option::<PathBuf>::deserialize(from)?;
+    Ok(named.filter(|path| !path.as_os_str().is_empty()))
+}
+
+impl NodeFile for CoreFile {
+    const COMMAND: &'static str = "core";
+    type Settings = CoreSettings;
+}
+
+impl NodeFile for GatewayFile {
+    const COMMAND: &'static str = "gateway";
+    type Settings = GatewaySettings;
+}
+
+impl Value for HostPort {
+    fn kind() -> Kind {
+        Kind::Text
+    }
+
+    fn to_toml(&self) -> Option<String> {
+        self.to_string().to_toml()
+    }
 }
 
 impl CoreFile {
-    /// The data folder of this node.
+    /// The data directory of this node.
     pub fn folder(&self) -> PathBuf {
-        of_node(&self.data, self.id)
+        settings::expand_id(&self.data, self.id)
     }
-
-    /// The value of `data` for a folder whose name is meant as it is.
-    pub fn data_at(folder: &Path) -> String {
-        folder.display().to_string().replace("{id}", "{{id}}")
-    }
-}
-
-/// The folder of a node: `{id}` stands for its id, and `{{id}}` for `{id}` itself.
-fn of_node(pattern: &str, id: u64) -> PathBuf {
-    let id = id.to_string();
-    let literal = pattern.split("{{id}}");
-    let parts: Vec<String> = literal.map(|part| part.replace("{id}", &id)).collect();
-    parts.join("{id}").into()
-}
-
-/// `throng gateway --config F`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct GatewayFile {
-    /// Which of `edges` this process is.
-    pub id: u64,
-    /// The cluster's name.
-    pub cluster: String,
-    /// Certificates.
-    #[serde(default)]
-    pub tls: TlsFiles,
-    /// Most client connections at once.
-    #[serde(default = "default_connections_max")]
-    pub connections_max: usize,
-    /// Threads that serve clients; as many as there are processors if not given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub workers: Option<usize>,
-    /// Origins of web pages that may connect.
-    #[serde(default)]
-    pub web_origins: Vec<String>,
-    /// Addresses and CIDR networks of the load balancers whose PROXY headers are trusted.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub proxy_protocol_from: Vec<String>,
-    /// What the edge takes of handshakes.
-    #[serde(default)]
-    pub handshakes: HandshakeLimits,
-    /// What the edge keeps of channels' logs.
-    #[serde(default)]
-    pub pages: PageSettings,
-    /// All edges; drain notices name the others.
-    pub edges: Vec<EdgeEntry>,
-    /// All core nodes.
-    pub nodes: Vec<NodeEntry>,
-}
-
-/// What an edge keeps of channels' logs.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct PageSettings {
-    /// Bytes of memory; with 0 nothing is kept.
-    pub memory_bytes: usize,
-    /// A folder for more; `{id}` stands for the id, and `{{id}}` for `{id}` itself.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub folder: Option<String>,
-    /// Bytes that the folder takes.
-    pub disk_bytes: u64,
-}
-
-impl Default for PageSettings {
-    fn default() -> Self {
-        let KeptPages {
-            memory_bytes,
-            disk_bytes,
-            ..
-        } = KeptPages::default();
-        Self {
-            memory_bytes,
-            folder: None,
-            disk_bytes,
-        }
-    }
-}
-
-impl PageSettings {
-    /// Those of one edge. An empty name of a folder is none.
-    pub fn of_edge(&self, id: u64) -> KeptPages {
-        let folder = self.folder.as_deref().filter(|folder| !folder.is_empty());
-        KeptPages {
-            memory_bytes: self.memory_bytes,
-            folder: folder.map(|folder| of_node(folder, id)),
-            disk_bytes: self.disk_bytes,
-        }
-    }
-}
-
-fn yes() -> bool {
-    true
-}
-
-fn default_connections_max() -> usize {
-    throng_gateway::CONNECTIONS_MAX
-}
-
-/// One core node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct NodeEntry {
-    /// The id, also in the node's certificate.
-    pub id: u64,
-    /// Where it listens for nodes and edges (UDP), and where others reach it unless `advertise` says otherwise.
-    pub addr: HostPort,
-    /// Where others reach it when that is another address than `addr`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub advertise: Option<HostPort>,
-    /// Where it stands, which says who is to lead and is shown to operators.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub region: Option<Region>,
-    /// HTTP for health and metrics; the node's own entry needs it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub observe: Option<HostPort>,
-    /// Where the node serves the Server API (TCP); the node's own entry needs it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub server_api: Option<HostPort>,
 }
 
 impl NodeEntry {
-    /// Where others reach the node.
+    /// The address at which others reach the node.
     pub fn address(&self) -> String {
         self.advertise.as_ref().unwrap_or(&self.addr).to_string()
     }
 
-    /// What others are told instead of the IP address that the node listens at.
+    /// That address, if it is not simply the IP address that the node listens at.
     pub fn advertised(&self) -> Option<String> {
         let is_named = self.advertise.is_some() || self.addr.ip().is_none();
         is_named.then(|| self.address())
     }
 }
 
-/// One edge.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct EdgeEntry {
-    /// The id, also in the edge's certificate.
-    pub id: u64,
-    /// Where it stands, for operators.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub region: Option<Region>,
-    /// Where it listens for clients (UDP).
-    pub listen: HostPort,
-    /// Where clients reach it when that is another address than `listen`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub advertise: Option<HostPort>,
-    /// HTTP for health and metrics; the edge's own entry needs it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub observe: Option<HostPort>,
-    /// Where it takes clients by WebSocket (TCP); the edge's own entry needs it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub web_socket: Option<HostPort>,
-}
-
 impl EdgeEntry {
-    /// Where clients reach the edge; `None` if nothing says so, since it listens at all addresses.
+    /// The address at which clients reach the edge; `None` if it listens on a wildcard address and advertises none.
     pub fn address(&self) -> Option<&HostPort> {
-        let said = self.advertise.as_ref().unwrap_or(&self.listen);
-        said.is_a_place().then_some(said)
-    }
-}
-
-/// Where certificates come from: a development CA on this machine, or files.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TlsFiles {
-    /// Folder of a development CA; made if absent, and everything else is issued from it.
-    #[serde(default, deserialize_with = "filled", skip_serializing_if = "Option::is_none")]
-    pub development_ca: Option<PathBuf>,
-    /// The CA of the cluster wire.
-    #[serde(default, deserialize_with = "filled", skip_serializing_if = "Option::is_none")]
-    pub ca: Option<PathBuf>,
-    /// This node's certificate on the cluster wire.
-    #[serde(default, deserialize_with = "filled", skip_serializing_if = "Option::is_none")]
-    pub cert: Option<PathBuf>,
-    /// Its key.
-    #[serde(default, deserialize_with = "filled", skip_serializing_if = "Option::is_none")]
-    pub key: Option<PathBuf>,
-    /// The certificate that clients of an edge, or back ends at a core node, see.
-    #[serde(default, deserialize_with = "filled", skip_serializing_if = "Option::is_none")]
-    pub client_cert: Option<PathBuf>,
-    /// Its key.
-    #[serde(default, deserialize_with = "filled", skip_serializing_if = "Option::is_none")]
-    pub client_key: Option<PathBuf>,
-}
-
-/// An empty name of a file is none: templates of configurations leave such behind.
-fn filled<'de, D: Deserializer<'de>>(from: D) -> Result<Option<PathBuf>, D::Error> {
-    let named = Option::<PathBuf>::deserialize(from)?;
-    Ok(named.filter(|path| !path.as_os_str().is_empty()))
-}
-
-/// Shards of a new cluster; ignored once a cluster exists.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShardCounts {
-    /// Management shards.
-    pub management: u32,
-    /// Message shards.
-    pub message: u32,
-    /// Session shards. A file from before there were any names none.
-    #[serde(default = "session_shards")]
-    pub session: u32,
-    /// Voting replicas of each shard.
-    pub replicas: usize,
-}
-
-impl Default for ShardCounts {
-    fn default() -> Self {
-        Self {
-            management: 4,
-            // Clusters whose configurations do not say it have so many, and a node that joins one needs the same. New clusters do
-            // better with fewer: the example says how many.
-            message: 8,
-            session: session_shards(),
-            replicas: 3,
-        }
-    }
-}
-
-fn session_shards() -> u32 {
-    2
-}
-
-/// Which core nodes are to lead.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LeaderWish {
-    /// Regions and ids of core nodes, the first to lead first. If it is empty, leaders stay where they are.
-    pub prefer: Vec<Preferred>,
-}
-
-/// How much of each shard's log a node keeps, and whether it looks through its store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct StorageSettings {
-    /// Log entries of a shard between snapshots.
-    pub snapshot_every: u64,
-    /// Log entries of a shard kept from before a snapshot.
-    pub log_keep: u64,
-    /// Reads the whole store at the start, and gets the data from the other nodes if it is damaged.
-    pub check: bool,
-}
-
-impl Default for StorageSettings {
-    fn default() -> Self {
-        let Storage {
-            snapshot_every,
-            log_keep,
-            ..
-        } = Storage::default();
-        Self {
-            snapshot_every,
-            log_keep,
-            check: true,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cli::config::CORE_EXAMPLE;
-
-    #[test]
-    fn a_folder_may_have_the_place_of_the_id_in_its_name() {
-        let mut file: CoreFile = toml::from_str(CORE_EXAMPLE).expect("valid");
-        file.id = 7;
-        assert_eq!(file.folder(), Path::new("throng-data-by-hand/core-7"));
-        for name in ["x", "x {id}", "{{id}}", "{{{id}}}", "{id}{id}", "{{id}", "{id"] {
-            let folder = Path::new("/data").join(name).join("core-7");
-            file.data = CoreFile::data_at(&folder);
-            assert_eq!(file.folder(), folder);
-        }
+        let address = self.advertise.as_ref().unwrap_or(&self.listen);
+        address.is_a_place().then_some(address)
     }
 }

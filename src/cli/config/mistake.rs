@@ -6,9 +6,11 @@ use std::ops::Range;
 
 use toml_edit::{Item, TableLike, TomlError, Value};
 
+use super::schema::{Schema, shown};
 use crate::cli::failure::Failure;
 
-const NEXT: &str = "correct it; `throng config` prints an example";
+const SYNTAX: &str =
+    "correct the TOML syntax; `throng config core` and `throng config gateway` print examples";
 
 /// The start of a source that is an environment variable.
 pub(super) const VARIABLE: &str = "environment variable";
@@ -16,16 +18,18 @@ pub(super) const VARIABLE: &str = "environment variable";
 /// The source of each value of a configuration, by its full path, such as `nodes[1].addr`.
 #[derive(Debug, Clone)]
 pub struct Sources {
+    schema: Schema,
     file: String,
     places: BTreeMap<String, String>,
 }
 
 impl Sources {
-    pub(super) fn of_file(file: &str, text: &str, root: &dyn TableLike) -> Self {
+    pub(super) fn of_file(schema: Schema, file: &str, text: &str, root: &dyn TableLike) -> Self {
         let mut spans = Vec::new();
         table_spans("", root, &mut spans);
         let place = |(path, span): Span| Some((path, format!("{file}, line {}", line_of(text, span?.start))));
         Self {
+            schema,
             file: file.to_owned(),
             places: spans.into_iter().filter_map(place).collect(),
         }
@@ -36,6 +40,19 @@ impl Sources {
         let elements = format!("{key}[");
         self.places.retain(|path, _| !path.starts_with(&elements));
         self.places.insert(key.to_owned(), source.to_owned());
+    }
+
+    /// Whether a variable or a flag has set a key.
+    pub fn is_overridden(&self, key: &str) -> bool {
+        let in_file = format!("{}, line ", self.file);
+        self.places
+            .get(key)
+            .is_some_and(|place| !place.starts_with(&in_file))
+    }
+
+    /// Whether a path names a declared key.
+    pub fn is_key(&self, path: &str) -> bool {
+        self.schema.find(path).is_some()
     }
 
     /// The source of a value, or that of the nearest table or list around it.
@@ -69,6 +86,26 @@ impl Sources {
         }
     }
 
+    /// Gives a failure the source of a value as its place.
+    pub fn locate(&self, path: &str, failure: Failure) -> Failure {
+        Failure {
+            place: self.place(path),
+            ..failure
+        }
+    }
+
+    /// Adds the keys that name the file of a failure, and their sources, unless it has a reason already.
+    pub fn naming_keys(&self, keys: &[&str], failure: Failure) -> Failure {
+        let keys: Vec<String> = keys
+            .iter()
+            .map(|key| format!("`{key}` ({})", self.place(key)))
+            .collect();
+        match keys.is_empty() || failure.why.is_some() {
+            true => failure,
+            false => failure.because(format!("the path is set by {}", keys.join(", "))),
+        }
+    }
+
     /// Refuses the value at a path.
     pub fn invalid(&self, path: &str, why: impl Display) -> Failure {
         self.refuse(path, &format!("the value of `{path}` is invalid: {why}"))
@@ -76,7 +113,26 @@ impl Sources {
 
     /// Refuses the value at a path with a message that names the key already.
     pub fn refuse(&self, path: &str, message: &str) -> Failure {
-        Failure::usage(one_line(message), self.place(path), NEXT)
+        Failure::usage(
+            one_line(message),
+            self.place(path),
+            self.advice("correct it", path),
+        )
+    }
+
+    /// Refuses a file that lacks a required key. The place is that of its table.
+    pub(super) fn missing(&self, path: &str) -> Failure {
+        let what = format!("the required key `{path}` is missing");
+        Failure::usage(what, self.place(path), self.advice("add it", path))
+    }
+
+    /// An instruction, with the example of the key if it has one.
+    fn advice(&self, instruction: &str, path: &str) -> String {
+        let setting = self.schema.find(path).map(|key| key.setting);
+        let example =
+            setting.and_then(|setting| Some(format!(" (example: {} = {})", setting.name, shown(setting)?)));
+        let (example, command) = (example.unwrap_or_default(), self.schema.command);
+        format!("{instruction}{example}; `throng config {command}` describes every key")
     }
 }
 
@@ -91,10 +147,10 @@ pub(super) fn syntax_error(file: &str, text: &str, error: &TomlError) -> Failure
             if has_bare_text(line) {
                 "text needs quotes, as in key = \"text\""
             } else {
-                NEXT
+                SYNTAX
             },
         ),
-        None => Failure::usage(message, file, NEXT),
+        None => Failure::usage(message, file, SYNTAX),
     }
 }
 

@@ -1,58 +1,63 @@
-//! Flags over environment over file; unknown keys refused with their line and the nearest name.
+//! Parses a configuration file with its overrides: flags over environment variables over the file.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use toml_edit::{Document, DocumentMut, Item, Value};
+use throng_protocol::settings::{Kind, Setting};
+use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
 use super::mistake::{Sources, VARIABLE, line_of, syntax_error};
-use super::variables::name_of;
+use super::schema::{NodeFile, Schema, shown};
 use crate::cli::failure::Failure;
 use crate::cli::text;
 
-/// What is laid over a file, by dotted key.
+/// Overrides of a file: the value and its source, by dotted key.
 #[derive(Debug, Clone, Default)]
 pub struct Overlay {
     values: BTreeMap<String, (String, String)>,
 }
 
 impl Overlay {
-    /// Takes all `PREFIX_KEY` variables for keys of the example; `vars` is the environment, in which others may write what
-    /// they like. An empty one is as one that is not set: that is how compose files write what nobody has filled in.
+    /// The overrides in the environment `vars`. An empty variable counts as unset, because Compose files expand a missing value to it.
     pub fn environment(
-        prefix: &str,
-        example: &str,
+        schema: &Schema,
         vars: impl Iterator<Item = (OsString, OsString)>,
     ) -> Result<Self, Failure> {
         let vars: BTreeMap<OsString, OsString> = vars.collect();
         let mut values = BTreeMap::new();
-        for key in scalar_keys(example).into_keys() {
-            let name = name_of(prefix, &key);
+        for key in schema.keys().into_iter().filter(|key| key.can_override) {
+            let name = schema.variable(&key.path);
             let Some(value) = vars.get(OsStr::new(&name)).filter(|value| !value.is_empty()) else {
                 continue;
             };
             let source = format!("{VARIABLE} {name}");
             let Some(value) = value.to_str() else {
                 return Err(Failure::usage(
-                    format!("the value of `{key}` is not UTF-8"),
+                    format!("the value of `{}` is not UTF-8", key.path),
                     source,
                     "write it in UTF-8, or unset the variable",
                 ));
             };
-            values.insert(key, (value.to_owned(), source));
+            values.insert(key.path, (value.to_owned(), source));
         }
         Ok(Self { values })
     }
 
-    /// Lays a flag over what is there.
+    /// Adds `--id`.
+    pub fn id(&mut self, id: u64) {
+        self.values
+            .insert("id".to_owned(), (id.to_string(), "--id".to_owned()));
+    }
+
+    /// Adds one `--set` flag.
     pub fn flag(&mut self, key: &str, value: &str) {
         self.values
             .insert(key.to_owned(), (value.to_owned(), format!("--set {key}")));
     }
 
-    /// Lays `key=value` flags over what is there.
+    /// Adds `--set` flags of the form `key=value`.
     pub fn flags(&mut self, flags: &[String]) -> Result<(), Failure> {
         for flag in flags {
             let Some((key, value)) = flag.split_once('=') else {
@@ -68,225 +73,179 @@ impl Overlay {
     }
 }
 
-/// Reads a configuration file of the keys in `example`, with `overlay` on top. The sources locate values that are refused later.
-pub fn load<T: DeserializeOwned>(
-    path: &Path,
-    example: &str,
-    overlay: &Overlay,
-) -> Result<(T, Sources), Failure> {
-    let text = text::read("reading the configuration", path)?;
-    parse(&text, &path.display().to_string(), example, overlay)
+/// The decoded text of a configuration file. It is read once, so the file may be a pipe.
+#[derive(Debug, Clone)]
+pub struct Text {
+    name: String,
+    text: String,
 }
 
-fn parse<T: DeserializeOwned>(
-    text: &str,
-    name: &str,
-    example: &str,
-    overlay: &Overlay,
-) -> Result<(T, Sources), Failure> {
-    let document = Document::parse(text).map_err(|error| syntax_error(name, text, &error))?;
-    let known = known_keys(example);
-    if let Some((key, at)) = unknown_key(document.as_table(), &known) {
-        let mut failure = unknown(&key, format!("{name}, line {}", line_of(text, at)), &known);
-        let top_level = key.rsplit_once('.').map(|(_, last)| last);
-        if let Some(last) = top_level.filter(|last| scalar_keys(example).contains_key(*last)) {
-            failure.next = format!("`{last}` is a top-level key: move it above the first table");
-        }
-        return Err(failure);
+impl Text {
+    /// Reads a file.
+    pub fn read(path: &Path) -> Result<Self, Failure> {
+        Ok(Self {
+            name: path.display().to_string(),
+            text: text::read("reading the configuration", path)?,
+        })
     }
-    if let Some((key, at)) = empty_text(document.as_table()) {
-        return Err(empty(&key, format!("{name}, line {}", line_of(text, at))));
-    }
-    let mut sources = Sources::of_file(name, text, document.as_table());
-    let mut document: DocumentMut = document.into_mut();
-    let kinds = scalar_keys(example);
-    for (key, (value, source)) in &overlay.values {
-        let Some(kind) = kinds.get(key) else {
-            return Err(match known.contains(key) {
-                true => in_the_file_alone(key, source),
-                false => unknown(key, source.clone(), &known),
-            });
+
+    /// How many top-level keys of the file are declared for `T`; 0 if it is not TOML.
+    pub fn keys_of<T: NodeFile>(&self) -> usize {
+        let count = |document: Document<&str>| {
+            let declared = T::schema().root.into_iter();
+            declared
+                .filter(|setting| document.contains_key(setting.name))
+                .count()
         };
-        set(&mut document, key, typed(kind, value, key, source)?);
-        sources.overridden(key, source);
+        Document::parse(self.text.as_str()).map_or(0, count)
     }
-    let read = document.to_string();
-    let parser = toml::Deserializer::parse(&read).map_err(|error| sources.refuse("", error.message()))?;
-    let file = serde_path_to_error::deserialize(parser).map_err(|error| {
-        match error.path().to_string().as_str() {
-            "." => sources.refuse("", error.inner().message()),
-            path => sources.invalid(path, error.inner().message()),
+
+    /// Parses the file with `overlay` on top. The sources locate values that a later validation rejects.
+    pub fn parse<T: NodeFile>(&self, overlay: &Overlay) -> Result<(T, Sources), Failure> {
+        let (name, schema) = (&self.name, T::schema());
+        let document = Document::parse(self.text.as_str());
+        let document = document.map_err(|error| syntax_error(name, &self.text, &error))?;
+        if document.is_empty() {
+            let next = "start from an example: `throng config core` or `throng config gateway`";
+            return Err(Failure::usage(
+                "the file is empty: it has no settings",
+                name,
+                next,
+            ));
         }
-    })?;
-    Ok((file, sources))
+        self.check_keys(&schema, "", &schema.root, document.as_table())?;
+        let mut sources = Sources::of_file(schema.clone(), name, &self.text, document.as_table());
+        let mut document: DocumentMut = document.into_mut();
+        for (key, (value, source)) in &overlay.values {
+            let setting = match schema.find(key) {
+                Some(found) if found.can_override && found.path == *key => found.setting,
+                Some(_) => return Err(only_in_the_file(key, source)),
+                None => return Err(unknown(key, source.clone(), &schema)),
+            };
+            set(&mut document, key, typed(setting, value, key, source)?);
+            sources.overridden(key, source);
+        }
+        let merged = document.to_string();
+        // Errors inside a flattened struct lose their path, so that part is deserialized by itself first.
+        deserialize::<T::Settings>(&merged, &sources)?;
+        Ok((deserialize(&merged, &sources)?, sources))
+    }
+
+    /// Rejects unknown keys and empty strings, in a table and in all tables inside it.
+    fn check_keys(
+        &self,
+        schema: &Schema,
+        prefix: &str,
+        declared: &[Setting],
+        table: &dyn TableLike,
+    ) -> Result<(), Failure> {
+        for (name, item) in table.iter() {
+            let path = format!("{prefix}{name}");
+            let span = table.get_key_value(name).and_then(|(key, _)| key.span());
+            let line = line_of(&self.text, span.map_or(0, |span| span.start));
+            let place = format!("{}, line {line}", self.name);
+            let Some(setting) = declared.iter().find(|setting| setting.name == name) else {
+                let mut failure = unknown(&path, place, schema);
+                if name.contains('.') {
+                    failure.next = format!("remove the quotes around `{name}`");
+                } else if schema.find(name).is_some_and(|key| key.can_override) {
+                    failure.next = format!("`{name}` is a top-level key: move it above the first table");
+                }
+                return Err(failure);
+            };
+            if item.as_str() == Some("") && !setting.may_be_empty {
+                return Err(empty(&path, place));
+            }
+            for inner in tables_in(item) {
+                self.check_keys(schema, &format!("{path}."), setting.kind.keys(), inner)?;
+            }
+        }
+        Ok(())
+    }
 }
 
-fn unknown(key: &str, place: String, known: &[String]) -> Failure {
-    let nearest = known
-        .iter()
-        .min_by_key(|name| strsim::damerau_levenshtein(name, key));
+/// The item if it is a table, or the tables in it if it is an array.
+fn tables_in(item: &Item) -> Vec<&dyn TableLike> {
+    match item {
+        Item::ArrayOfTables(tables) => tables.iter().map(|table| table as &dyn TableLike).collect(),
+        Item::Value(Value::Array(values)) => {
+            let tables = values.iter().filter_map(Value::as_inline_table);
+            tables.map(|table| table as &dyn TableLike).collect()
+        }
+        other => other.as_table_like().into_iter().collect(),
+    }
+}
+
+fn deserialize<T: DeserializeOwned>(text: &str, sources: &Sources) -> Result<T, Failure> {
+    let parser = toml::Deserializer::parse(text).map_err(|error| sources.refuse("", error.message()))?;
+    serde_path_to_error::deserialize(parser).map_err(|error| {
+        let (path, message) = (error.path().to_string(), error.inner().message());
+        match (path.as_str(), message.strip_prefix("missing field ")) {
+            (".", Some(key)) => sources.missing(key.trim_matches('`')),
+            (".", None) => sources.refuse("", message),
+            (table, Some(key)) => sources.missing(&format!("{table}.{}", key.trim_matches('`'))),
+            (path, None) => sources.invalid(path, message),
+        }
+    })
+}
+
+fn unknown(key: &str, place: String, schema: &Schema) -> Failure {
+    let known = schema.keys().into_iter().map(|known| known.path);
+    let nearest = known.min_by_key(|known| strsim::damerau_levenshtein(known, key));
     let next = nearest.map_or_else(String::new, |name| format!("did you mean `{name}`?"));
     Failure::usage(format!("the key `{key}` is unknown"), place, next)
 }
 
-/// Whether a setting names a file of `[tls]`: an empty one names none, and says what no line would.
-fn may_be_empty(key: &str) -> bool {
-    key.starts_with("tls.")
-}
-
-/// Nothing else means anything when it is empty: a script has failed to fill it in.
+/// An empty string is usually a template variable that was not filled in.
 fn empty(key: &str, place: String) -> Failure {
     Failure::usage(
         format!("the value of `{key}` is empty"),
         place,
-        "give it one, or leave it out",
+        "give it a value, or remove the key",
     )
 }
 
-/// Lists and tables have no form as one value.
-fn in_the_file_alone(key: &str, source: &str) -> Failure {
+fn only_in_the_file(key: &str, source: &str) -> Failure {
     Failure::usage(
-        format!("`{key}` is no single value"),
+        format!("`{key}` is a table or part of an array of tables, which a flag cannot set"),
         source.to_owned(),
-        "write it into the file",
+        "set it in the file",
     )
 }
 
-/// The example with every commented-out setting on.
-pub fn uncommented(example: &str) -> String {
-    let is_setting = |rest: &str| {
-        rest.split_once(" = ")
-            .is_some_and(|(key, _)| key.chars().all(|c| c.is_ascii_lowercase() || c == '_'))
-    };
-    let lines = example.lines().map(|line| match line.strip_prefix("# ") {
-        Some(rest) if is_setting(rest) => rest,
-        _ => line,
-    });
-    lines.collect::<Vec<_>>().join("\n")
-}
-
-/// All keys of an example, sorted, those inside of lists and tables with a dot.
-pub fn known_keys(example: &str) -> Vec<String> {
-    let mut keys = Vec::new();
-    if let Ok(document) = uncommented(example).parse::<DocumentMut>() {
-        walk(document.as_table(), "", &mut |key, _, _| {
-            keys.push(key.to_owned())
-        });
-    }
-    keys.sort();
-    keys.dedup();
-    keys
-}
-
-/// Keys outside lists, with a value of their type: those that can be laid over.
-pub fn scalar_keys(example: &str) -> BTreeMap<String, Value> {
-    let mut keys = BTreeMap::new();
-    if let Ok(document) = uncommented(example).parse::<DocumentMut>() {
-        for (key, item) in document.iter() {
-            match item {
-                Item::Value(value) => drop(keys.insert(key.to_owned(), value.clone())),
-                Item::Table(table) => {
-                    for (inner, item) in table.iter() {
-                        if let Some(value) = item.as_value() {
-                            keys.insert(format!("{key}.{inner}"), value.clone());
-                        }
-                    }
-                }
-                _ => {}
-            }
-        }
-    }
-    keys
-}
-
-fn walk(table: &dyn toml_edit::TableLike, prefix: &str, visit: &mut dyn FnMut(&str, Option<usize>, &Item)) {
-    for (key, item) in table.iter() {
-        let path = if prefix.is_empty() {
-            key.to_owned()
-        } else {
-            format!("{prefix}.{key}")
-        };
-        let at = table
-            .get_key_value(key)
-            .and_then(|(key, _)| key.span())
-            .map(|span| span.start);
-        visit(&path, at, item);
-        match item {
-            Item::ArrayOfTables(tables) => tables.iter().for_each(|inner| walk(inner, &path, visit)),
-            other => {
-                if let Some(inner) = other.as_table_like() {
-                    walk(inner, &path, visit);
-                }
-            }
-        }
-    }
-}
-
-fn unknown_key(table: &dyn toml_edit::TableLike, known: &[String]) -> Option<(String, usize)> {
-    first_key(table, &|key, _| {
-        known.binary_search_by(|name| name.as_str().cmp(key)).is_err()
-    })
-}
-
-fn empty_text(table: &dyn toml_edit::TableLike) -> Option<(String, usize)> {
-    first_key(table, &|key, item| {
-        item.as_str() == Some("") && !may_be_empty(key)
-    })
-}
-
-/// The first key that something is true of, and where it stands.
-fn first_key(
-    table: &dyn toml_edit::TableLike,
-    is_meant: &dyn Fn(&str, &Item) -> bool,
-) -> Option<(String, usize)> {
-    let mut found: Option<(String, usize)> = None;
-    walk(table, "", &mut |key, at, item| {
-        if found.is_none() && is_meant(key, item) {
-            found = Some((key.to_owned(), at.unwrap_or(0)));
-        }
-    });
-    found
-}
-
-fn typed(kind: &Value, value: &str, key: &str, source: &str) -> Result<Value, Failure> {
-    let wrong = |want: &str| {
-        Failure::usage(
-            format!("the value of `{key}` is not {want}"),
-            source.to_owned(),
-            format!("give `{key}` {want}"),
-        )
-    };
-    if value.is_empty() && !may_be_empty(key) {
+/// Parses the text of a variable or flag as the declared type.
+fn typed(setting: &Setting, value: &str, key: &str, source: &str) -> Result<Value, Failure> {
+    if value.is_empty() && !setting.may_be_empty {
         return Err(empty(key, source.to_owned()));
     }
-    match kind {
-        Value::Integer(_) => value
-            .trim()
-            .parse::<i64>()
-            .map(Value::from)
-            .map_err(|_| wrong("an integer")),
-        Value::Array(_) => value
-            .trim()
-            .parse::<Value>()
-            .ok()
-            .filter(Value::is_array)
-            .ok_or_else(|| wrong("a list, as [\"one\", \"two\"]")),
-        Value::Boolean(_) => value
-            .trim()
-            .parse::<bool>()
-            .map(Value::from)
-            .map_err(|_| wrong("true or false")),
-        _ => Ok(Value::from(value)),
-    }
+    let trimmed = value.trim();
+    let (parsed, expected) = match setting.kind {
+        Kind::Integer => (trimmed.parse::<i64>().ok().map(Value::from), "an integer"),
+        Kind::Float => (trimmed.parse::<f64>().ok().map(Value::from), "a number"),
+        Kind::Boolean => (trimmed.parse::<bool>().ok().map(Value::from), "true or false"),
+        Kind::List => (trimmed.parse::<Value>().ok().filter(Value::is_array), "a list"),
+        _ => return Ok(Value::from(value)),
+    };
+    parsed.ok_or_else(|| {
+        Failure::usage(
+            format!("the value of `{key}` is not {expected}"),
+            source.to_owned(),
+            format!("write {expected}, such as {}", shown(setting).unwrap_or_default()),
+        )
+    })
 }
 
+/// Sets a dotted key, and creates the tables above it.
 fn set(document: &mut DocumentMut, key: &str, value: Value) {
-    match key.split_once('.') {
-        None => document[key] = toml_edit::value(value),
-        // What stands there and is no table is refused when the whole is read.
-        Some((table, _)) if document.get(table).is_some_and(|item| !item.is_table_like()) => {}
-        Some((table, inner)) => document[table][inner] = toml_edit::value(value),
+    let mut item = document.as_item_mut();
+    for name in key.split('.') {
+        // A value in the place of a table is rejected when the document is deserialized.
+        if !item.is_none() && !item.is_table_like() {
+            return;
+        }
+        item = &mut item[name];
     }
+    *item = toml_edit::value(value);
 }
 
 #[cfg(test)]
@@ -295,33 +254,63 @@ mod tests {
     use throng_protocol::ids::{NodeId, Region};
 
     use super::*;
-    use crate::cli::config::{CORE_EXAMPLE, CoreFile, GATEWAY_EXAMPLE, GatewayFile};
+    use crate::cli::config::schema::tests::Nested;
+    use crate::cli::config::{CoreFile, GatewayFile, uncommented};
+
+    fn parse<T: NodeFile>(text: &str, overlay: &Overlay) -> Result<T, Failure> {
+        let (name, text) = ("core.toml".to_owned(), text.to_owned());
+        Text { name, text }.parse(overlay).map(|(file, _)| file)
+    }
 
     fn core(text: &str, overlay: &Overlay) -> Result<CoreFile, Failure> {
-        parse(text, "core.toml", CORE_EXAMPLE, overlay).map(|(file, _)| file)
+        parse(text, overlay)
+    }
+
+    fn example() -> String {
+        CoreFile::schema().example()
     }
 
     #[test]
     fn the_examples_are_valid_as_they_are_and_with_every_setting_on() {
-        assert!(core(CORE_EXAMPLE, &Overlay::default()).is_ok());
-        assert!(core(&uncommented(CORE_EXAMPLE), &Overlay::default()).is_ok());
-        for text in [GATEWAY_EXAMPLE.to_owned(), uncommented(GATEWAY_EXAMPLE)] {
-            let file: Result<(GatewayFile, _), _> =
-                parse(&text, "gateway.toml", GATEWAY_EXAMPLE, &Overlay::default());
-            assert_eq!(file.map(|(file, _)| file.edges.len()), Ok(2));
+        for text in [example(), uncommented(&example())] {
+            assert_eq!(
+                core(&text, &Overlay::default()).map(|file| file.nodes.len()),
+                Ok(3)
+            );
+        }
+        let gateway = GatewayFile::schema().example();
+        for text in [uncommented(&gateway), gateway] {
+            let file = parse::<GatewayFile>(&text, &Overlay::default());
+            assert_eq!(file.map(|file| file.edges.len()), Ok(2));
         }
     }
 
     #[test]
-    fn every_field_of_the_files_is_in_the_examples() {
-        let full: CoreFile = core(&uncommented(CORE_EXAMPLE), &Overlay::default()).expect("valid");
-        let text = toml::to_string(&full).expect("serialises");
-        assert!(core(&text, &Overlay::default()).is_ok(), "{text}");
+    fn a_variable_sets_a_key_at_any_depth() {
+        let vars = [("THRONG_NESTED_PUSH_RELAY_SHARE".into(), "0.25".into())];
+        let overlay = Overlay::environment(&Nested::schema(), vars.into_iter()).expect("UTF-8");
+        for text in ["[push]", "[push.relay]\nshare = 1.0", "[[push.fallbacks]]"] {
+            let push = parse::<Nested>(text, &overlay).expect(text).push;
+            assert_eq!(push.map(|push| push.relay.share), Some(0.25));
+        }
+    }
+
+    #[test]
+    fn an_unknown_key_is_refused_in_every_form_of_table() {
+        for (text, key) in [
+            ("nodes = [{ id = 1, adr = 1 }]", "nodes.adr"),
+            ("storage = { chek = true }", "storage.chek"),
+            ("storage.chek = true", "storage.chek"),
+            ("\"storage.check\" = true", "storage.check"),
+        ] {
+            let failure = core(text, &Overlay::default()).expect_err(text);
+            assert_eq!(failure.what, format!("the key `{key}` is unknown"));
+        }
     }
 
     #[test]
     fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
-        let text = CORE_EXAMPLE.replace("replicas = 3", "replica = 3");
+        let text = example().replace("replicas = 3", "replica = 3");
         let line = text
             .lines()
             .position(|line| line == "replica = 3")
@@ -331,8 +320,7 @@ mod tests {
         assert_eq!(failure.what, "the key `shards.replica` is unknown");
         assert_eq!(failure.place, format!("core.toml, line {line}"));
         assert_eq!(failure.next, "did you mean `shards.replicas`?");
-        let inside_a_list =
-            CORE_EXAMPLE.replace("observe = \"127.0.0.1:7203\"", "observ = \"127.0.0.1:7203\"");
+        let inside_a_list = example().replace("observe = \"127.0.0.1:7203\"", "observ = \"127.0.0.1:7203\"");
         let failure = core(&inside_a_list, &Overlay::default()).expect_err("refused");
         assert_eq!(failure.next, "did you mean `nodes.observe`?");
     }
@@ -348,18 +336,25 @@ mod tests {
             (failure.what, failure.place)
         };
         let address = "addr = \"127.0.0.1:7103\"";
-        let line = CORE_EXAMPLE.lines().position(|line| line == address);
+        let line = example().lines().position(|line| line == address);
         let place = format!("core.toml, line {}", line.expect("there") + 1);
-        let (what, at) = refused(&CORE_EXAMPLE.replace(address, "addr = \"127.0.0.1\""));
+        let (what, at) = refused(&example().replace(address, "addr = \"127.0.0.1\""));
         assert!(
             what.contains("`nodes[2].addr` is invalid: `127.0.0.1` is not an address"),
             "{what}"
         );
         assert_eq!(at, place);
-        assert_eq!(refused(&CORE_EXAMPLE.replace(address, "addr = \"127")).1, place);
-        let half = &CORE_EXAMPLE[..CORE_EXAMPLE.find("[[nodes]]").expect("there")];
-        let missing = ("missing field `nodes`".to_owned(), "core.toml".to_owned());
+        assert_eq!(refused(&example().replace(address, "addr = \"127")).1, place);
+        let whole = example();
+        let (half, _) = whole.split_once("[[nodes]]").expect("there");
+        let missing = (
+            "the required key `nodes` is missing".to_owned(),
+            "core.toml".to_owned(),
+        );
         assert_eq!(refused(half), missing);
+        let (what, at) = refused(&whole.replace(address, ""));
+        assert_eq!(what, "the required key `nodes[2].addr` is missing");
+        assert_eq!(at, format!("core.toml, line {}", line.expect("there") - 1));
     }
 
     #[test]
@@ -370,20 +365,21 @@ mod tests {
             ("OTHER", "x"),
         ];
         let vars = vars.into_iter().map(|(key, value)| (key.into(), value.into()));
-        let mut overlay = Overlay::environment("THRONG_CORE", CORE_EXAMPLE, vars).expect("valid");
-        let file = core(CORE_EXAMPLE, &overlay).expect("valid");
+        let mut overlay = Overlay::environment(&CoreFile::schema(), vars).expect("valid");
+        let file = core(&example(), &overlay).expect("valid");
         assert_eq!((file.id, file.tls.development_ca), (2, Some("elsewhere".into())));
         overlay.flags(&["id=3".to_owned()]).expect("valid");
-        assert_eq!(core(CORE_EXAMPLE, &overlay).map(|file| file.id), Ok(3));
+        assert_eq!(core(&example(), &overlay).map(|file| file.id), Ok(3));
     }
 
     #[test]
     fn an_empty_variable_is_as_one_that_is_not_set() {
-        let keys = scalar_keys(CORE_EXAMPLE).into_keys();
-        let vars = keys.map(|key| (name_of("THRONG_CORE", &key).into(), OsString::new()));
-        let overlay = Overlay::environment("THRONG_CORE", CORE_EXAMPLE, vars).expect("valid");
-        let text = CORE_EXAMPLE.replace("# ca = ", "ca = ");
-        assert_ne!(text, CORE_EXAMPLE);
+        let schema = CoreFile::schema();
+        let keys = schema.keys().into_iter();
+        let vars = keys.map(|key| (schema.variable(&key.path).into(), OsString::new()));
+        let overlay = Overlay::environment(&CoreFile::schema(), vars).expect("valid");
+        let text = example().replace("# ca = ", "ca = ");
+        assert_ne!(text, example());
         assert_eq!(core(&text, &overlay), core(&text, &Overlay::default()));
     }
 
@@ -392,7 +388,7 @@ mod tests {
         let wish = |value: &str| {
             let mut overlay = Overlay::default();
             overlay.flag("leaders.prefer", value);
-            core(CORE_EXAMPLE, &overlay).map(|file| file.leaders.prefer)
+            core(&example(), &overlay).map(|file| file.settings.leaders.prefer)
         };
         let eu = Preferred::Region(Region::new("eu").expect("a name"));
         assert_eq!(wish("[\"eu\", 2]"), Ok(vec![eu, Preferred::Node(NodeId(2))]));
@@ -414,13 +410,13 @@ mod tests {
         let mut overlay = Overlay::default();
         overlay.flag("id", "two");
         assert_eq!(
-            core(CORE_EXAMPLE, &overlay).expect_err("refused").what,
+            core(&example(), &overlay).expect_err("refused").what,
             "the value of `id` is not an integer"
         );
         let mut overlay = Overlay::default();
         overlay.flag("idd", "2");
         assert_eq!(
-            core(CORE_EXAMPLE, &overlay).expect_err("refused").next,
+            core(&example(), &overlay).expect_err("refused").next,
             "did you mean `id`?"
         );
         assert!(Overlay::default().flags(&["id".to_owned()]).is_err());
@@ -431,7 +427,7 @@ mod tests {
         use std::os::unix::ffi::OsStringExt as _;
         let latin = || OsString::from_vec(b"Jos\xe9".to_vec());
         let environment =
-            |name: OsString| Overlay::environment("THRONG_CORE", CORE_EXAMPLE, [(name, latin())].into_iter());
+            |name: OsString| Overlay::environment(&CoreFile::schema(), [(name, latin())].into_iter());
         assert!(environment("GREETING".into()).is_ok() && environment(latin()).is_ok());
         let failure = environment("THRONG_CORE_CLUSTER".into()).expect_err("refused");
         assert_eq!(
@@ -446,12 +442,12 @@ mod tests {
 
     #[test]
     fn an_empty_name_of_a_file_is_none() {
-        let text = CORE_EXAMPLE.replace("# client_cert = \"/etc/throng/api.pem\"", "client_cert = \"\"");
-        assert_ne!(text, CORE_EXAMPLE);
+        let text = example().replace("# client_cert = \"/etc/throng/api.pem\"", "client_cert = \"\"");
+        assert_ne!(text, example());
         let mut overlay = Overlay::default();
         overlay.flag("tls.cert", "");
         let read = core(&text, &overlay).expect("taken");
-        assert_eq!(read, core(CORE_EXAMPLE, &Overlay::default()).expect("taken"));
+        assert_eq!(read, core(&example(), &Overlay::default()).expect("taken"));
     }
 
     #[test]
@@ -462,16 +458,13 @@ mod tests {
             core(text, &overlay).expect_err("refused").what
         };
         assert_eq!(
-            refused("cluster", "", CORE_EXAMPLE),
+            refused("cluster", "", &example()),
             "the value of `cluster` is empty"
         );
-        assert_eq!(refused("nodes", "1", CORE_EXAMPLE), "`nodes` is no single value");
-        let no_table = format!("storage = 5\n{}", CORE_EXAMPLE.replace("[storage]", "[other]"));
-        let no_table = no_table
-            .replace("[other]\n", "")
-            .replace("snapshot_every = 20000\nlog_keep = 2000\n", "")
-            .replace("check = true\n", "");
-        let what = refused("storage.log_keep", "5", &no_table);
+        for key in ["nodes", "nodes.addr", "storage"] {
+            assert!(refused(key, "1", &example()).ends_with("which a flag cannot set"));
+        }
+        let what = refused("storage.log_keep", "5", "storage = 5");
         assert!(what.contains("the value of `storage` is invalid"), "{what}");
     }
 }

@@ -1,27 +1,21 @@
-//! Variables of the environment that set keys of a node's configuration, and those that only seem to.
+//! Recognizes the environment variables that configure nodes, and warns of misspelled ones.
 
 use std::ffi::{OsStr, OsString};
 
-use super::overlay::{known_keys, scalar_keys};
+use super::schema::Schema;
+use super::{CoreFile, GatewayFile, NodeFile};
 
-/// What names of settings begin with, for core nodes and for edges.
-const PREFIXES: [&str; 2] = ["THRONG_CORE_", "THRONG_GATEWAY_"];
-
-/// Letters that may be wrong in a name that is taken for a setting all the same.
+/// Largest edit distance at which a variable without the prefix is still reported as a misspelled setting.
 const MISSPELT_MAX: usize = 2;
 
-/// The variable that sets a key.
-pub fn name_of(prefix: &str, key: &str) -> String {
-    format!("{prefix}_{}", key.replace('.', "_").to_uppercase())
-}
-
-/// Whether a variable is one for nodes, which are not to inherit those of another.
+/// Whether a variable configures a node. `throng up` removes these from the environment of its children.
 pub fn is_for_nodes(name: &OsStr) -> bool {
+    let prefixes = [CoreFile::schema().prefix(), GatewayFile::schema().prefix()];
     let name = name.as_encoded_bytes();
-    PREFIXES.iter().any(|prefix| name.starts_with(prefix.as_bytes()))
+    prefixes.iter().any(|prefix| name.starts_with(prefix.as_bytes()))
 }
 
-/// The variables for nodes that somebody has set, in order.
+/// Those of `names` that configure a node, sorted.
 pub fn for_nodes(names: impl Iterator<Item = OsString>) -> Vec<String> {
     let ours = names.filter(|name| is_for_nodes(name));
     let mut ours: Vec<String> = ours.map(|name| name.to_string_lossy().into_owned()).collect();
@@ -30,16 +24,16 @@ pub fn for_nodes(names: impl Iterator<Item = OsString>) -> Vec<String> {
     ours
 }
 
-/// A sentence about each variable that is meant for a node of this kind and sets nothing.
-pub fn without_effect(prefix: &str, example: &str, names: impl Iterator<Item = OsString>) -> Vec<String> {
-    let known: Vec<String> = scalar_keys(example)
-        .into_keys()
-        .map(|key| name_of(prefix, &key))
-        .collect();
-    let lists: Vec<String> = known_keys(example)
-        .iter()
-        .map(|key| name_of(prefix, key))
-        .collect();
+/// A warning for each variable that looks like a setting of this kind of node and matches none.
+pub fn without_effect(schema: &Schema, names: impl Iterator<Item = OsString>) -> Vec<String> {
+    let variables = |can_override: bool| -> Vec<String> {
+        let keys = schema
+            .keys()
+            .into_iter()
+            .filter(|key| key.can_override == can_override);
+        keys.map(|key| schema.variable(&key.path)).collect()
+    };
+    let (known, tables, prefix) = (variables(true), variables(false), schema.prefix());
     let advice = names.filter_map(|name| {
         let name = name.to_str()?;
         if known.iter().any(|known| known == name) || is_of_kubernetes(name) {
@@ -48,23 +42,20 @@ pub fn without_effect(prefix: &str, example: &str, names: impl Iterator<Item = O
         let spelt = name.to_uppercase();
         let distance = |known: &String| strsim::damerau_levenshtein(known, &spelt);
         let nearest = known.iter().min_by_key(|known| distance(known))?;
-        let ours = name
-            .strip_prefix(prefix)
-            .is_some_and(|rest| rest.starts_with('_'));
-        if ours && lists.iter().any(|list| list == name) {
+        if tables.iter().any(|table| table == name) {
             return Some(format!(
-                "{name} sets nothing: that is a list or a part of one, which only the file can have"
+                "{name} has no effect: only the file can set a table or an array of tables"
             ));
         }
-        (ours || distance(nearest) <= MISSPELT_MAX)
-            .then(|| format!("{name} sets nothing; did you mean {nearest}?"))
+        (name.starts_with(&prefix) || distance(nearest) <= MISSPELT_MAX)
+            .then(|| format!("{name} has no effect; did you mean {nearest}?"))
     });
     let mut advice: Vec<String> = advice.collect();
     advice.sort();
     advice
 }
 
-/// Whether Kubernetes gives its containers this variable, for a service with a name like `throng-core`:
+/// Whether Kubernetes injects this variable for a service with a name like `throng-core`:
 /// `…_SERVICE_HOST`, `…_SERVICE_PORT_QUIC`, `…_PORT`, `…_PORT_7101_UDP_ADDR`.
 fn is_of_kubernetes(name: &str) -> bool {
     let parts: Vec<&str> = name.split('_').collect();
@@ -76,15 +67,14 @@ fn is_of_kubernetes(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::config::{CORE_EXAMPLE, GATEWAY_EXAMPLE};
 
     fn advice(names: &[&str]) -> Vec<String> {
-        without_effect("THRONG_CORE", CORE_EXAMPLE, names.iter().map(OsString::from))
+        without_effect(&CoreFile::schema(), names.iter().map(OsString::from))
     }
 
     #[test]
-    fn a_misspelt_variable_is_told_with_the_nearest_name() {
-        let said = |name: &str, meant: &str| vec![format!("{name} sets nothing; did you mean {meant}?")];
+    fn a_misspelt_variable_is_reported_with_the_nearest_name() {
+        let said = |name: &str, meant: &str| vec![format!("{name} has no effect; did you mean {meant}?")];
         for (name, meant) in [
             ("THRONG_CORE_CLUSTR", "THRONG_CORE_CLUSTER"),
             ("THRONG_CORE_SHARDS.REPLICAS", "THRONG_CORE_SHARDS_REPLICAS"),
@@ -98,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_others_are_none_of_ours() {
+    fn unrelated_variables_are_ignored() {
         let others = [
             "PATH",
             "THRONG_CORE_ID",
@@ -119,10 +109,10 @@ mod tests {
             for_nodes(names()),
             ["THRONG_CORE_ID", "THRONG_GATEWAY_ID", "THRONG_GATEWAY_IDD"]
         );
-        let of_edges = without_effect("THRONG_GATEWAY", GATEWAY_EXAMPLE, names());
+        let of_edges = without_effect(&GatewayFile::schema(), names());
         assert_eq!(
             of_edges,
-            ["THRONG_GATEWAY_IDD sets nothing; did you mean THRONG_GATEWAY_ID?"]
+            ["THRONG_GATEWAY_IDD has no effect; did you mean THRONG_GATEWAY_ID?"]
         );
     }
 }

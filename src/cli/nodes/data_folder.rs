@@ -1,5 +1,7 @@
-//! Whose data a folder holds. A node that went on with the store of another cluster, or of another node, would tell the
-//! others things that never happened. So a note beside the store says who it belongs to.
+//! The owner record of a data directory: cluster, node and CA.
+//!
+//! A node that started on the store of another cluster or node would replicate entries and votes that never existed in its own. So
+//! the directory records its owner, and a node refuses one that is not its own.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,7 +27,7 @@ const CONFIGURATION: &str = "config.toml";
 /// Names in the folder.
 const OURS: &[&str] = &[STORE_FOLDER, ASIDE, NOTE, "belongs-to.tmp", CONFIGURATION];
 
-/// Who a store belongs to.
+/// The owner of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
     cluster: String,
@@ -38,7 +40,7 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Who a node's configuration says it is.
+    /// The owner that a configuration describes.
     pub fn of(file: &CoreFile) -> Self {
         let development = || file.tls.development_ca.as_ref().map(|dir| dir.join("ca.pem"));
         let ca = file.tls.ca.clone().or_else(development).unwrap_or_default();
@@ -57,7 +59,7 @@ impl Owner {
         }
     }
 
-    /// Refuses a folder with the data of another cluster or node. One without a note is taken as it is.
+    /// Refuses a directory with the data of another cluster or node. One without an owner record is accepted.
     pub fn check(&self, data: &Path) -> Result<(), Failure> {
         let Some(found) = read(data)? else { return Ok(()) };
         let note = data.join(NOTE);
@@ -71,12 +73,12 @@ impl Owner {
         if found.cluster != self.cluster {
             return refused(
                 format!(
-                    "this folder has the data of cluster `{}`, and this node is of cluster `{}`",
+                    "this directory has the data of cluster `{}`, but this node belongs to cluster `{}`",
                     found.cluster, self.cluster
                 ),
                 format!(
-                    "write cluster = \"{}\", or correct `data`, if it names the folder of another cluster; if this one has a \
-                     new name, remove {}",
+                    "write cluster = \"{}\", or correct `data`, if it is the directory of another cluster; if the cluster \
+                     was renamed, remove {}",
                     found.cluster,
                     note.display()
                 ),
@@ -85,12 +87,12 @@ impl Owner {
         if found.node != self.node {
             return refused(
                 format!(
-                    "this folder has the data of core node {}, and this is node {}",
+                    "this directory has the data of core node {}, but this is node {}",
                     found.node, self.node
                 ),
                 format!(
-                    "start it with --id {0}; or write {{id}} into `data`, so that each node has a folder of its own, and move \
-                     this one to where node {0} then has its own before that starts",
+                    "start it with --id {0}; or write {{id}} into `data`, so that each node has its own directory, and move \
+                     this one to the new path of node {0} before that node starts",
                     found.node
                 ),
             );
@@ -102,12 +104,12 @@ impl Owner {
         if !is_same {
             return refused(
                 format!(
-                    "this folder has the data of a cluster with another CA: {}, not {}",
+                    "this directory has the data of a cluster with another CA: {}, not {}",
                     found.ca.display(),
                     self.ca.display()
                 ),
                 format!(
-                    "name that CA, or correct `data`, if it names the folder of another cluster; if the cluster has a new CA, \
+                    "configure that CA, or correct `data`, if it is the directory of another cluster; if the cluster has a new CA, \
                      remove {}",
                     note.display()
                 ),
@@ -116,7 +118,7 @@ impl Owner {
         Ok(())
     }
 
-    /// Writes down whose the folder is, and has git ignore it. For whoever has its store open.
+    /// Writes the owner record and a `.gitignore`. The caller must hold the lock of the store.
     pub fn claim(&self, data: &Path) -> Result<(), Failure> {
         own_folder::ignore_itself(data, OURS);
         if read_note(data)?.as_ref() == Some(self) {
@@ -203,7 +205,7 @@ mod tests {
             assert!(refused.what.contains(what), "{refused}");
             assert!(format!("{refused}").contains(next), "{refused}");
             // A voter that came back with an empty one would have forgotten what it has acknowledged.
-            assert!(!format!("{refused}").contains("another folder"), "{refused}");
+            assert!(!format!("{refused}").contains("another directory"), "{refused}");
         }
     }
 

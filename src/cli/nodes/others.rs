@@ -1,4 +1,4 @@
-//! What other core nodes say of themselves to one that does not run yet.
+//! Queries the state of other core nodes, from a node that is not running yet.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The addresses that one node listens at, each with its protocol and the key that sets it.
+//! The listen addresses of one node, each with its protocol and its key, and the errors about them.
 
 use std::fmt;
 use std::net::{SocketAddr, UdpSocket};
@@ -22,16 +22,16 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// The addresses of one node, names looked up.
+/// The resolved listen addresses of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ports {
-    /// Where others connect to it.
+    /// The QUIC endpoint.
     pub listen: SocketAddr,
-    /// Where it tells of its health.
+    /// The health and metrics endpoint.
     pub observe: Option<SocketAddr>,
-    /// Where back ends ask, of core nodes.
+    /// The Server API of a core node.
     pub server_api: Option<SocketAddr>,
-    /// Where clients come by WebSocket, of edges.
+    /// The WebSocket port of an edge.
     pub web_socket: Option<SocketAddr>,
     /// The keys of the first two.
     keys: [&'static str; 2],
@@ -78,7 +78,7 @@ impl Ports {
             .collect()
     }
 
-    /// Refuses two keys with one address: the node would find it taken, by itself.
+    /// Rejects two keys that resolve to the same address, which the node could not bind twice.
     pub fn check(&self) -> Result<(), Failure> {
         let all = self.all();
         for (place, (protocol, key, addr)) in all.iter().enumerate() {
@@ -88,7 +88,7 @@ impl Ports {
                 return Err(Failure::usage(
                     format!("`{before}` and `{key}` are the same address"),
                     format!("{protocol} {addr}"),
-                    "give each a port of its own",
+                    "give each its own port",
                 ));
             }
         }
@@ -107,7 +107,11 @@ impl Ports {
     pub fn unusable(&self, addr: SocketAddr, why: &str) -> Failure {
         match self.refused(addr) {
             Some((protocol, key, addr)) => unusable(protocol, addr, key, why),
-            None => Failure::new(format!("nothing can listen there: {why}"), addr.to_string(), NEXT),
+            None => Failure::new(
+                format!("cannot listen on the address: {why}"),
+                addr.to_string(),
+                NEXT,
+            ),
         }
     }
 
@@ -127,10 +131,10 @@ impl Ports {
     }
 }
 
-/// The keys of where a core node listens and tells of its health.
+/// The keys of a core node's QUIC and health endpoints.
 const OF_CORE: [&str; 2] = ["nodes.addr", "nodes.observe"];
 
-/// The keys of where an edge does.
+/// The same for an edge.
 const OF_EDGE: [&str; 2] = ["edges.listen", "edges.observe"];
 
 /// The key of the Server API's address.
@@ -139,12 +143,12 @@ const SERVER_API: &str = "nodes.server_api";
 /// The key of where an edge takes WebSocket connections.
 const WEB_SOCKET: &str = "edges.web_socket";
 
-/// The IP address of this machine that a name stands for.
+/// Resolves a listen address.
 async fn look_up(address: &HostPort, key: &str) -> Result<SocketAddr, Failure> {
     let found = address.look_up().await.map_err(|error| {
         let next = "correct the name, or write the IP address at which the node listens";
         Failure::new(
-            format!("the name cannot be looked up: {error}"),
+            format!("the host name cannot be resolved: {error}"),
             format!("{address} ({key})"),
             next,
         )
@@ -155,13 +159,12 @@ async fn look_up(address: &HostPort, key: &str) -> Result<SocketAddr, Failure> {
     Ok(found)
 }
 
-/// What to do about a name by which other machines do not find this one. Many systems have their own name stand for a loopback
-/// address.
+/// A warning about a host name that resolves to a loopback address, as a machine's own name does on many systems.
 fn unreachable(address: &HostPort, found: SocketAddr, key: &str) -> Option<String> {
     let is_meant = address.ip().is_some() || address.as_str().starts_with("localhost:");
     (found.ip().is_loopback() && !is_meant).then(|| {
         format!(
-            "this machine takes the name in {address} ({key}) for {}, where no other machine reaches it: correct the name in \
+            "this machine resolves {address} ({key}) to {}, which no other machine can reach: correct the name in \
              /etc/hosts, or write the IP address at which the node listens",
             found.ip()
         )
@@ -185,16 +188,23 @@ pub fn server_api_unusable(addr: SocketAddr, why: &str) -> Failure {
     unusable(Protocol::Tcp, addr, SERVER_API, why)
 }
 
-/// What helps where the system refuses an address that nobody uses.
-const NEXT: &str =
-    "give the node an address of this machine and a port that this user may have, with the same key";
+/// The advice when a bind fails although the address is free.
+const NEXT: &str = "set that key to an address of this machine and a port that this user may bind";
 
 fn unusable(protocol: Protocol, addr: SocketAddr, key: &str, why: &str) -> Failure {
-    let what = format!("nothing can listen there: {why}");
+    let what = format!("cannot listen on the address: {why}");
     Failure::new(what, format!("{protocol} {addr} ({key})"), NEXT)
 }
 
-/// Whether two addresses cannot be listened at together. Port 0 is another one each time.
+/// Whether two addresses of one protocol are known to conflict without resolving a host name.
+pub fn conflict(one: &HostPort, other: &HostPort) -> bool {
+    match (one.ip(), other.ip()) {
+        (Some(one), Some(other)) => meet(one, other),
+        _ => one == other && one.is_a_place(),
+    }
+}
+
+/// Whether two addresses cannot both be bound. Port 0 gets a new port each time.
 fn meet(one: SocketAddr, other: SocketAddr) -> bool {
     let covers =
         |all: SocketAddr, one: SocketAddr| all.ip().is_unspecified() && (all.is_ipv6() || one.is_ipv4());
@@ -227,7 +237,7 @@ mod tests {
             Err(Failure::usage(
                 "`nodes.observe` and `nodes.server_api` are the same address",
                 place,
-                "give each a port of its own",
+                "give each its own port",
             ))
         };
         assert_eq!(
@@ -291,7 +301,7 @@ mod tests {
         };
         let told = advice("core-1.example:7101", "127.0.1.1:7101").expect("told");
         assert!(
-            told.contains("core-1.example:7101 (nodes.addr) for 127.0.1.1"),
+            told.contains("core-1.example:7101 (nodes.addr) to 127.0.1.1"),
             "{told}"
         );
         assert_eq!(advice("core-1.example:7101", "10.0.0.1:7101"), None);
@@ -307,6 +317,6 @@ mod tests {
         assert_eq!(place("192.0.2.1:7101"), "UDP 192.0.2.1:7101 (nodes.addr)");
         let api = server_api_unusable(ports.listen, "why");
         assert_eq!(api.place, "TCP 192.0.2.1:7101 (nodes.server_api)");
-        assert_eq!(api.what, "nothing can listen there: why");
+        assert_eq!(api.what, "cannot listen on the address: why");
     }
 }

@@ -1,4 +1,5 @@
-//! `throng ctl recover`: a cluster that has lost most of its core nodes goes on with the one that is left, or with a copy.
+//! `throng ctl recover`: disaster recovery. After the loss of a quorum, it makes a single-node cluster from a surviving store or from
+//! a backup.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,10 +18,10 @@ use crate::cli::ctl::{Counts, whole_store};
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{tell, when};
 
-/// A store while it is worked on, beside the place of the store: a node does not start with half of a recovery.
+/// The name of the store during a recovery, so that a node does not start from an incomplete one.
 const HALF: &str = "store.recovering";
 
-/// A copy while it is taken over.
+/// The name of a backup while it is copied into the data directory.
 const COPYING: &str = "store.copying";
 
 /// The arguments of `throng ctl recover`.
@@ -28,13 +29,13 @@ const COPYING: &str = "store.copying";
 pub struct RecoverArgs {
     #[command(flatten)]
     node: NodeArgs,
-    /// Begin with this copy, which `throng ctl backup` has made; the node has no data then
+    /// Restore this backup, made by `throng ctl backup`; the node must have no store
     #[arg(long, value_name = "FOLDER")]
     copy: Option<PathBuf>,
-    /// Only tell what there is, and what may be missing
+    /// Only report the data that exists and what may be missing
     #[arg(long)]
     dry_run: bool,
-    /// The other core nodes never come back with the data that they have
+    /// Confirm that the other core nodes will never start again with their old data
     #[arg(long)]
     others_are_lost: bool,
 }
@@ -47,7 +48,7 @@ pub fn refuse_half(data: &Path) -> Result<(), Failure> {
         true => Err(Failure::usage(
             "a recovery of this core node was interrupted",
             half.display().to_string(),
-            "run `throng ctl recover` again, which goes on with it",
+            "run `throng ctl recover` again to resume it",
         )),
     }
 }
@@ -66,9 +67,9 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     let found = match &args.copy {
         Some(_) if store.exists() || half.exists() => {
             return Err(Failure::usage(
-                "this core node has data, and a copy would take its place",
+                "this core node has data, which the backup would replace",
                 data.display().to_string(),
-                "move the folders away first whose names begin with `store`, or leave --copy out to go on with what is there",
+                "first move away the directories whose names begin with `store`, or omit --copy to recover from the existing data",
             ));
         }
         Some(copy) => copy,
@@ -89,11 +90,11 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     if !silent.is_empty() && !args.others_are_lost {
         return Err(Failure::usage(
             format!(
-                "no answer from {}: if they run elsewhere, or start with their data later, two clusters go on beside each other",
+                "no answer from {}: if they are running elsewhere, or start with their data later, there will be two clusters (split brain)",
                 silent.join(", ")
             ),
             "the command line",
-            "make sure that this never happens, and say --others-are-lost",
+            "make sure that this cannot happen, and pass --others-are-lost",
         ));
     }
     let failed = |error: std::io::Error| Failure::io("preparing the recovery", &data, &error);
@@ -111,7 +112,7 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     fs::rename(&half, &store).map_err(failed)?;
     Owner::of(&file).claim(&data)?;
     tell::say(format!(
-        "core-{} is a cluster of its own now. Next:\n  1. start it\n  2. start the others on empty folders, never on their old ones, and \
+        "core-{} is now a single-node cluster. Next:\n  1. start it\n  2. start the others on empty data directories, never on their old ones, and \
          add each with `throng ctl node add`",
         file.id
     ));
@@ -133,10 +134,10 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
     let name = users.find(|user| user.get(2) == Some(&owner.to_string().as_str()));
     let name = name.and_then(|user| user.first().map(ToString::to_string));
     Err(Failure::usage(
-        "the folder of this core node belongs to another user, and the node could not read what you write there",
+        "the data directory belongs to another user, so the node could not read the files that this command writes",
         data.display().to_string(),
         format!(
-            "run this as that user, who must be able to read the copy: {} throng ctl recover ...",
+            "run this as that user, who must be able to read the backup: {} throng ctl recover ...",
             name.map_or_else(
                 || format!("setpriv --reuid {owner} --clear-groups"),
                 |name| format!("runuser -u {name} --")
@@ -155,20 +156,20 @@ fn tell_what_is_left(found: &Path, ports: &Ports) -> Result<LeftOver, Failure> {
         .map(|node| format!("core-{}", node.id))
         .collect();
     tell::say(format!(
-        "{} has data of the cluster of {}: {}",
+        "{} has data of a cluster with the nodes {}: {}",
         found.display(),
         nodes.join(", "),
         Counts(&holds)
     ));
     if left.newest_ms > 0 {
         tell::say(format!(
-            "the newest message is of {}; what only other nodes had is lost, also where it is older",
+            "the newest message is from {}; data that only other nodes had is lost, even if it is older",
             when::moment(left.newest_ms)
         ));
     }
     if left.untold > 0 {
         tell::say(format!(
-            "{} changes of rights, private channels or mentions have not come to all shards: look through the private channels \
+            "{} changes of permissions, private channels or mentions have not reached all shards: review the private channels \
              afterwards",
             left.untold
         ));
@@ -186,9 +187,11 @@ async fn silent_ones(file: &CoreFile, nodes: &BTreeMap<u64, String>) -> Result<V
             // One that answers has data most likely.
             _ => {
                 return Err(Failure::usage(
-                    format!("core-{id} runs and has data: two clusters would go on beside each other"),
+                    format!(
+                        "core-{id} is running and has data: a recovery would create a second cluster (split brain)"
+                    ),
                     address.clone(),
-                    "start this node beside it, as a majority needs no recovery; or stop that one for good first",
+                    "start this node normally, because a majority needs no recovery; or first stop that node permanently",
                 ));
             }
         }

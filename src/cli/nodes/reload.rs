@@ -1,7 +1,8 @@
-//! What a running node reads anew at a SIGHUP: its configuration and its certificates. Development certificates it renews
-//! also as time passes, before they end.
+//! Hot reload: on SIGHUP a node reads its configuration and its certificates again. It also renews development certificates on a
+//! timer, before they expire.
 //!
-//! Each part is taken by itself. One that cannot be used changes nothing, and the log says why and what to do.
+//! The settings and each certificate are reloaded independently. A part that is invalid keeps its old value, and the log gives the
+//! reason and the fix.
 
 mod endings;
 mod of_core;
@@ -10,43 +11,43 @@ mod of_edge;
 use std::convert::Infallible;
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde::Serialize;
+use throng_protocol::settings::Reload;
 use throng_transport::CertificatesInUse;
 use tokio::time::{Instant, interval_at};
 
 use self::endings::Endings;
 pub use self::of_core::RunningCore;
 pub use self::of_edge::RunningEdge;
-use crate::cli::config::{Difference, TlsFiles, differences};
+use crate::cli::config::{Difference, NodeFile, TlsFiles, differences};
 use crate::cli::failure::Failure;
 use crate::cli::signals::Hangups;
 use crate::cli::when;
 
-/// How often a node looks whether its development certificates are to be renewed, as they are two days before their end.
+/// Interval of the check for development certificates that expire within two days.
 const LOOK: Duration = Duration::from_secs(3_600);
 
-/// Which certificates are read anew.
+/// Which certificates are reloaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Which {
     /// Those in named files, and those of a development CA.
     All,
-    /// Those of a development CA, which nobody renews but nodes.
+    /// Those of a development CA, which only nodes renew.
     Development,
 }
 
-/// A node that runs.
+/// A running node.
 pub trait Running {
-    /// Reads the configuration anew and goes by it, as far as that is possible.
+    /// Reads the configuration again, and applies the settings that can be reloaded.
     async fn reconfigure(&mut self);
 
     /// The certificates in use, and the files they are from.
     fn certificates(&self) -> (&CertificatesInUse, &TlsFiles);
 
-    /// Reads certificates anew and shows them to whoever connects from now on.
+    /// Reloads certificates, for new connections.
     async fn renew(&self, which: Which);
 }
 
-/// Reads everything anew at each signal, for as long as the node runs.
+/// Reloads on every SIGHUP while the node runs.
 pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
     let mut looks = interval_at(Instant::now() + LOOK, LOOK);
     let (mut endings, mut anew) = (Endings::default(), true);
@@ -55,7 +56,7 @@ pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
         endings.look(in_use, tls, std::mem::take(&mut anew));
         tokio::select! {
             () = hangups.next() => {
-                tracing::info!("SIGHUP: reading the configuration and the certificates anew");
+                tracing::info!("SIGHUP: reloading the configuration and the certificates");
                 node.reconfigure().await;
                 node.renew(Which::All).await;
                 anew = true;
@@ -65,51 +66,55 @@ pub async fn keep(hangups: &mut Hangups, mut node: impl Running) -> Infallible {
     }
 }
 
-/// Says which settings hold from now on, and which only after a restart. `now` is what the node goes by, and `takes` says
-/// whether it can take a setting while it runs.
-fn tell_settings<T: Serialize>(started: &T, now: &T, new: &T, takes: impl Fn(&Difference) -> bool) {
-    // What becomes of certificates is told with them, and shards do not wait for a restart.
-    let is_told = |difference: &Difference| {
-        !["tls.", "shards."]
-            .iter()
-            .any(|of| difference.key.starts_with(of))
-    };
-    let list = |all: Vec<Difference>, taken: bool| {
-        let these = all
-            .iter()
-            .filter(|difference| is_told(difference) && takes(difference) == taken);
-        these.map(ToString::to_string).collect::<Vec<_>>().join(", ")
-    };
-    let (taken, waiting) = (
-        list(differences(now, new), true),
-        list(differences(started, new), false),
-    );
-    match taken.is_empty() {
-        true => tracing::info!("no setting has changed that can change while the node runs"),
-        false => tracing::info!("these settings hold from now on: {taken}"),
+/// Logs which changes of `new` are in effect, which need a restart and which are ignored. `started` is the file at the start of the
+/// node `own`, and `now` the one of the last reload.
+fn report_settings<T: NodeFile>(own: u64, started: &T, now: &T, new: &T) {
+    let [applied, pending, ignored] = changes(own, started, now, new);
+    match applied.is_empty() {
+        true => tracing::info!("no setting has changed that can be reloaded"),
+        false => tracing::info!("reloaded settings: {applied}"),
     }
-    if differences(started, new)
-        .iter()
-        .any(|one| one.key.starts_with("shards."))
-    {
+    if !ignored.is_empty() {
         tracing::warn!(
-            "a cluster keeps the shards that it began with: what has changed in [shards] changes nothing"
+            "changed settings that are ignored, because they apply only to a new cluster: {ignored}"
         );
     }
-    if !waiting.is_empty() {
-        tracing::warn!("these settings have changed and hold only after a restart of this node: {waiting}");
+    if !pending.is_empty() {
+        tracing::warn!("changed settings that need a restart of this node: {pending}");
     }
 }
 
-/// Says that a configuration is not taken.
-fn tell_refused(why: &str) {
+/// The lists of applied, pending and ignored changes. Certificates are reported separately.
+fn changes<T: NodeFile>(own: u64, started: &T, now: &T, new: &T) -> [String; 3] {
+    let effect = |change: &Difference| match change.reload {
+        Reload::OtherNodes if change.id == Some(own) => Reload::Restart,
+        Reload::OtherNodes => Reload::Live,
+        declared => declared,
+    };
+    [
+        (now, Reload::Live),
+        (started, Reload::Restart),
+        (started, Reload::NewCluster),
+    ]
+    .map(|(old, wanted)| {
+        let changes = differences(old, new)
+            .into_iter()
+            .filter(|change| effect(change) == wanted);
+        changes
+            .map(|change| change.to_string())
+            .collect::<Vec<_>>()
+            .join(", ")
+    })
+}
+
+fn report_rejected(why: &str) {
     tracing::warn!(
-        "the configuration is not taken, and the settings stay as they were: {why}; then send SIGHUP again"
+        "the configuration is rejected, and the settings are unchanged: {why}; then send SIGHUP again"
     );
 }
 
-/// Says what became of certificates, which are noted under these names.
-fn tell_renewed(
+/// Logs the result of reloading the certificates that are recorded under `names`.
+fn report_renewed(
     what: &str,
     names: &[&str],
     in_use: &CertificatesInUse,
@@ -122,17 +127,19 @@ fn tell_renewed(
     let until = first.map_or(0, |ends| u64::try_from(ends.as_millis()).unwrap_or(u64::MAX));
     let until = when::moment(until);
     match renewed {
-        Ok(true) => tracing::info!("{what}: a new one is in use from now on, until {until}"),
+        Ok(true) => tracing::info!("{what}: replaced, valid until {until}"),
         Ok(false) if which == Which::Development => {}
-        Ok(false) => tracing::info!("{what}: as it was, until {until}"),
+        Ok(false) => tracing::info!("{what}: unchanged, valid until {until}"),
         Err(why) => {
-            tracing::warn!("{what}: the old one stays in use, until {until}: {why}; then send SIGHUP again");
+            tracing::warn!(
+                "{what}: the old one stays in use, valid until {until}: {why}; then send SIGHUP again"
+            );
         }
     }
 }
 
-/// A failure in a line of a log.
-fn line(failure: &Failure) -> String {
+/// Formats a failure as one log line.
+pub(super) fn line(failure: &Failure) -> String {
     let Failure {
         what,
         place,
@@ -144,7 +151,7 @@ fn line(failure: &Failure) -> String {
     format!("{what}{why} ({place}); {next}")
 }
 
-/// Does what may wait for a disk or for another process.
+/// Runs work that may block on a disk or a file lock.
 async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, String> {
@@ -163,7 +170,7 @@ mod tests {
     use throng_transport::{ClientEndpoint, Trust};
 
     use super::*;
-    use crate::cli::config::{GATEWAY_EXAMPLE, GatewayFile};
+    use crate::cli::config::{CoreFile, GatewayFile, parsed_example};
     use crate::cli::nodes::ports::Ports;
     use crate::cli::nodes::{NodeArgs, gateway_config, own_edge};
 
@@ -174,13 +181,33 @@ mod tests {
         client.connect(addr, "localhost").await.is_ok()
     }
 
+    #[test]
+    fn changes_are_reported_as_they_are_declared() {
+        let started: CoreFile = parsed_example();
+        let mut new = started.clone();
+        new.settings.group_limits.targets = Some(1);
+        new.settings.storage.log_keep += 1;
+        new.settings.shards.message += 1;
+        new.tls.development_ca = None;
+        new.nodes.pop();
+        new.nodes.iter_mut().for_each(|node| node.observe = None);
+        let (pending, ignored) = (
+            "nodes of 3, nodes.observe of 1, storage.log_keep",
+            "shards.message",
+        );
+        let applied = "group_limits.targets, nodes.observe of 2";
+        assert_eq!(changes(1, &started, &started, &new), [applied, pending, ignored]);
+        // A second reload applies nothing new, and still reports the rest.
+        assert_eq!(changes(1, &started, &new, &new), ["", pending, ignored]);
+    }
+
     #[tokio::test]
     async fn development_certificates_are_renewed_without_a_signal_and_files_that_are_named_are_not() {
         let folder = tempfile::tempdir().expect("a folder");
         let ca = folder.path().join("ca.pem");
         // A core node that never answers.
         let core = UdpSocket::bind("127.0.0.1:0").expect("a port");
-        let mut file: GatewayFile = toml::from_str(GATEWAY_EXAMPLE).expect("valid");
+        let mut file: GatewayFile = parsed_example();
         file.tls.development_ca = Some(folder.path().to_owned());
         file.nodes.truncate(1);
         file.nodes[0].addr = core.local_addr().expect("bound").into();

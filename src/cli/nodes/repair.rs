@@ -35,7 +35,7 @@ const LARGE: u64 = 1_000_000_000;
 /// only records are damaged, the node starts with them if it is needed, and what is wrong is returned. Until `until`, waits for another
 /// process that has the store open.
 pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<Option<String>, Failure> {
-    if !file.storage.check {
+    if !file.settings.storage.check {
         return Ok(None);
     }
     let store = file.folder().join(STORE_FOLDER);
@@ -122,7 +122,7 @@ fn is_alone(file: &CoreFile) -> bool {
 /// Waits until the others can do without a node that was damaged at its start, or reads something damaged: then it is to be started again.
 /// Until they can, only the replicas stop whose records are damaged.
 pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> String {
-    if !file.storage.check || is_alone(file) {
+    if !file.settings.storage.check || is_alone(file) {
         return std::future::pending().await;
     }
     let reason = match known {

@@ -1,4 +1,4 @@
-//! Validation of a parsed configuration, before anything is created or opened. Every error names the key and its source.
+//! Validates a parsed configuration without any IO, at a start and at a reload. Every error names the key and its source.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use throng_transport::cluster::check_cluster_name;
 use throng_transport::web_socket::IpNetwork;
 
-use super::{core_settings, distinct, gateway_settings, own, own_edge};
-use crate::cli::config::{CoreFile, GatewayFile, Sources, TlsFiles};
+use super::{core_config_without_io, gateway_config_without_io, own, own_edge, unnamed};
+use crate::cli::config::{CoreFile, GatewayFile, NodeEntry, Sources, TlsFiles};
 use crate::cli::failure::Failure;
 
 /// Validates the configuration of a core node.
@@ -17,11 +17,12 @@ pub fn core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
 
 fn check_core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
     check_cluster_name(&file.cluster).map_err(|why| sources.invalid("cluster", why))?;
-    let me = own(file)?;
-    distinct(&file.nodes)?;
-    let checked = core_settings(file, me).check();
+    let me = own(file).map_err(|failure| sources.locate("id", failure))?;
+    distinct(&file.nodes, sources)?;
+    let checked = file.settings.check();
+    let checked = checked.and_then(|()| core_config_without_io(file, me).check());
     checked.map_err(|why| match first_word(&why) {
-        key if key.contains('.') => sources.refuse(key, &why),
+        key if sources.is_key(key) => sources.refuse(key, &why),
         // All other errors are about the ids of nodes.
         _ => {
             let largest = (0..file.nodes.len()).max_by_key(|index| file.nodes[*index].id);
@@ -30,29 +31,37 @@ fn check_core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
     })
 }
 
-/// Validates the configuration of an edge.
+/// Validates the configuration of an edge, and logs warnings about values that are probably mistakes.
 pub fn gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
-    check_gateway(file, sources).map_err(|failure| sources.naming_variables(failure))
+    check_gateway(file, sources).map_err(|failure| sources.naming_variables(failure))?;
+    warn_of_gateway(file, sources);
+    Ok(())
 }
 
 fn check_gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
     check_cluster_name(&file.cluster).map_err(|why| sources.invalid("cluster", why))?;
-    let me = own_edge(file)?;
-    distinct(&file.nodes)?;
+    let me = own_edge(file).map_err(|failure| sources.locate("id", failure))?;
+    unique_id("edges", file.edges.iter().map(|edge| edge.id), file.id, sources)?;
+    distinct(&file.nodes, sources)?;
     if file.nodes.is_empty() {
         return Err(sources.invalid("nodes", "an edge needs at least one core node"));
     }
-    for (index, text) in file.proxy_protocol_from.iter().enumerate() {
-        let path = format!("proxy_protocol_from[{index}]");
-        let network: IpNetwork = text.parse().map_err(|why| sources.invalid(&path, why))?;
-        if is_everything(network) {
+    let checked = file.settings.check();
+    let checked = checked.and_then(|()| gateway_config_without_io(file, me).check());
+    checked.map_err(|why| sources.refuse(first_word(&why), &why))
+}
+
+fn warn_of_gateway(file: &GatewayFile, sources: &Sources) {
+    for (index, text) in file.settings.proxy_protocol_from.iter().enumerate() {
+        if text.parse().is_ok_and(is_everything) {
+            let path = format!("proxy_protocol_from[{index}]");
             tracing::warn!(
                 "`{path}` ({}) is {text}, so any client can claim any address and evade its limits: list only your load balancers",
                 sources.place(&path)
             );
         }
     }
-    for (index, origin) in file.web_origins.iter().enumerate() {
+    for (index, origin) in file.settings.web_origins.iter().enumerate() {
         let has_no_path = origin
             .split_once("://")
             .is_some_and(|(_, host)| !host.contains('/'));
@@ -65,11 +74,63 @@ fn check_gateway(file: &GatewayFile, sources: &Sources) -> Result<(), Failure> {
             );
         }
     }
-    gateway_settings(file, me).check().map_err(|why| {
-        // The file has the keys of `limits` at its top level.
-        let why = why.strip_prefix("limits.").unwrap_or(&why);
-        sources.refuse(first_word(why), why)
-    })
+    if let Some(advice) = unnamed(&file.edges) {
+        tracing::warn!("{advice}");
+    }
+}
+
+/// Rejects core nodes that share an id or an address, or that advertise an unreachable address.
+fn distinct(nodes: &[NodeEntry], sources: &Sources) -> Result<(), Failure> {
+    for (index, node) in nodes.iter().enumerate() {
+        unique_id("nodes", nodes.iter().map(|node| node.id), node.id, sources)?;
+        let key = if node.advertise.is_some() {
+            "advertise"
+        } else {
+            "addr"
+        };
+        let path = format!("nodes[{index}].{key}");
+        if let Some(wildcard) = node.advertise.as_ref().filter(|addr| !addr.is_a_place()) {
+            return Err(Failure::usage(
+                format!(
+                    "others cannot reach core node {} at {wildcard} (`{path}`)",
+                    node.id
+                ),
+                sources.place(&path),
+                "write a specific host and port, or remove `advertise`",
+            ));
+        }
+        let address = node.address();
+        let same = |other: &&NodeEntry| other.address() == address && !address.ends_with(":0");
+        if let Some(other) = nodes[..index].iter().find(same) {
+            return Err(Failure::usage(
+                format!(
+                    "core nodes {} and {} have the same address {address} (`{path}`)",
+                    other.id, node.id
+                ),
+                sources.place(&path),
+                "correct one of them, or give each its reachable address in `advertise`",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a second entry with `id` in a list.
+pub fn unique_id(
+    list: &str,
+    ids: impl Iterator<Item = u64>,
+    id: u64,
+    sources: &Sources,
+) -> Result<(), Failure> {
+    let Some((index, _)) = ids.enumerate().filter(|(_, other)| *other == id).nth(1) else {
+        return Ok(());
+    };
+    let path = format!("{list}[{index}].id");
+    Err(Failure::usage(
+        format!("`{list}` has two entries with the id {id} (`{path}`)"),
+        sources.place(&path),
+        "give each entry its own id",
+    ))
 }
 
 /// Whether a network has all IPv4 or all IPv6 addresses.
@@ -82,14 +143,8 @@ fn is_everything(network: IpNetwork) -> bool {
         .any(|ends| ends.iter().all(|end| network.contains(*end)))
 }
 
-/// The load balancers of a validated configuration.
-pub fn balancers(file: &GatewayFile) -> Vec<IpNetwork> {
-    let listed = file.proxy_protocol_from.iter();
-    listed.filter_map(|text| text.parse().ok()).collect()
-}
-
-/// Adds the keys to a failure that is about a configured file or directory.
-pub fn naming_path(failure: Failure, tls: &TlsFiles, data: Option<PathBuf>) -> Failure {
+/// Adds the keys and their sources to a failure whose place is a configured file or directory.
+pub fn naming_path(failure: Failure, sources: &Sources, tls: &TlsFiles, data: Option<PathBuf>) -> Failure {
     let paths = [
         ("tls.ca", &tls.ca),
         ("tls.cert", &tls.cert),
@@ -103,11 +158,8 @@ pub fn naming_path(failure: Failure, tls: &TlsFiles, data: Option<PathBuf>) -> F
     let causes = paths
         .iter()
         .filter(|(_, path)| path.as_ref().is_some_and(is_cause));
-    let keys: Vec<String> = causes.map(|(key, _)| format!("`{key}`")).collect();
-    match keys.is_empty() || failure.why.is_some() {
-        true => failure,
-        false => failure.because(format!("the path is set by {}", keys.join(", "))),
-    }
+    let keys: Vec<&str> = causes.map(|(key, _)| *key).collect();
+    sources.naming_keys(&keys, failure)
 }
 
 /// The libraries begin an error about one setting with its key.
@@ -118,9 +170,10 @@ fn first_word(message: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::sync::LazyLock;
 
     use super::*;
-    use crate::cli::config::{CORE_EXAMPLE, GATEWAY_EXAMPLE, Overlay, load, uncommented};
+    use crate::cli::config::{NodeFile as _, Overlay, Text, uncommented};
     use crate::cli::failure::Exit;
 
     /// TOML values of every type, in and out of range. No setting accepts the first one.
@@ -141,13 +194,63 @@ mod tests {
         "{ other = 1 }",
     ];
 
-    fn validate(example: &str, saved: &[u8], overlay: &Overlay) -> Result<(), Failure> {
+    static CORE: LazyLock<String> = LazyLock::new(|| CoreFile::schema().example());
+    static GATEWAY: LazyLock<String> = LazyLock::new(|| GatewayFile::schema().example());
+
+    fn read(saved: &[u8]) -> Result<Text, Failure> {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("node.toml");
         fs::write(&path, saved).expect("written");
-        match example == CORE_EXAMPLE {
-            true => load(&path, example, overlay).and_then(|(file, sources)| core(&file, &sources)),
-            false => load(&path, example, overlay).and_then(|(file, sources)| gateway(&file, &sources)),
+        Text::read(&path)
+    }
+
+    /// Validates `saved` as the kind of file that `example` is.
+    fn validate(example: &str, saved: &[u8], overlay: &Overlay) -> Result<(), Failure> {
+        let text = read(saved)?;
+        match example == *CORE {
+            true => text
+                .parse(overlay)
+                .and_then(|(file, sources)| core(&file, &sources)),
+            false => text
+                .parse(overlay)
+                .and_then(|(file, sources)| gateway(&file, &sources)),
+        }
+    }
+
+    /// The full name of the variable `THRONG_<KIND>_<name>`, and the overlay that it gives.
+    fn variable(example: &str, name: &str, value: &str) -> (String, Overlay) {
+        let schema = if example == *CORE {
+            CoreFile::schema()
+        } else {
+            GatewayFile::schema()
+        };
+        let name = schema.prefix() + name;
+        let overlay = Overlay::environment(&schema, [(name.as_str().into(), value.into())].into_iter());
+        (name, overlay.expect("UTF-8"))
+    }
+
+    #[test]
+    fn a_core_node_must_advertise_an_address_that_others_can_reach() {
+        let advertising = |address: &str| {
+            let commented = "# advertise = \"core-1.example:7101\"";
+            assert!(CORE.contains(commented));
+            let text = CORE.replace(commented, &format!("advertise = {address:?}"));
+            let (file, sources) = read(text.as_bytes())?.parse(&Overlay::default())?;
+            core(&file, &sources).map(|()| file.nodes[0].address())
+        };
+        assert_eq!(
+            advertising("core-1.example:7101").as_deref(),
+            Ok("core-1.example:7101")
+        );
+        for (address, why) in [
+            (
+                "core-1.example",
+                "the value of `nodes[0].advertise` is invalid: `core-1.example` is not an address",
+            ),
+            ("0.0.0.0:7101", "others cannot reach core node 1 at 0.0.0.0:7101"),
+        ] {
+            let refused = advertising(address).expect_err("refused");
+            assert!(refused.what.contains(why), "{refused}");
         }
     }
 
@@ -180,7 +283,7 @@ mod tests {
 
     #[test]
     fn every_wrong_value_in_a_file_is_reported_with_its_key_and_its_line() {
-        for example in [CORE_EXAMPLE, GATEWAY_EXAMPLE] {
+        for example in [CORE.as_str(), GATEWAY.as_str()] {
             let text = with_all_settings(example);
             assert_eq!(validate(example, text.as_bytes(), &Overlay::default()), Ok(()));
             for (index, table, key) in settings(&text) {
@@ -204,16 +307,15 @@ mod tests {
 
     #[test]
     fn every_wrong_value_in_a_variable_is_reported_with_its_key_and_the_variable() {
-        for example in [CORE_EXAMPLE, GATEWAY_EXAMPLE] {
+        for example in [CORE.as_str(), GATEWAY.as_str()] {
             let text = with_all_settings(example);
             for (_, table, key) in settings(&text) {
                 let path = format!("{table}.{key}");
                 let path = path.trim_start_matches('.');
-                let name = format!("THRONG_{}", path.replace('.', "_").to_uppercase());
+                let name = path.replace('.', "_").to_uppercase();
                 for value in VALUES {
-                    let variable = [(name.as_str().into(), value.trim_matches('"').into())];
-                    let overlay = Overlay::environment("THRONG", example, variable.into_iter());
-                    if let Err(failure) = validate(example, text.as_bytes(), &overlay.expect("UTF-8")) {
+                    let (name, overlay) = variable(example, &name, value.trim_matches('"'));
+                    if let Err(failure) = validate(example, text.as_bytes(), &overlay) {
                         let is_named = failure.what.contains(path) && failure.place.ends_with(&name);
                         assert!(
                             is_named || has_dependents(table, key),
@@ -230,53 +332,53 @@ mod tests {
     fn values_that_parse_and_cannot_work_are_refused() {
         for (example, key, value, message) in [
             (
-                CORE_EXAMPLE,
+                CORE.as_str(),
                 "cluster",
                 "Office",
                 "the value of `cluster` is invalid",
             ),
             (
-                CORE_EXAMPLE,
+                CORE.as_str(),
                 "shards.replicas",
                 "0",
                 "shards.replicas must be 1 or more",
             ),
             (
-                CORE_EXAMPLE,
+                CORE.as_str(),
                 "group_limits.targets",
                 "301",
                 "group_limits.targets is 301",
             ),
             (
-                CORE_EXAMPLE,
+                CORE.as_str(),
                 "timings.election_max_ms",
                 "400",
                 "timings.election_max_ms is 400",
             ),
             (
-                CORE_EXAMPLE,
+                CORE.as_str(),
                 "leaders.prefer",
                 "[9]",
                 "leaders.prefer names core node 9",
             ),
             (
-                GATEWAY_EXAMPLE,
+                GATEWAY.as_str(),
                 "cluster",
                 "a.b",
                 "the value of `cluster` is invalid",
             ),
-            (GATEWAY_EXAMPLE, "workers", "0", "workers must be"),
+            (GATEWAY.as_str(), "workers", "0", "workers must be"),
             (
-                GATEWAY_EXAMPLE,
+                GATEWAY.as_str(),
                 "handshakes.timeout_ms",
                 "0",
                 "handshakes.timeout_ms must be",
             ),
             (
-                GATEWAY_EXAMPLE,
+                GATEWAY.as_str(),
                 "proxy_protocol_from",
                 r#"["::1", "lb"]"#,
-                "the value of `proxy_protocol_from[1]`",
+                "proxy_protocol_from[1] is invalid",
             ),
         ] {
             let mut overlay = Overlay::default();
@@ -285,30 +387,29 @@ mod tests {
             assert!(failure.what.starts_with(message), "{failure}");
             assert_eq!(failure.place, format!("--set {key}"));
         }
-        let large_id = CORE_EXAMPLE.replace("id = 2", "id = 281474976710656");
+        let large_id = CORE.replace("id = 2", "id = 281474976710656");
         let failure =
-            validate(CORE_EXAMPLE, large_id.as_bytes(), &Overlay::default()).expect_err("too large");
+            validate(CORE.as_str(), large_id.as_bytes(), &Overlay::default()).expect_err("too large");
         assert!(failure.what.contains("`nodes[1].id`"), "{failure}");
     }
 
     #[test]
     fn a_conflict_between_a_variable_and_the_file_names_the_variable() {
         for (example, name, value) in [
-            (GATEWAY_EXAMPLE, "THRONG_ID", "9"),
-            (CORE_EXAMPLE, "THRONG_ID", "9"),
-            (CORE_EXAMPLE, "THRONG_TIMINGS_ELECTION_MIN_MS", "9000"),
+            (GATEWAY.as_str(), "ID", "9"),
+            (CORE.as_str(), "ID", "9"),
+            (CORE.as_str(), "TIMINGS_ELECTION_MIN_MS", "9000"),
         ] {
-            let variable = [(name.into(), value.into())];
-            let overlay = Overlay::environment("THRONG", example, variable.into_iter()).expect("UTF-8");
-            let failure = validate(example, example.as_bytes(), &overlay).expect_err(name);
-            assert!(failure.to_string().contains(name), "{failure}");
+            let (name, overlay) = variable(example, name, value);
+            let failure = validate(example, example.as_bytes(), &overlay).expect_err(&name);
+            assert!(failure.to_string().contains(&name), "{failure}");
         }
     }
 
     #[test]
     fn common_toml_mistakes_get_specific_advice() {
         let advice = |text: &str| {
-            let refused = validate(GATEWAY_EXAMPLE, text.as_bytes(), &Overlay::default());
+            let refused = validate(GATEWAY.as_str(), text.as_bytes(), &Overlay::default());
             refused.expect_err(text).next
         };
         assert!(advice("[[nodes]]\nproxy_protocol_from = []").contains("above the first table"));
@@ -337,19 +438,19 @@ mod tests {
             |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         ];
-        let line = CORE_EXAMPLE
+        let line = CORE
             .lines()
             .position(|line| line == "message = 3")
             .expect("there")
             + 1;
-        let text = format!("\u{feff}{}", CORE_EXAMPLE.replace('\n', "\r\n"));
+        let text = format!("\u{feff}{}", CORE.replace('\n', "\r\n"));
         for encode in encodings {
             assert_eq!(
-                validate(CORE_EXAMPLE, &encode(&text), &Overlay::default()),
+                validate(CORE.as_str(), &encode(&text), &Overlay::default()),
                 Ok(())
             );
             let wrong = encode(&text.replace("message = 3", "message = 0"));
-            let failure = validate(CORE_EXAMPLE, &wrong, &Overlay::default()).expect_err("refused");
+            let failure = validate(CORE.as_str(), &wrong, &Overlay::default()).expect_err("refused");
             assert!(failure.place.ends_with(&format!("line {line}")), "{failure}");
         }
     }
@@ -360,12 +461,28 @@ mod tests {
             cert: Some("/etc/node.pem".into()),
             ..TlsFiles::default()
         };
-        let why = |place| naming_path(Failure::new("failed", place, ""), &tls, Some("/data".into())).why;
+        let mut overlay = Overlay::default();
+        overlay.flag("tls.cert", "/etc/node.pem");
+        overlay.flag("data", "/data");
+        let text = read(CORE.as_bytes()).expect("readable");
+        let (_, sources) = text.parse::<CoreFile>(&overlay).expect("valid");
+        let why = |place| {
+            naming_path(
+                Failure::new("failed", place, ""),
+                &sources,
+                &tls,
+                Some("/data".into()),
+            )
+            .why
+        };
         assert_eq!(
             why("/etc/node.pem").as_deref(),
-            Some("the path is set by `tls.cert`")
+            Some("the path is set by `tls.cert` (--set tls.cert)")
         );
-        assert_eq!(why("/data/store").as_deref(), Some("the path is set by `data`"));
+        assert_eq!(
+            why("/data/store").as_deref(),
+            Some("the path is set by `data` (--set data)")
+        );
         assert_eq!(why("/database"), None);
     }
 }

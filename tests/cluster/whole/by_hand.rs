@@ -124,7 +124,7 @@ fn the_data_of_another_cluster_is_refused_and_nothing_is_changed() {
     let said = String::from_utf8(refused.stderr).expect("text");
     assert_eq!(refused.status.code(), Some(2), "{said}");
     assert!(
-        said.contains("the data of cluster `one`, and this node is of cluster `two`"),
+        said.contains("the data of cluster `one`, but this node belongs to cluster `two`"),
         "{said}"
     );
     assert_eq!(certificate(), before);

@@ -110,22 +110,22 @@ async fn a_system_takes_certificates_and_settings_and_its_clients_notice_nothing
         );
     }
     hang_up(&system);
-    edge.await_line("these settings hold from now on: connections_max");
-    edge.await_line("hold only after a restart of this node: workers");
-    let refused = edge.await_line("the certificate that clients see: the old one stays in use");
+    edge.await_line("reloaded settings: connections_max");
+    edge.await_line("need a restart of this node: workers");
+    let refused = edge.await_line("the certificate for clients: the old one stays in use");
     assert!(refused.contains("edge.pem holds no certificate"), "{refused}");
-    core.await_line("these settings hold from now on: clients_create_groups");
-    core.await_line("the certificate of the Server API: as it was");
+    core.await_line("reloaded settings: clients_create_groups");
+    core.await_line("the certificate of the Server API: unchanged");
     assert!(believing(&dir, &dir.join("tls/ca.pem")).await.is_ok());
 
     std::fs::copy(&new.cert, &cert).expect("copied");
     hang_up(&system);
-    edge.await_line("the certificate that clients see: a new one is in use from now on");
+    edge.await_line("the certificate for clients: replaced");
     core.await_line("no setting has changed");
     assert!(believing(&dir, &new.ca).await.is_ok());
     assert!(believing(&dir, &dir.join("tls/ca.pem")).await.is_err());
     for node in ["core-2", "core-3"] {
-        Log::of(&dir, node).await_line("these settings hold from now on: clients_create_groups");
+        Log::of(&dir, node).await_line("reloaded settings: clients_create_groups");
     }
     let village = GroupId::new("village").expect("valid");
     assert!(

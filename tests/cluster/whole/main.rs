@@ -10,6 +10,7 @@ mod changes;
 mod channels;
 mod chat;
 mod clocks;
+mod config_check;
 mod crashes;
 mod damage;
 mod disks;

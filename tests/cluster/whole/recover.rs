@@ -44,7 +44,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
         .run([&recover[..], &["--dry-run"]].concat())
         .expect("it runs");
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(said.contains("runs and has data"), "{said}");
+    assert!(said.contains("is running and has data"), "{said}");
     for node in &mut nodes.cores {
         node.kill().expect("killed");
     }
@@ -56,7 +56,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let with_copy = [&recover[..], &["--copy", &copy]].concat();
     let told = done(&[&with_copy[..], &["--dry-run"]].concat());
     assert!(
-        told.contains("the newest message is of") && told.ends_with("nothing was changed\n"),
+        told.contains("the newest message is from") && told.ends_with("nothing was changed\n"),
         "{told}"
     );
     assert!(!data(1).join("store").exists());
@@ -64,7 +64,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(said.contains("no answer from core-2, core-3"), "{said}");
     let told = done(&[&with_copy[..], &["--others-are-lost"]].concat());
-    assert!(told.contains("core-1 is a cluster of its own now"), "{told}");
+    assert!(told.contains("core-1 is now a single-node cluster"), "{told}");
     nodes.start_core(1).expect("it serves");
     // Each message is in its place. Its id has the log's epoch, by which clients learn that the log was made anew.
     let before = before.replace("-1-", "-3e9-");

@@ -1,4 +1,4 @@
-//! Certificates that end soon and that nobody renews by itself: a line in the log each day, for two weeks.
+//! Certificate expiry warnings: one log line a day during the last two weeks of a certificate that is not renewed automatically.
 
 use std::time::Duration;
 
@@ -8,16 +8,15 @@ use tokio::time::Instant;
 use crate::cli::about::{self, Certificate};
 use crate::cli::config::TlsFiles;
 
-/// How often the log repeats it.
+/// Interval between repeated warnings.
 const AGAIN: Duration = Duration::from_secs(24 * 3_600);
 
-/// When the log was told.
+/// The time of the last warning.
 #[derive(Debug, Default)]
 pub struct Endings(Option<Instant>);
 
 impl Endings {
-    /// Looks at the certificates that a process uses, and says in the log which ones somebody has to renew, unless it has done so
-    /// within the last day. `anew` says it in any case.
+    /// Warns of the certificates that the operator must renew, at most once a day unless `anew` is set.
     pub fn look(&mut self, in_use: &CertificatesInUse, tls: &TlsFiles, anew: bool) {
         in_use.renews_itself(|purpose| renews_itself(purpose, tls));
         if !anew && self.0.is_some_and(|told| told.elapsed() < AGAIN) {

@@ -1,4 +1,4 @@
-//! A core node that takes settings and certificates while it runs.
+//! Hot reload of a core node.
 
 use throng_core::{CoreNode, PeerConfig, TlsFiles};
 use throng_protocol::cluster::PeerId;
@@ -6,21 +6,21 @@ use throng_protocol::ids::NodeId;
 use throng_transport::CertificatesInUse;
 use throng_transport::tcp::{TcpRenewal, TcpTls};
 
-use super::{Running, Which, aside, line, tell_refused, tell_renewed, tell_settings};
-use crate::cli::config::{self, CoreFile, Difference};
+use super::{Running, Which, aside, line, report_rejected, report_renewed, report_settings};
+use crate::cli::config::{self, CoreFile};
 use crate::cli::nodes::data_folder::Owner;
 use crate::cli::nodes::{NodeArgs, nodes};
 use crate::cli::server_api::CERTIFICATE;
 use crate::cli::tls;
 
-/// A core node, with the configuration that it began with and the one that it goes by.
+/// A core node, with its configuration at the start and after the last reload.
 #[derive(Debug)]
 pub struct RunningCore<'a> {
     pub args: &'a NodeArgs,
     pub node: &'a CoreNode,
     pub began: &'a CoreFile,
     pub now: CoreFile,
-    /// What gives the Server API another certificate, if the node serves it.
+    /// Replaces the certificate of the Server API, if the node serves it.
     pub server_api: Option<TcpRenewal>,
 }
 
@@ -28,18 +28,13 @@ impl Running for RunningCore<'_> {
     async fn reconfigure(&mut self) {
         let file = match self.args.core_file() {
             Ok(file) => file,
-            Err(failure) => return tell_refused(&line(&failure)),
+            Err(failure) => return report_rejected(&line(&failure)),
         };
         let nodes = places(self.began, &file);
-        let taken = self
-            .node
-            .reconfigure(file.group_limits, file.clients_create_groups, &nodes);
-        if let Err(error) = taken {
-            return tell_refused(&error.to_string());
+        if let Err(error) = self.node.reload(&file.settings, &nodes) {
+            return report_rejected(&error.to_string());
         }
-        tell_settings(self.began, &self.now, &file, |setting| {
-            takes(self.began.id, setting)
-        });
+        report_settings(self.began.id, self.began, &self.now, &file);
         self.now = file;
     }
 
@@ -50,15 +45,15 @@ impl Running for RunningCore<'_> {
     async fn renew(&self, which: Which) {
         let (tls, in_use) = (&self.now.tls, self.node.certificates());
         if which == Which::All || tls.cert.is_none() {
-            let what = "the certificate and the CA of the cluster wire";
+            let what = "the cluster certificate and CA";
             let renewed = self.renew_cluster().await;
-            tell_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
+            report_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
         }
         if let Some(port) = &self.server_api
             && (which == Which::All || tls.client_cert.is_none())
         {
             let what = "the certificate of the Server API";
-            tell_renewed(
+            report_renewed(
                 what,
                 &[CERTIFICATE],
                 in_use,
@@ -90,7 +85,7 @@ impl RunningCore<'_> {
         // Also when nothing is new: the last time it may have failed.
         if let Err(why) = aside(move || Owner::of(&owned).claim(&owned.folder())).await {
             tracing::warn!(
-                "the data folder does not say yet of which CA it is: {why}; then send SIGHUP again"
+                "the CA could not be recorded in the data directory: {why}; then send SIGHUP again"
             );
         }
         Ok(is_new)
@@ -108,7 +103,7 @@ impl RunningCore<'_> {
     }
 }
 
-/// Where the core nodes are by a new configuration. This one listens where it began, whatever its entry says now.
+/// The peer addresses of a new configuration. This node keeps the listen address that it started with.
 fn places(began: &CoreFile, new: &CoreFile) -> Vec<PeerConfig> {
     let began = began.nodes.iter().find(|node| node.id == began.id);
     let mut entries = new.nodes.clone();
@@ -122,23 +117,14 @@ fn places(began: &CoreFile, new: &CoreFile) -> Vec<PeerConfig> {
     nodes(entries.iter())
 }
 
-/// Whether a core node takes a setting while it runs: limits, and where others are.
-fn takes(own: u64, setting: &Difference) -> bool {
-    match setting.key.as_str() {
-        "nodes.addr" | "nodes.observe" | "nodes.server_api" => setting.id != Some(own),
-        "clients_create_groups" | "nodes.advertise" => true,
-        key => key.starts_with("group_limits."),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::config::CORE_EXAMPLE;
+    use crate::cli::config::parsed_example;
 
     #[test]
     fn a_node_is_where_it_listens_until_it_starts_again_and_others_are_where_they_are_said_to_be() {
-        let began: CoreFile = toml::from_str(CORE_EXAMPLE).expect("valid");
+        let began: CoreFile = parsed_example();
         let mut new = began.clone();
         for node in &mut new.nodes {
             node.addr = format!("127.0.0.2:{}", 7_100 + node.id)

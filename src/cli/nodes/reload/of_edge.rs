@@ -1,16 +1,16 @@
-//! An edge that takes settings and certificates while it runs.
+//! Hot reload of an edge.
 
 use throng_gateway::{ClientTlsFiles, ClusterTlsFiles, Gateway};
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::EdgeId;
 use throng_transport::CertificatesInUse;
 
-use super::{Running, Which, aside, line, tell_refused, tell_renewed, tell_settings};
-use crate::cli::config::{Difference, GatewayFile, TlsFiles};
-use crate::cli::nodes::{NodeArgs, cores, limits, other_edges, unnamed, validate};
+use super::{Running, Which, aside, line, report_rejected, report_renewed, report_settings};
+use crate::cli::config::{GatewayFile, TlsFiles};
+use crate::cli::nodes::{NodeArgs, cores, other_edges};
 use crate::cli::tls;
 
-/// An edge, with the configuration that it began with and the one that it goes by.
+/// An edge, with its configuration at the start and after the last reload.
 #[derive(Debug)]
 pub struct RunningEdge<'a> {
     pub args: &'a NodeArgs,
@@ -23,24 +23,13 @@ impl Running for RunningEdge<'_> {
     async fn reconfigure(&mut self) {
         let file = match self.args.gateway_file() {
             Ok(file) => file,
-            Err(failure) => return tell_refused(&line(&failure)),
+            Err(failure) => return report_rejected(&line(&failure)),
         };
-        let taken = self.edge.reconfigure(
-            &limits(&file),
-            cores(&file),
-            other_edges(&file, self.began.id),
-            &file.web_origins,
-        );
-        if let Err(error) = taken {
-            return tell_refused(&error.to_string());
+        let edges = other_edges(&file, self.began.id);
+        if let Err(error) = self.edge.reload(&file.settings, cores(&file), edges) {
+            return report_rejected(&error.to_string());
         }
-        self.edge.trust_proxies(validate::balancers(&file));
-        tell_settings(self.began, &self.now, &file, |setting| {
-            takes(self.began.id, setting)
-        });
-        if let Some(advice) = unnamed(&file.edges) {
-            tracing::warn!("{advice}");
-        }
+        report_settings(self.began.id, self.began, &self.now, &file);
         self.now = file;
     }
 
@@ -51,13 +40,13 @@ impl Running for RunningEdge<'_> {
     async fn renew(&self, which: Which) {
         let (tls, in_use) = (&self.now.tls, self.edge.certificates());
         if which == Which::All || tls.client_cert.is_none() {
-            let what = "the certificate that clients see";
-            tell_renewed(what, &["clients"], in_use, which, self.renew_public().await);
+            let what = "the certificate for clients";
+            report_renewed(what, &["clients"], in_use, which, self.renew_public().await);
         }
         if which == Which::All || tls.cert.is_none() {
-            let what = "the certificate and the CA of the cluster wire";
+            let what = "the cluster certificate and CA";
             let renewed = self.renew_cluster().await;
-            tell_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
+            report_renewed(what, &["cluster", "cluster_ca"], in_use, which, renewed);
         }
     }
 }
@@ -79,16 +68,5 @@ impl RunningEdge<'_> {
             .edge
             .renew_cluster_certificate(&ClusterTlsFiles { ca, cert, key });
         renewed.map_err(|error| error.to_string())
-    }
-}
-
-/// Whether an edge takes a setting while it runs: all but those that its sockets and threads were made by.
-fn takes(own: u64, setting: &Difference) -> bool {
-    match setting.key.as_str() {
-        "edges.listen" | "edges.advertise" | "edges.observe" | "edges.region" | "edges.web_socket" => {
-            setting.id != Some(own)
-        }
-        "connections_max" | "edges" | "proxy_protocol_from" | "web_origins" => true,
-        key => key == "nodes" || key.starts_with("nodes.") || key.starts_with("handshakes."),
     }
 }

@@ -1,0 +1,147 @@
+//! Preflight checks: all validation of a start that only reads files. `throng config check` runs the same functions.
+//!
+//! Nothing here creates a file, binds a port or resolves a host name.
+
+use std::path::PathBuf;
+
+use throng_protocol::cluster::PeerId;
+use throng_protocol::ids::{EdgeId, NodeId};
+use throng_transport::tcp::TcpTls;
+use throng_transport::{ClusterTls, ServerTls, TlsError};
+
+use super::data_folder::Owner;
+use super::{NodeArgs, own, ports, recover, validate};
+use crate::cli::config::{CoreFile, GatewayFile, Sources, Text, TlsFiles};
+use crate::cli::failure::Failure;
+use crate::cli::host_port::HostPort;
+use crate::cli::tls::{self, Source};
+
+const CLUSTER_KEYS: [&str; 3] = ["tls.ca", "tls.cert", "tls.key"];
+const PUBLIC_KEYS: [&str; 2] = ["tls.client_cert", "tls.client_key"];
+
+/// Parses the file of a core node, and checks it together with its certificate files and the owner of its data directory.
+pub fn core(args: &NodeArgs, text: &Text) -> Result<(CoreFile, Sources), Failure> {
+    let (file, sources): (CoreFile, _) = args.parse(text)?;
+    validate::core(&file, &sources)?;
+    core_entry(&file, &sources, file.id)?;
+    let data = file.folder();
+    // `up` owns its directory, and checks that by itself.
+    if !args.supervised {
+        let owned = Owner::of(&file).check(&data);
+        owned.map_err(|failure| validate::naming_path(failure, &sources, &file.tls, Some(data.clone())))?;
+    }
+    recover::refuse_half(&data)?;
+    cluster_certificate(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster, &sources)?;
+    if own(&file)?.server_api.is_some()
+        && let Source::Files(paths) = tls::public_source(&file.tls)?
+    {
+        let loaded = TcpTls::load(&paths[0], &paths[1]);
+        loaded.map_err(|error| unusable(&error, PUBLIC_KEYS, &paths, &sources))?;
+    }
+    Ok((file, sources))
+}
+
+/// Parses the file of an edge, and checks it together with its certificate files.
+pub fn gateway(args: &NodeArgs, text: &Text) -> Result<(GatewayFile, Sources), Failure> {
+    let (file, sources): (GatewayFile, _) = args.parse(text)?;
+    validate::gateway(&file, &sources)?;
+    edge_entry(&file, &sources, file.id)?;
+    cluster_certificate(&file.tls, PeerId::Edge(EdgeId(file.id)), &file.cluster, &sources)?;
+    if let Source::Files(paths) = tls::public_source(&file.tls)? {
+        let loaded = ServerTls::load(&paths[0], &paths[1]);
+        loaded.map_err(|error| unusable(&error, PUBLIC_KEYS, &paths, &sources))?;
+    }
+    Ok((file, sources))
+}
+
+/// The checks of a valid file that depend on which core node starts from it, apart from the files on that node's machine.
+pub fn core_entry(file: &CoreFile, sources: &Sources, id: u64) -> Result<(), Failure> {
+    for (index, node) in file.nodes.iter().enumerate().filter(|(_, node)| node.id == id) {
+        let tcp = [("observe", &node.observe), ("server_api", &node.server_api)];
+        distinct_ports(&format!("nodes[{index}]"), tcp, sources)?;
+        certificate_sources(&file.tls, node.server_api.is_some(), sources)?;
+    }
+    Ok(())
+}
+
+/// The same for an edge.
+pub fn edge_entry(file: &GatewayFile, sources: &Sources, id: u64) -> Result<(), Failure> {
+    validate::unique_id("edges", file.edges.iter().map(|edge| edge.id), id, sources)?;
+    for (index, edge) in file.edges.iter().enumerate().filter(|(_, edge)| edge.id == id) {
+        let tcp = [("observe", &edge.observe), ("web_socket", &edge.web_socket)];
+        distinct_ports(&format!("edges[{index}]"), tcp, sources)?;
+    }
+    certificate_sources(&file.tls, true, sources)
+}
+
+/// Rejects an entry whose two TCP addresses conflict.
+fn distinct_ports(
+    entry: &str,
+    tcp: [(&str, &Option<HostPort>); 2],
+    sources: &Sources,
+) -> Result<(), Failure> {
+    match tcp {
+        [(first, Some(one)), (second, Some(other))] if ports::conflict(one, other) => Err(Failure::usage(
+            format!("`{entry}.{first}` and `{entry}.{second}` are the same address, TCP {other}"),
+            sources.place(&format!("{entry}.{second}")),
+            "give each its own port",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Rejects an incomplete set of certificate files, and a needed certificate without any source.
+fn certificate_sources(files: &TlsFiles, needs_public: bool, sources: &Sources) -> Result<(), Failure> {
+    let checked = tls::node_source(files).and_then(|_| match needs_public {
+        true => tls::public_source(files).map(drop),
+        false => Ok(()),
+    });
+    checked.map_err(|failure| {
+        // The message names the offending key first.
+        let key = failure.what.split('`').nth(1).unwrap_or("tls").to_owned();
+        sources.locate(&key, failure)
+    })
+}
+
+/// Loads the named cluster certificate, if there is one, and checks that it belongs to `me`.
+fn cluster_certificate(
+    files: &TlsFiles,
+    me: PeerId,
+    cluster: &str,
+    sources: &Sources,
+) -> Result<(), Failure> {
+    let Source::Files(paths) = tls::node_source(files)? else {
+        return Ok(());
+    };
+    let [ca, cert, key] = &paths;
+    let loaded = ClusterTls::load_anew(ca, cert, key, cluster).or_else(|error| {
+        // A certificate of another CA does not stop a start, but peers with the same `ca` will refuse it.
+        ClusterTls::load(ca, cert, key, cluster).inspect(|_| tracing::warn!("{error}"))
+    });
+    let found = loaded
+        .map_err(|error| unusable(&error, CLUSTER_KEYS, &paths, sources))?
+        .me();
+    if found == me {
+        return Ok(());
+    }
+    let failure = Failure::new(
+        format!("the certificate belongs to {found}, but this is {me}"),
+        cert.display().to_string(),
+        "give each node its own certificate, or pass the matching --id",
+    );
+    Err(sources.naming_keys(&["tls.cert"], failure))
+}
+
+/// The failure for a set of certificate files, with the keys of those that the error mentions.
+fn unusable<const N: usize>(
+    error: &TlsError,
+    keys: [&str; N],
+    paths: &[PathBuf; N],
+    sources: &Sources,
+) -> Failure {
+    let message = error.to_string();
+    let is_mentioned = |(_, path): &(&str, &PathBuf)| message.contains(&*path.to_string_lossy());
+    let mentioned = keys.into_iter().zip(paths).filter(is_mentioned);
+    let keys: Vec<&str> = mentioned.map(|(key, _)| key).collect();
+    sources.naming_keys(&keys, tls::failure(error))
+}
