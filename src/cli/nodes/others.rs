@@ -13,17 +13,17 @@ use crate::cli::config::CoreFile;
 use crate::cli::failure::Failure;
 use crate::cli::tls;
 
-/// How long another node may take to answer.
+/// Timeout of a query.
 const ANSWER: Duration = Duration::from_secs(3);
 
-/// The way to other core nodes.
+/// A client for other core nodes.
 #[derive(Debug)]
 pub struct Others {
     pool: ClusterPool,
 }
 
 impl Others {
-    /// With the certificate of the node that a configuration is for.
+    /// Authenticates with the certificate of the configured node.
     pub fn of(file: &CoreFile) -> Result<Self, Failure> {
         let files = tls::node(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster)?;
         let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &file.cluster);
@@ -36,7 +36,7 @@ impl Others {
         })
     }
 
-    /// Asks a node what it takes part in.
+    /// Queries which Raft groups a node is a member of.
     pub async fn look(&self, node: NodeId, address: &str) -> PeerReport {
         let request = Request::Node(NodeRequest::Nodes(NodesRequest::Look));
         let address = self.pool.look_up(address);

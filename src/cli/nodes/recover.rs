@@ -40,7 +40,7 @@ pub struct RecoverArgs {
     others_are_lost: bool,
 }
 
-/// Refuses to start a node on a folder in which a recovery was interrupted.
+/// Refuses to start a node on a data directory in which a recovery was interrupted.
 pub fn refuse_half(data: &Path) -> Result<(), Failure> {
     let half = data.join(HALF);
     match half.exists() {
@@ -119,7 +119,7 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Refuses to write into the folder of another user: the node could not read what is written there.
+/// Refuses to write into another user's data directory: the node could not read the files.
 fn refuse_foreign(data: &Path) -> Result<(), Failure> {
     // What the node itself has written last says who it runs as.
     let places = [data.join(STORE_FOLDER), data.join(data_folder::NOTE)];
@@ -146,7 +146,7 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
     ))
 }
 
-/// Says what a store holds, and what may be missing.
+/// Prints the contents of a store, and which data may be missing.
 fn tell_what_is_left(found: &Path, ports: &Ports) -> Result<LeftOver, Failure> {
     let holds = whole_store(found)?;
     let left = left_over(found).map_err(|error| core_failure(&error, ports))?;
@@ -177,7 +177,7 @@ fn tell_what_is_left(found: &Path, ports: &Ports) -> Result<LeftOver, Failure> {
     Ok(left)
 }
 
-/// Those of some nodes that do not answer, apart from this one. Refuses where one runs and has data.
+/// The unreachable ones among the other `nodes`. Fails if one is running and has data.
 async fn silent_ones(file: &CoreFile, nodes: &BTreeMap<u64, String>) -> Result<Vec<String>, Failure> {
     let (mut silent, others) = (Vec::new(), Others::of(file)?);
     for (&id, address) in nodes.iter().filter(|(id, _)| **id != file.id) {
@@ -199,7 +199,7 @@ async fn silent_ones(file: &CoreFile, nodes: &BTreeMap<u64, String>) -> Result<V
     Ok(silent)
 }
 
-/// Takes a copy over, to be worked on.
+/// Copies a backup into the data directory.
 fn take(copy: &Path, data: &Path) -> std::io::Result<()> {
     let copying = data.join(COPYING);
     if copying.exists() {
