@@ -1,15 +1,40 @@
-//! A core node of throng: replicas of shards as Raft groups, requests, outboxes, feeds.
+//! A core node of throng: shard replicas as Raft groups, request dispatch, outboxes, and feeds to edges.
 //!
 //! ```text
 //!  edges, operators ──► Listener ──► dispatch ──► Replica ──► ShardHandle ──► raft ◄──► other nodes
 //!                          │                        │  ▲                       │
-//!                          └──► feed ◄── Observer ◄─┘  └── outbox ──► calls ───┘
+//!                          └──► feed ◄── Observer ◄─┘  └── outbox ─► forward ──┘
 //! ```
 //!
-//! [`CoreNode`] is all of the interface: started from a [`CoreConfig`], drained, waited for; it gives
-//! [`BackEnds`] to whoever serves those of apps. What a
-//! command does is decided in `throng-state`; how it reaches the disk in `throng-raft-store`. This
-//! crate brings them together over the network, and refuses to know clients and sessions.
+//! [`CoreNode`] is the entry point: it is started from a [`CoreConfig`], drained and awaited, and it provides [`BackEnds`] to the Server
+//! API. `throng-state` defines the effect of a command, and `throng-raft-store` makes it durable. This crate connects the two over the
+//! network; it knows nothing of clients and sessions.
+//!
+//! # Layers
+//!
+//! From the highest to the lowest:
+//!
+//! | folder | job | may import |
+//! |---|---|---|
+//! | `node/` | startup, configuration, reload, repair, readiness, metrics, the listener, graceful shutdown | all below |
+//! | `dispatch/` | authorizes, executes and forwards requests | `presence`, `feed` and below |
+//! | `presence/` | the edges at which users are online | `feed`, `cluster` and below |
+//! | `feed/` | streams applied entries and signals to edges | `cluster` and below |
+//! | `cluster/` | the map, membership, peers, heartbeats, leader placement, cluster versions, clock skew | `shard`, `raft` |
+//! | `shard/` | `ShardHost`, replicas, and their outbox, retention and purge tasks | `raft` |
+//! | `raft/` | Raft groups behind a facade, group commit, replication; the only user of openraft | no other folder |
+//!
+//! Any layer may import the single files beside these folders: `settings`, `counters`, `refusal`, `text`, `limits` and `clock`.
+//! `tests/tidy/src/layers.rs` enforces the order, so no import cycle joins two folders.
+//!
+//! The layers share no global context: `shard` has `ShardContext`, `cluster` has `Cluster`, and `dispatch` has `Context`. A layer calls
+//! upward only through a trait that it defines:
+//!
+//! | trait | purpose | implemented by |
+//! |---|---|---|
+//! | `raft::Transport` | RPCs to other nodes | `cluster::peers` |
+//! | `shard::LogListener` | wakes feeds after an apply | `feed` |
+//! | `shard::ShardEnv` | outbox calls to other shards; the tasks that `cluster` runs for each replica | `dispatch` |
 
 mod clock;
 mod cluster;

@@ -8,6 +8,7 @@ pub mod arrows;
 pub mod clauses;
 pub mod frozen;
 pub mod homes;
+pub mod layers;
 pub mod length;
 pub mod licences;
 pub mod links;

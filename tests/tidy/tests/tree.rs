@@ -2,13 +2,18 @@
 use std::process::Command;
 
 use throng_tidy::{
-    Finding, Tree, arrows, clauses, frozen, homes, length, licences, links, lock, manifest, manifests, map,
-    metrics, places, planted, purity, source, spec, tree, waits, words,
+    Finding, Tree, arrows, clauses, frozen, homes, layers, length, licences, links, lock, manifest,
+    manifests, map, metrics, places, planted, purity, source, spec, tree, waits, words,
 };
 
 #[test]
 fn dependencies_point_one_way() {
     none(arrows::findings(&packages()));
+}
+
+#[test]
+fn lower_layers_import_no_higher_ones() {
+    none(layers::findings(&files()));
 }
 
 #[test]
