@@ -45,8 +45,8 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::limits::MENTIONS_PAGE_MAX;
 use throng_state::query::MentionsWanted;
 
-use channel::ShardChannel;
 pub(crate) use context::Context;
+use message::ShardChannel;
 
 use crate::refusal::refused;
 

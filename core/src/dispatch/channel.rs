@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::{Answer, ChannelRequest, Grant, Refusal, Reply};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq, ShardId};
+use throng_protocol::ids::{ChannelNumber, ClientMessageId, Position, Seq};
 use throng_protocol::limits::{PAGE_BYTES_TARGET, PAGE_ENTRIES_MAX};
 use throng_state::query::{self, ChangesWanted, PageWanted, Sent};
 use throng_state::{ApplyError, View};
@@ -10,15 +10,8 @@ use throng_state::{ApplyError, View};
 use super::Context;
 use super::authorization::claims;
 use super::history_cache;
-use super::message::{self, channel_unknown};
+use super::message::{self, ShardChannel, channel_unknown, wrong_epoch};
 use crate::refusal::refused;
-
-/// Where a channel's log is.
-#[derive(Clone, Copy)]
-pub(super) struct ShardChannel {
-    pub(super) shard: ShardId,
-    pub(super) channel: ChannelNumber,
-}
 
 /// Carries out what is asked of a channel's log.
 pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelRequest) -> Answer {
@@ -71,7 +64,7 @@ pub(super) async fn read(ctx: &Context, of: ShardChannel, request: ChannelReques
             });
             page.await?
                 .map(Reply::Page)
-                .ok_or_else(|| of_another_epoch(of.channel))
+                .ok_or_else(|| wrong_epoch(of.channel))
         }
         ChannelRequest::Stretch { epoch, from, to } => {
             history_cache::stretch(ctx, of, epoch, (from, to)).await
@@ -135,7 +128,7 @@ async fn changes<T>(
         };
         what(view, of.channel, &wanted)
     });
-    found.await?.ok_or_else(|| of_another_epoch(of.channel))
+    found.await?.ok_or_else(|| wrong_epoch(of.channel))
 }
 
 /// Keys of a message's expansion, confirmed by a quorum.
@@ -160,9 +153,4 @@ async fn expansion(
         expansion: found.expansion,
         more: found.more,
     })
-}
-
-pub(super) fn of_another_epoch(channel: ChannelNumber) -> Refusal {
-    let text = format!("the log of channel {channel} has a different epoch");
-    refused(Code::TargetUnknown, text)
 }

@@ -20,8 +20,8 @@ use throng_state::{ApplyError, View, ViewError};
 
 use super::Context;
 use super::authorization::{claims, read_refusal};
-use super::channel::{ShardChannel, of_another_epoch};
-use super::message::{self, channel_unknown};
+
+use super::message::{self, ShardChannel, channel_unknown, wrong_epoch};
 use crate::refusal::refused;
 
 /// Larger records are not memoized: they are messages, which are rarely read twice.
@@ -135,7 +135,7 @@ pub(super) async fn stretch(ctx: &Context, of: ShardChannel, epoch: Epoch, range
     let found = message::read(ctx, of, None, |view, _| {
         query::stretch(view, of.channel, epoch, range, STRETCH_BYTES_MAX)
     });
-    let stretch = found.await?.ok_or_else(|| of_another_epoch(of.channel))?;
+    let stretch = found.await?.ok_or_else(|| wrong_epoch(of.channel))?;
     ctx.cluster.counters().count_page_read(&stretch.page);
     Ok(Reply::Stretch(stretch))
 }

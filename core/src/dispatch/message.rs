@@ -15,9 +15,16 @@ use throng_state::{ApplyError, Reply as StateReply, View, query};
 
 use super::Context;
 use super::authorization::{claims, read_refusal, writer};
-use super::channel::ShardChannel;
+
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::{Encoded, Replica};
+
+/// The location of a channel's log.
+#[derive(Clone, Copy)]
+pub(super) struct ShardChannel {
+    pub(super) shard: ShardId,
+    pub(super) channel: ChannelNumber,
+}
 
 /// Appends a message. The seal and the age of the grant are judged here, everything else when the
 /// command is applied.
@@ -193,7 +200,12 @@ pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
     )
 }
 
-/// Takes an outbox record of another shard.
+pub(super) fn wrong_epoch(channel: ChannelNumber) -> Refusal {
+    let text = format!("the log of channel {channel} has a different epoch");
+    refused(Code::TargetUnknown, text)
+}
+
+/// Applies an outbox record from another shard.
 pub(super) async fn deliver(
     ctx: &Context,
     shard: ShardId,
