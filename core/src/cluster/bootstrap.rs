@@ -10,7 +10,6 @@ use std::time::Duration;
 use throng_protocol::placement::ClusterMap;
 use throng_state::Reply;
 use throng_state::command::{ClusterKey, Command, MetaCommand};
-
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;

@@ -21,13 +21,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster;
 use throng_protocol::ids::{NodeId, ShardId};
-
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::cluster::Cluster;
 use crate::limits::HEARTBEATS_PENDING_MAX;
-
 use crate::raft::NODE_HEARTBEAT_LANE;
 
 /// A node heartbeat; both the request and the response.

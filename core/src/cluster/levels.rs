@@ -174,13 +174,13 @@ mod tests {
             let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
             Arc::new(ClusterEndpoint::bind(([127, 0, 0, 1], 0).into(), &tls).unwrap())
         };
-        let cluster = PeerId::Core(NodeId(1));
-        let (node, edge) = (bind(cluster), bind(PeerId::Edge(EdgeId(1))));
+        let core = PeerId::Core(NodeId(1));
+        let (node, edge) = (bind(core), bind(PeerId::Edge(EdgeId(1))));
         edge.speak(&[FIRST_VERSION]);
         let store = NodeStore::in_memory(SimDisk::new(1).store());
         let levels = Levels::new(store, Arc::clone(&node));
         let accept = async { node.accept().await.unwrap().finish(Duration::from_secs(20)).await };
-        let (there, here) = tokio::join!(edge.connect(node.local_addr().unwrap(), cluster), accept);
+        let (there, here) = tokio::join!(edge.connect(node.local_addr().unwrap(), core), accept);
         let (there, here) = (there.unwrap(), here.unwrap());
         levels.hold(Level::NEWEST).await.unwrap();
         let _connected = levels.connected(&here);

@@ -20,7 +20,6 @@ use throng_state::{ApplyError, View, ViewError};
 
 use super::Context;
 use super::authorization::{claims, read_refusal};
-
 use super::message::{self, ShardChannel, channel_unknown, wrong_epoch};
 use crate::refusal::refused;
 

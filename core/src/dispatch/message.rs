@@ -15,7 +15,6 @@ use throng_state::{ApplyError, Reply as StateReply, View, query};
 
 use super::Context;
 use super::authorization::{claims, read_refusal, writer};
-
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::{Encoded, Replica};
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use throng_protocol::code::Code;
-
 use tokio::time::{Instant, timeout_at};
 
 use super::{CLOSE_TIMEOUT, CoreNode};

@@ -18,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 use super::handle::Group as MemberGroup;
 use super::reconfiguration::Admitted;
 use super::{ShardHandle, Transport};
-
 use crate::counters::Counters;
 use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
 

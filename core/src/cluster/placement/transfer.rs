@@ -3,7 +3,6 @@
 
 use futures_util::future::join_all;
 use throng_protocol::ids::NodeId;
-
 use tokio::time::timeout;
 
 use crate::cluster::Cluster;
