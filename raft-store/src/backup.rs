@@ -30,8 +30,8 @@ pub const CHUNK_BYTES: usize = 256 * 1024;
 /// Chunks that are read before somebody takes them: one on its way, and the next.
 const CHUNKS_AHEAD: usize = 2;
 
-/// Bytes after the copied file.
-const TAIL: usize = 2 + 4;
+/// Bytes of the trailer: level and checksum.
+const TRAILER: usize = 2 + 4;
 
 /// What the format file of a folder says until the copy in it is whole. No build takes such a folder for a store.
 const UNFINISHED: &str = "a copy of a store that is not finished";
@@ -85,19 +85,19 @@ fn copy(store: &dyn Store, to: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<(
     let (from, into) = io::pipe()?;
     let into = File::from(OwnedFd::from(into));
     let mut crc = crc32fast::Hasher::new();
-    let (passed, copied) = thread::scope(|scope| {
+    let (forwarded, copied) = thread::scope(|scope| {
         let copying = scope.spawn(move || store.copy_to(into));
         // Drops its end of the pipe, without which the store would write for ever.
-        let passed = pass(from, &mut crc, to);
-        (passed, copying.join())
+        let forwarded = forward(from, &mut crc, to);
+        (forwarded, copying.join())
     });
     copied.map_err(|_| io::Error::other("the copying thread has panicked"))??;
-    passed?;
+    forwarded?;
     // Not before everything is read: the store has raised it before it wrote what needs it.
-    send(to, Bytes::from(tail(&mut crc, store.level())))
+    send(to, Bytes::from(trailer(&mut crc, store.level())))
 }
 
-fn pass(
+fn forward(
     mut from: PipeReader,
     crc: &mut crc32fast::Hasher,
     to: &mpsc::Sender<io::Result<Bytes>>,
@@ -127,7 +127,7 @@ pub struct CopyReader {
     crc: crc32fast::Hasher,
     level: Level,
     /// What is left of the end, once it has begun.
-    tail: Option<io::Cursor<Vec<u8>>>,
+    trailer: Option<io::Cursor<Vec<u8>>>,
     bytes: u64,
 }
 
@@ -137,12 +137,12 @@ impl CopyReader {
         let io_error = |error| OpenError::io(dir, error);
         let level = folder::read_format(dir)?.unwrap_or(Level::FIRST);
         let data = File::open(dir.join(folder::DATA).join(pages::FILE)).map_err(io_error)?;
-        let bytes = data.metadata().map_err(io_error)?.len() + TAIL as u64;
+        let bytes = data.metadata().map_err(io_error)?.len() + TRAILER as u64;
         Ok(Self {
             data,
             crc: crc32fast::Hasher::new(),
             level,
-            tail: None,
+            trailer: None,
             bytes,
         })
     }
@@ -155,7 +155,7 @@ impl CopyReader {
 
 impl Read for CopyReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.tail.is_none() {
+        if self.trailer.is_none() {
             let read = self.data.read(into)?;
             self.crc.update(&into[..read]);
             if read > 0 || into.is_empty() {
@@ -163,17 +163,19 @@ impl Read for CopyReader {
             }
         }
         let (crc, level) = (&mut self.crc, self.level);
-        let tail = self.tail.get_or_insert_with(|| io::Cursor::new(tail(crc, level)));
-        tail.read(into)
+        let trailer = self
+            .trailer
+            .get_or_insert_with(|| io::Cursor::new(trailer(crc, level)));
+        trailer.read(into)
     }
 }
 
-/// What comes after the copied file.
-fn tail(crc: &mut crc32fast::Hasher, level: Level) -> Vec<u8> {
-    let mut tail = level.number().to_be_bytes().to_vec();
-    crc.update(&tail);
-    tail.extend_from_slice(&crc.clone().finalize().to_be_bytes());
-    tail
+/// The trailer that follows the LMDB file.
+fn trailer(crc: &mut crc32fast::Hasher, level: Level) -> Vec<u8> {
+    let mut trailer = level.number().to_be_bytes().to_vec();
+    crc.update(&trailer);
+    trailer.extend_from_slice(&crc.clone().finalize().to_be_bytes());
+    trailer
 }
 
 /// The folder that a copy is written into. It opens as a store when it is finished, and as nothing before.
@@ -224,7 +226,7 @@ impl BackupFolder {
     /// Writes what came next of the stream, cut anywhere.
     pub fn write(&mut self, chunk: &[u8]) -> io::Result<()> {
         self.held.extend_from_slice(chunk);
-        let whole = self.held.len().saturating_sub(TAIL);
+        let whole = self.held.len().saturating_sub(TRAILER);
         self.data.write_all(&self.held[..whole])?;
         self.crc.update(&self.held[..whole]);
         self.held.drain(..whole);
@@ -234,7 +236,7 @@ impl BackupFolder {
     /// Checks that everything came as it was sent, and makes it a store, durably. Says the level that it holds.
     pub fn finish(self) -> io::Result<Level> {
         let damaged = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
-        let Ok([a, b, crc @ ..]) = <[u8; TAIL]>::try_from(&self.held[..]) else {
+        let Ok([a, b, crc @ ..]) = <[u8; TRAILER]>::try_from(&self.held[..]) else {
             return Err(damaged("the copy ends too early"));
         };
         let mut found = self.crc;

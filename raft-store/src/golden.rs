@@ -14,7 +14,7 @@ use throng_protocol::placement::Plane;
 use throng_state::Command;
 
 use crate::log::{decode_meta, put_meta};
-use crate::raft::encoding::Shaped;
+use crate::raft::encoding::Encodable;
 use crate::raft::entry;
 use crate::raft::member::Member;
 use crate::raft::types::{Applied, CommandBytes, Entry, StoredMembership, Vote, log_id};
@@ -196,7 +196,7 @@ async fn a_state_of_the_second_level_is_sent_as_one() {
 
 #[test]
 fn what_folders_in_use_hold_is_read() {
-    fn read<T: Shaped + PartialEq + std::fmt::Debug>(name: &str, expected: &T) {
+    fn read<T: Encodable + PartialEq + std::fmt::Debug>(name: &str, expected: &T) {
         let of = |name: &str| {
             let line = DISK_1.lines().find_map(|line| line.strip_prefix(name));
             Bytes::from(unhex(line.unwrap().trim()))

@@ -32,8 +32,8 @@ use crate::store::{
 };
 use crate::wal;
 
-use checkpoint::{Disk, HeedMedium};
-use wal_position::Written;
+use checkpoint::{Disk, DiskWriter};
+use wal_position::WalPosition;
 
 /// Size of the memory map. Address space, not disk: the file grows with what it holds. Large enough
 /// to never be resized, which could not be done safely with readers about.
@@ -43,8 +43,8 @@ pub const MAP_BYTES: usize = 1 << 40;
 /// use for blocking reads.
 pub const READERS_MAX: u32 = 1024;
 
-/// The level from which on a store has a journal: releases that know only the first one know none.
-const JOURNALED: Level = Level::SECOND;
+/// The first format with a WAL. Releases that know only format 1 would ignore its files.
+const WAL_LEVEL: Level = Level::SECOND;
 
 type Db = Database<'static, Raw, Raw>;
 
@@ -108,24 +108,24 @@ impl HeedStore {
     fn open_with(
         dir: &Path,
         map_bytes: usize,
-        look: fn(&Path) -> Result<(), OpenError>,
+        check: fn(&Path) -> Result<(), OpenError>,
     ) -> Result<Self, OpenError> {
         let folder = Folder::open(dir)?;
         let data = dir.join(folder::DATA);
         let io_error = |error| OpenError::io(dir, error);
         match data.try_exists().map_err(io_error)? {
-            true => look(dir)?,
+            true => check(dir)?,
             false => create(dir, &data, map_bytes)?,
         }
         let env = open_env(&data, map_bytes).map_err(|error| not_opened(&data, &error))?;
         let tables = open_tables(&env).map_err(|error| not_opened(&data, &error))?;
-        if folder.level() >= JOURNALED {
-            catch_up(dir, &env, &tables)?;
+        if folder.level() >= WAL_LEVEL {
+            replay_wal(dir, &env, &tables)?;
         }
         let metrics = Arc::new(StoreMetrics::default());
         let disk = Arc::new(Disk::new(env, tables, folder).map_err(io_error)?);
-        let medium = HeedMedium::spawn(Arc::clone(&disk)).map_err(io_error)?;
-        let writer = Writer::spawn(medium, Arc::clone(&metrics)).map_err(io_error)?;
+        let disk_writer = DiskWriter::spawn(Arc::clone(&disk)).map_err(io_error)?;
+        let writer = Writer::spawn(disk_writer, Arc::clone(&metrics)).map_err(io_error)?;
         disk.on_failure(writer.failer());
         disk.on_written(writer.caller());
         Ok(Self {
@@ -136,25 +136,25 @@ impl HeedStore {
     }
 }
 
-/// Writes to LMDB what only the journal has, after a process that did not come to its end.
-fn catch_up(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), OpenError> {
+/// Crash recovery: replays the WAL records after the last checkpoint into LMDB.
+fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), OpenError> {
     let data = dir.join(folder::DATA);
     let heed_error = |error| not_opened(&data, &error);
-    let (table, written) = wal_position::open(env).map_err(heed_error)?;
-    let left = wal::left(dir, &written.mark, written.round)?;
-    if let Some(last) = left.rounds.last() {
+    let (table, position) = wal_position::open(env).map_err(heed_error)?;
+    let recovered = wal::recover(dir, &position.salt, position.lsn)?;
+    if let Some(last) = recovered.records.last() {
         let mut txn = env.write_txn().map_err(heed_error)?;
-        let mut ops = left.rounds.iter().flat_map(|round| &round.ops);
+        let mut ops = recovered.records.iter().flat_map(|record| &record.ops);
         ops.try_for_each(|op| tables.change(&mut txn, op))
             .map_err(heed_error)?;
-        let written = Written {
-            round: last.number,
-            ..written
+        let position = WalPosition {
+            lsn: last.lsn,
+            ..position
         };
-        wal_position::put(&mut txn, &table, written).map_err(heed_error)?;
+        wal_position::put(&mut txn, &table, position).map_err(heed_error)?;
         txn.commit().map_err(heed_error)?;
     }
-    if let Some(damage) = left.damage {
+    if let Some(damage) = recovered.damage {
         tracing::error!(%damage, "the store goes on without some of what was written last");
         wal::remove(dir).map_err(|error| OpenError::io(dir, error))?;
     }
@@ -236,7 +236,7 @@ fn failure(error: &heed::Error) -> StoreFailure {
 
 /// Why an environment cannot be opened.
 fn not_opened(data: &Path, error: &heed::Error) -> OpenError {
-    match full::behind(error, data) {
+    match full::cause(error, data) {
         Some(why) => OpenError::io(data, why),
         None => OpenError::heed(data, error),
     }
@@ -259,7 +259,7 @@ impl Store for HeedStore {
     }
 
     fn submit_late(&self, changes: LateChanges, on_durable: OnDurable) {
-        if !self.disk.has_journal() {
+        if !self.disk.has_wal() {
             return self.submit(changes.make().lingering(), on_durable);
         }
         let disk = Arc::clone(&self.disk);

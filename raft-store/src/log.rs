@@ -19,7 +19,7 @@ use throng_planted::planted;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 
-use crate::raft::encoding::{self, Shaped};
+use crate::raft::encoding::{self, Encodable};
 use crate::raft::entry;
 use crate::raft::health::Health;
 use crate::raft::member::Member;
@@ -206,7 +206,7 @@ impl LogStore {
         self.shared.store.submit(batch, Box::new(|_| {}));
     }
 
-    fn meta_batch(&self, which: Meta, value: &impl Shaped) -> Batch {
+    fn meta_batch(&self, which: Meta, value: &impl Encodable) -> Batch {
         let mut batch = Batch::new();
         put_meta(&mut batch, self.shared.shard, which, value);
         self.shared
@@ -236,7 +236,7 @@ impl Drop for Shared {
 }
 
 /// Adds a small record to a batch.
-pub(crate) fn put_meta(batch: &mut Batch, shard: ShardId, which: Meta, value: &impl Shaped) {
+pub(crate) fn put_meta(batch: &mut Batch, shard: ShardId, which: Meta, value: &impl Encodable) {
     let key = keys::meta(shard, which);
     let record = record::seal(&key, &encoding::encode(value));
     batch.put(Table::Meta, key, record);
@@ -259,7 +259,7 @@ pub(crate) fn load_meta(
 }
 
 /// Decodes a small record's payload.
-pub(crate) fn decode_meta<T: Shaped>(payload: bytes::Bytes) -> io::Result<T> {
+pub(crate) fn decode_meta<T: Encodable>(payload: bytes::Bytes) -> io::Result<T> {
     encoding::decode(&payload).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }
 

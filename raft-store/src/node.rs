@@ -145,7 +145,7 @@ impl NodeStore {
         if let Some(before) = before {
             // Whoever had it may have left something to be written, which must not come after what is written from now on.
             if let Some(state) = before.upgrade() {
-                state.hand_over();
+                state.start_flush();
             }
             // A store that has failed writes nothing more.
             let _ = settle(&*self.store).await;
@@ -195,7 +195,7 @@ impl NodeStore {
             )
         })?;
         let states: Vec<_> = self.states.lock().values().filter_map(Weak::upgrade).collect();
-        states.iter().for_each(ShardState::hand_over);
+        states.iter().for_each(ShardState::start_flush);
         StoreCopy::begin(Arc::clone(&self.store), permit)
     }
 

@@ -266,7 +266,7 @@ impl SimDisk {
         self.commit(opening, vec![raised]).await
     }
 
-    /// Writes and syncs a round for an opened store.
+    /// Writes and syncs a group commit for an opened store.
     async fn commit(&self, opening: u64, batches: Vec<Batch>) -> Result<(), StoreFailure> {
         for op in batches.iter().flat_map(Batch::ops) {
             op.check()?;

@@ -42,15 +42,15 @@ use crate::store::{Batch, LateChanges, Limit, Store, StoreFailure, Table, submit
 /// quorum of others syncs.
 pub const UNFLUSHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// How long applied records are kept back from the writer. Most messages change the same few records of their channel and shard
-/// again, and a restart applies no more than the last seconds once more.
-pub(crate) const HELD_BACK: Duration = Duration::from_secs(1);
+/// How long applied records are buffered before a flush. Most messages rewrite the same few records of their channel and shard, and a
+/// restart reapplies only the last seconds.
+pub(crate) const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Bytes of applied records that go to the writer without waiting for more.
-const HELD_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The buffered bytes that trigger a flush at once.
+const FLUSH_BYTES: usize = 4 * 1024 * 1024;
 
-/// Batches of a shard on their way to the disk at which further records wait: a disk that hangs gets no quicker by more, and whoever looks
-/// for a record looks into each of them.
+/// The number of flushes in flight at which the next one is postponed: more would not speed up a stalled disk, and every lookup
+/// searches each of them.
 const BATCHES_MAX: usize = 8;
 
 /// Records deleted per batch when a generation is cleared: a few milliseconds of the writer.
@@ -63,44 +63,44 @@ pub(crate) struct Live {
     pub applied: Applied,
     pub overlay: Overlay,
     /// Bytes of what was applied since the last batch.
-    held_bytes: usize,
-    /// Whether anything was, so that there will be another batch.
-    holds: bool,
+    buffered_bytes: usize,
+    /// Whether anything was applied since, so that a flush is due.
+    is_dirty: bool,
 }
 
 impl Live {
     /// Changes a record, or deletes it.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
-        self.held_bytes += STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
+        self.buffered_bytes += STATE_PREFIX + key.len() + value.map_or(0, |value| RECORD_HEAD + value.len());
         self.overlay.change(key, value);
     }
 
-    /// Notes that there is something to be written, under the same hold of the lock as the changes.
-    pub fn hold(&mut self) -> Held {
-        Held {
-            is_first: !std::mem::replace(&mut self.holds, true),
-            is_much: self.held_bytes >= HELD_BYTES_MAX,
+    /// Marks the state dirty. Called under the same lock hold as the changes.
+    pub fn hold(&mut self) -> Buffered {
+        Buffered {
+            is_first: !std::mem::replace(&mut self.is_dirty, true),
+            is_large: self.buffered_bytes >= FLUSH_BYTES,
         }
     }
 
     /// Takes what was applied since the last batch, if there is anything, with the number of the batch.
-    fn hand_over(&mut self, shard: ShardId) -> Option<(u64, HandedOver)> {
-        if !std::mem::take(&mut self.holds) {
+    fn start_flush(&mut self, shard: ShardId) -> Option<(u64, FlushBatch)> {
+        if !std::mem::take(&mut self.is_dirty) {
             return None;
         }
-        let (number, records) = self.overlay.hand_over();
-        let handed_over = HandedOver {
+        let (number, records) = self.overlay.start_flush();
+        let flushing = FlushBatch {
             shard,
             applied: self.applied.clone(),
             records,
-            bytes: std::mem::take(&mut self.held_bytes),
+            bytes: std::mem::take(&mut self.buffered_bytes),
         };
-        Some((number, handed_over))
+        Some((number, flushing))
     }
 }
 
-/// Applied records on their way to the disk.
-struct HandedOver {
+/// The applied records of one flush.
+struct FlushBatch {
     shard: ShardId,
     applied: Applied,
     records: Arc<Records>,
@@ -108,7 +108,7 @@ struct HandedOver {
     bytes: usize,
 }
 
-impl HandedOver {
+impl FlushBatch {
     fn into_batch(self) -> Batch {
         let mut shared = BytesMut::with_capacity(self.bytes);
         let mut batch = Batch::with_capacity(self.records.count() + 1);
@@ -127,16 +127,16 @@ impl HandedOver {
     }
 }
 
-/// What is held back from the writer after some entries.
+/// The state of the write buffer after some entries were applied.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Held {
-    /// Nothing was before: nobody has been told yet to hand it over later.
+pub(crate) struct Buffered {
+    /// The buffer was clean, so no flush is scheduled yet.
     is_first: bool,
-    /// It is handed over at once.
-    is_much: bool,
+    /// The buffer has reached [`FLUSH_BYTES`].
+    is_large: bool,
 }
 
-/// How far the disk is.
+/// The durable position, and the bytes waiting for the disk.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Flushed {
     pub applied: Applied,
@@ -156,8 +156,8 @@ pub(crate) struct ShardState {
     pub flushed: watch::Sender<Flushed>,
     /// The last batch that is durable, whose records may leave the overlay.
     durable: Arc<AtomicU64>,
-    /// Whose turn it is to hand something over: batches go to the writer in their order.
-    handing_over: Mutex<()>,
+    /// Serialises flushes, so that batches reach the writer in order.
+    flush_order: Mutex<()>,
 }
 
 impl ShardState {
@@ -191,7 +191,7 @@ impl ShardState {
                 ..Live::default()
             })),
             durable: Arc::default(),
-            handing_over: Mutex::default(),
+            flush_order: Mutex::default(),
         })
     }
 
@@ -232,18 +232,18 @@ impl ShardState {
         live.overlay.trim(self.durable.load(Ordering::Acquire))
     }
 
-    /// Has what was applied written soon, and waits if too much waits for the disk.
-    pub async fn write_soon(self: &Arc<Self>, held: Held) -> io::Result<()> {
-        if held.is_much {
+    /// Starts or schedules a flush, and applies backpressure at [`UNFLUSHED_BYTES_MAX`].
+    pub async fn schedule_flush(self: &Arc<Self>, buffered: Buffered) -> io::Result<()> {
+        if buffered.is_large {
             self.store.room().await;
-            self.hand_over();
-            if self.flushed.borrow().waiting_bytes > HELD_BYTES_MAX {
+            self.start_flush();
+            if self.flushed.borrow().waiting_bytes > FLUSH_BYTES {
                 // The disk is to have what came before.
                 self.store.hasten();
             }
-        } else if held.is_first {
+        } else if buffered.is_first {
             // What is held must not keep a store open that nobody else uses: whoever opens it next would find it in use.
-            tokio::spawn(hand_over_later(Arc::downgrade(self)));
+            tokio::spawn(flush_later(Arc::downgrade(self)));
         }
         let waits = |flushed: &Flushed| flushed.waiting_bytes >= UNFLUSHED_BYTES_MAX;
         if waits(&self.flushed.borrow()) {
@@ -252,13 +252,13 @@ impl ShardState {
         Ok(())
     }
 
-    /// Hands what was applied since the last time to the writer, as one batch.
-    pub fn hand_over(self: &Arc<Self>) {
-        let _turn = self.handing_over.lock();
-        let Some((number, held)) = self.live.write().hand_over(self.shard) else {
+    /// Submits everything applied since the last flush as one late batch.
+    pub fn start_flush(self: &Arc<Self>) {
+        let _turn = self.flush_order.lock();
+        let Some((number, buffered)) = self.live.write().start_flush(self.shard) else {
             return;
         };
-        let (bytes, applied) = (held.bytes, held.applied.clone());
+        let (bytes, applied) = (buffered.bytes, buffered.applied.clone());
         self.flushed.send_modify(|flushed| flushed.waiting_bytes += bytes);
         // It must not hold the state, which holds the store: whoever hears of the end may close the store at once, and open it again.
         let (live, durable, flushed) = (
@@ -279,13 +279,13 @@ impl ShardState {
                 }
             });
         };
-        let changes = LateChanges::new(bytes, move || held.into_batch());
+        let changes = LateChanges::new(bytes, move || buffered.into_batch());
         self.store.submit_late(changes, Box::new(on_durable));
     }
 
     /// Has everything up to an entry written, and waits for that.
     pub async fn flush(self: &Arc<Self>, upto: Option<LogId>) -> io::Result<Flushed> {
-        self.hand_over();
+        self.start_flush();
         self.store.hasten();
         self.wait_flushed(|flushed| flushed.applied.log_id >= upto).await
     }
@@ -308,9 +308,9 @@ impl ShardState {
 impl Drop for ShardState {
     /// What is held back is written when the store is closed in order.
     fn drop(&mut self) {
-        let held = self.live.write().hand_over(self.shard);
-        if let Some((_, held)) = held {
-            let changes = LateChanges::new(held.bytes, move || held.into_batch());
+        let buffered = self.live.write().start_flush(self.shard);
+        if let Some((_, buffered)) = buffered {
+            let changes = LateChanges::new(buffered.bytes, move || buffered.into_batch());
             self.store.submit_late(changes, Box::new(|_| {}));
         }
     }
@@ -319,23 +319,23 @@ impl Drop for ShardState {
 /// Takes batches up to a number out of the overlay of a shard that does not do it itself. Runs on the node's writer, which must not wait
 /// for a reader of one shard.
 fn forget_durable(live: &RwLock<Live>, number: u64) {
-    let live = live.try_write().filter(|live| !live.holds);
+    let live = live.try_write().filter(|live| !live.is_dirty);
     // Dropped after the lock.
     let _durable = live.map(|mut live| live.overlay.trim(number));
 }
 
-/// Hands over what a shard has applied in a moment.
-async fn hand_over_later(state: Weak<ShardState>) {
+/// Starts a flush after [`FLUSH_INTERVAL`].
+async fn flush_later(state: Weak<ShardState>) {
     loop {
-        tokio::time::sleep(HELD_BACK).await;
+        tokio::time::sleep(FLUSH_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
         let (durable, waiting) = {
             let mut live = state.live.write();
-            (state.trim(&mut live), live.overlay.handed_over())
+            (state.trim(&mut live), live.overlay.flushing())
         };
         drop(durable);
         if waiting < BATCHES_MAX {
-            return state.hand_over();
+            return state.start_flush();
         }
     }
 }

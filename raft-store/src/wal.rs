@@ -20,96 +20,93 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use self::file::JournalFile;
+use self::file::WalFile;
 use crate::store::Op;
 use crate::store::folder::{self, OpenError};
 
-pub(crate) use record::{Mark, Round};
+pub(crate) use record::{Salt, WalRecord};
 
 const FILES: [&str; 2] = ["journal-0", "journal-1"];
 
-/// Names the last round that was synced.
+/// Holds the LSN of the last synced record.
 const LAST: &str = "journal-last";
 
-/// The journal of an open store.
+/// The WAL of an open store.
 #[derive(Debug)]
-pub(crate) struct Journal {
-    files: [JournalFile; 2],
-    /// The one that is written, and where.
-    turn: usize,
+pub(crate) struct Wal {
+    files: [WalFile; 2],
+    /// The index of the active file, and the write offset in it.
+    active: usize,
     at: usize,
     last: File,
-    mark: Mark,
+    salt: Salt,
     buffer: Vec<u8>,
 }
 
-impl Journal {
-    /// Opens the files in the folder of a store, and makes those that are missing. What they hold is written over, so LMDB has it.
-    pub fn open(dir: &Path, mark: Mark) -> io::Result<Self> {
+impl Wal {
+    /// Opens or creates the WAL files. Their contents will be overwritten, so they must have been replayed into LMDB.
+    pub fn open(dir: &Path, salt: Salt) -> io::Result<Self> {
         let open = |name| {
             let mut options = File::options();
             options.write(true).create(true).truncate(false).mode(0o600);
             options.open(dir.join(name))
         };
-        let files = [
-            JournalFile::new(open(FILES[0])?)?,
-            JournalFile::new(open(FILES[1])?)?,
-        ];
+        let files = [WalFile::new(open(FILES[0])?)?, WalFile::new(open(FILES[1])?)?];
         let last = open(LAST)?;
         folder::sync_dir(dir)?;
         Ok(Self {
             files,
-            turn: 0,
+            active: 0,
             at: 0,
             last,
-            mark,
+            salt,
             buffer: Vec::new(),
         })
     }
 
-    /// Writes the round that follows the one before; it is durable when this returns.
-    pub fn write(&mut self, number: u64, ops: &[&Op]) -> io::Result<()> {
+    /// Appends the record with the next LSN; it is durable when this returns.
+    pub fn write(&mut self, lsn: u64, ops: &[&Op]) -> io::Result<()> {
         self.buffer.clear();
-        record::write(&mut self.buffer, &self.mark, number, ops);
-        self.files[self.turn].write(&self.buffer, self.at)?;
+        record::write(&mut self.buffer, &self.salt, lsn, ops);
+        self.files[self.active].write(&self.buffer, self.at)?;
         self.at += self.buffer.len();
-        self.last.write_all_at(&last_of(number), 0)
+        self.last.write_all_at(&last_of(lsn), 0)
     }
 
-    /// Goes on in the other file, all of which LMDB has.
-    pub fn turn(&mut self) {
-        self.turn = 1 - self.turn;
+    /// Switches to the other file, whose records must all be checkpointed.
+    pub fn rotate(&mut self) {
+        self.active = 1 - self.active;
         self.at = 0;
     }
 
-    /// Begins anew in the same file: LMDB has all of both.
-    pub fn begin_anew(&mut self) {
+    /// Restarts at the beginning of the active file. The records of both files must be checkpointed.
+    pub fn rewind(&mut self) {
         self.at = 0;
     }
 }
 
-/// What the file about the last round holds.
-fn last_of(number: u64) -> [u8; 12] {
+/// The contents of `journal-last`: an LSN and its CRC-32.
+fn last_of(lsn: u64) -> [u8; 12] {
     let mut last = [0; 12];
-    last[..8].copy_from_slice(&number.to_be_bytes());
+    last[..8].copy_from_slice(&lsn.to_be_bytes());
     let crc = crc32fast::hash(&last[..8]);
     last[8..].copy_from_slice(&crc.to_be_bytes());
     last
 }
 
-/// What the journal of a closed store has beyond LMDB.
+/// The WAL records of a closed store that are not checkpointed.
 #[derive(Debug, Default)]
-pub(crate) struct Left {
-    /// The rounds that follow those which LMDB has, without a gap.
-    pub rounds: Vec<Round>,
-    /// What is missing or damaged.
+pub(crate) struct Recovered {
+    /// The contiguous records after the checkpoint.
+    pub records: Vec<WalRecord>,
+    /// Describes a missing or unreadable record.
     pub damage: Option<String>,
 }
 
-/// Looks for rounds after a number, up to which LMDB has everything.
-pub(crate) fn left(dir: &Path, mark: &Mark, written: u64) -> Result<Left, OpenError> {
-    let mut left = Left::default();
-    // The highest number of anything that was written, or synced.
+/// Scans both files for the records after the LSN of the last checkpoint.
+pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Recovered, OpenError> {
+    let mut recovered = Recovered::default();
+    // The highest LSN known to have been written or synced.
     let mut last = synced(dir)?;
     for name in FILES {
         let path = dir.join(name);
@@ -117,40 +114,40 @@ pub(crate) fn left(dir: &Path, mark: &Mark, written: u64) -> Result<Left, OpenEr
             Ok(bytes) => Bytes::from(bytes),
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             Err(error) if folder::is_damage(&error) => {
-                left.damage = Some(format!("{name} cannot be read: {error}"));
+                recovered.damage = Some(format!("{name} cannot be read: {error}"));
                 continue;
             }
             Err(error) => return Err(OpenError::io(&path, error)),
         };
         let mut at = 0;
         while at < file.len() {
-            let Some(round) = record::read(&file, mark, at) else {
-                // Between rounds is what was there before.
-                at += record::ALIGNED;
+            let Some(record) = record::read(&file, salt, at) else {
+                // Stale bytes of an earlier pass through the file.
+                at += record::ALIGNMENT;
                 continue;
             };
-            at = round.end;
-            last = last.max(round.number);
-            if round.number > written {
-                left.rounds.push(round);
+            at = record.end;
+            last = last.max(record.lsn);
+            if record.lsn > checkpointed {
+                recovered.records.push(record);
             }
         }
     }
-    left.rounds.sort_by_key(|round| round.number);
-    let whole = (written + 1..)
-        .zip(&left.rounds)
-        .take_while(|(number, round)| *number == round.number);
+    recovered.records.sort_by_key(|record| record.lsn);
+    let whole = (checkpointed + 1..)
+        .zip(&recovered.records)
+        .take_while(|(lsn, record)| *lsn == record.lsn);
     let whole = whole.count();
-    left.rounds.truncate(whole);
-    let next = written + 1 + whole as u64;
+    recovered.records.truncate(whole);
+    let next = checkpointed + 1 + whole as u64;
     if last >= next {
         let what = format!("round {next} of the journal is missing, and round {last} was written");
-        left.damage.get_or_insert(what);
+        recovered.damage.get_or_insert(what);
     }
-    Ok(left)
+    Ok(recovered)
 }
 
-/// The last round that was synced, as far as that is known; else 0.
+/// The LSN of the last synced record, or 0 if it is unknown.
 fn synced(dir: &Path) -> Result<u64, OpenError> {
     let path = dir.join(LAST);
     let found = match fs::read(&path) {
@@ -158,12 +155,12 @@ fn synced(dir: &Path) -> Result<u64, OpenError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound || folder::is_damage(&error) => return Ok(0),
         Err(error) => return Err(OpenError::io(&path, error)),
     };
-    let number = found.first_chunk().map(|number| u64::from_be_bytes(*number));
-    // A damaged one says nothing.
-    Ok(number.filter(|number| found == last_of(*number)).unwrap_or(0))
+    let lsn = found.first_chunk().map(|lsn| u64::from_be_bytes(*lsn));
+    // A corrupt file is ignored.
+    Ok(lsn.filter(|lsn| found == last_of(*lsn)).unwrap_or(0))
 }
 
-/// Removes the files of a store that goes on without what was damaged in them.
+/// Removes a damaged WAL, so that the store can continue without it.
 pub(crate) fn remove(dir: &Path) -> io::Result<()> {
     for name in FILES.into_iter().chain([LAST]) {
         match fs::remove_file(dir.join(name)) {

@@ -12,7 +12,7 @@ use openraft::vote::RaftLeaderId as _;
 use throng_protocol::ids::ShardId;
 
 use crate::log::decode_meta;
-use crate::raft::encoding::Shaped;
+use crate::raft::encoding::Encodable;
 use crate::raft::entry;
 use crate::raft::types::{Applied, LogId, Vote};
 use crate::store::keys::{self, Meta};
@@ -151,13 +151,13 @@ pub(crate) fn outline(
     keep: impl Fn(LogEntry) -> LogEntry,
     take: impl FnMut(Bytes, Bytes),
 ) -> Result<Replica, InspectError> {
-    let applied = small::<Applied>(reads, shard, Meta::Applied)?.unwrap_or_default();
+    let applied = read_meta::<Applied>(reads, shard, Meta::Applied)?.unwrap_or_default();
     state(reads, shard, applied.generation, take)?;
     Ok(Replica {
         shard,
-        vote: small::<Vote>(reads, shard, Meta::Vote)?.map(|vote| voted(&vote)),
-        committed: small(reads, shard, Meta::Committed)?.map(at),
-        purged: small(reads, shard, Meta::Purged)?.map(at),
+        vote: read_meta::<Vote>(reads, shard, Meta::Vote)?.map(|vote| voted(&vote)),
+        committed: read_meta(reads, shard, Meta::Committed)?.map(at),
+        purged: read_meta(reads, shard, Meta::Purged)?.map(at),
         applied: applied.log_id.map(at),
         generation: applied.generation,
         log: log(reads, shard, keep)?,
@@ -254,7 +254,11 @@ fn voted(vote: &Vote) -> Voted {
 }
 
 /// A small record.
-fn small<T: Shaped>(reads: &dyn Reads, shard: ShardId, which: Meta) -> Result<Option<T>, InspectError> {
+fn read_meta<T: Encodable>(
+    reads: &dyn Reads,
+    shard: ShardId,
+    which: Meta,
+) -> Result<Option<T>, InspectError> {
     let key = keys::meta(shard, which);
     let Some(record) = reads.get(Table::Meta, &key)? else {
         return Ok(None);

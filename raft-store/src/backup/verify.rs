@@ -91,7 +91,7 @@ pub fn verify(dir: &Path) -> Result<Holding, VerifyError> {
     let store = HeedStore::open_checked(dir, MAP_BYTES)?;
     let mut found = Ok(Holding::default());
     let read = store.read(&mut |reads| {
-        found = look(reads);
+        found = check_shards(reads);
         Ok(())
     });
     read.map_err(|error: StoreFailure| InspectError::Store(error))?;
@@ -101,7 +101,7 @@ pub fn verify(dir: &Path) -> Result<Holding, VerifyError> {
     })
 }
 
-fn look(reads: &dyn Reads) -> Result<Holding, VerifyError> {
+fn check_shards(reads: &dyn Reads) -> Result<Holding, VerifyError> {
     let shards = inspect::shards(reads)?;
     let mut holding = Holding {
         shards: shards.len(),

@@ -20,76 +20,77 @@ use parking_lot::{Condvar, Mutex};
 use throng_protocol::model::Level;
 
 use super::reads::HeedReads;
-use super::wal_position::Written;
-use super::{Db, JOURNALED, Tables, failure, full, wal_position};
+use super::wal_position::WalPosition;
+use super::{Db, Tables, WAL_LEVEL, failure, full, wal_position};
 use crate::store::folder::Folder;
 use crate::store::group_commit::Medium;
 use crate::store::{FailureKind, LateChanges, OnDurable, Op, StoreFailure, Table, closed};
-use crate::wal::Journal;
-use crate::wal::memtable::{Change, Layer, Unwritten};
+use crate::wal::Wal;
+use crate::wal::memtable::{Change, Layer, Memtable};
 
-/// How long changes are in the journal alone. What changes often is written to LMDB once in that time; a restart reads no more
-/// than that again.
-const WRITTEN_AFTER: Duration = Duration::from_secs(1);
+/// The longest time between a WAL write and the start of its checkpoint. A hot key is written to LMDB once per interval, and a restart
+/// replays no more than that.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Bytes of changes that are written to LMDB without waiting longer: some 50 ms of work.
-const WRITTEN_AT: usize = 8 * 1024 * 1024;
+/// The backlog that triggers a checkpoint early: about 50 ms of work.
+const CHECKPOINT_BYTES: usize = 8 * 1024 * 1024;
 
-/// Bytes of changes at which rounds wait for LMDB: a disk that is this far behind gets no quicker by more.
-const AHEAD_MAX: usize = 4 * WRITTEN_AT;
+/// The backlog at which group commits wait for the checkpointer (backpressure).
+const BACKLOG_BYTES_MAX: usize = 4 * CHECKPOINT_BYTES;
 
-/// Bytes of a round that the journal takes: larger ones would only be written twice.
-const ROUND_MAX: usize = 1024 * 1024;
+/// The largest group commit that goes to the WAL. Larger ones go straight to LMDB instead of being written twice.
+const RECORD_BYTES_MAX: usize = 1024 * 1024;
 
-/// Keys that a removed range may have for it: a Raft log is cut in steps of 256 entries.
-const RANGE_MAX: usize = 1_024;
+/// The bound on the keys of a range delete that goes to the WAL. A Raft log is purged in steps of 256 entries.
+const RANGE_KEYS_MAX: usize = 1_024;
 
-/// Calls somebody who waits, with what has come of it.
-type Calls = Box<dyn Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync>;
+/// Runs a durability callback with its result.
+type Notifier = Box<dyn Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync>;
 
-/// LMDB and the journal, for the writer, readers, and the thread that brings changes from one to the other.
+/// LMDB, the WAL and the memtable, shared by the writer thread, the checkpointer and readers.
 pub(super) struct Disk {
     env: Env<WithoutTls>,
     tables: Tables,
-    /// Changes that only the journal has.
-    unwritten: Unwritten,
-    journal: Mutex<Option<Numbered>>,
-    /// Whether there is one: it is locked while the disk syncs, for which nobody else may wait.
-    journaled: AtomicBool,
+    /// Changes that are not checkpointed yet.
+    memtable: Memtable,
+    wal: Mutex<Option<OpenWal>>,
+    /// Whether `wal` is open. Separate from it because its lock is held during fsync.
+    has_wal: AtomicBool,
     progress: Mutex<Progress>,
     changed: Condvar,
-    /// Has the writer fail.
-    fails: OnceLock<Box<dyn Fn(StoreFailure) + Send + Sync>>,
-    /// Has the writer call somebody who waits. On the thread here, whoever drops the last handle of the store would wait for itself.
-    calls: OnceLock<Calls>,
-    // Others may have it when the environment is closed.
+    /// Puts the writer into the failed state.
+    fail_writer: OnceLock<Box<dyn Fn(StoreFailure) + Send + Sync>>,
+    /// Runs callbacks on the writer thread. On the checkpointer, a callback that drops the last handle of the store would join its own
+    /// thread.
+    notifier: OnceLock<Notifier>,
+    // Declared last: the directory is unlocked only after the environment is closed.
     folder: Folder,
 }
 
-/// The journal and the last round, also where LMDB got it at once.
-struct Numbered {
-    journal: Journal,
-    last: Written,
-    /// Where LMDB says up to which round it has everything.
+/// The WAL and the last LSN assigned, including to group commits that bypassed it.
+struct OpenWal {
+    wal: Wal,
+    last: WalPosition,
+    /// The table that stores the checkpoint position.
     table: Db,
 }
 
-/// How far LMDB is.
+/// The checkpointer's progress.
 #[derive(Default)]
 struct Progress {
-    /// Since when, and how many bytes, only the journal has.
+    /// The age and size of the backlog.
     since: Option<Instant>,
     bytes: usize,
-    /// The last round that LMDB has.
-    written: u64,
-    /// Changes that are in no journal, with who waits for them.
+    /// The last LSN in LMDB.
+    checkpointed: u64,
+    /// Late changes, which bypass the WAL, with their callbacks.
     late: Vec<(LateChanges, OnDurable)>,
-    /// How many of these there were, and how many LMDB has.
-    late_come: u64,
+    /// The number of late changes submitted, and written to LMDB.
+    late_submitted: u64,
     late_written: u64,
-    /// Somebody waits for LMDB.
-    asked: bool,
-    closes: bool,
+    /// A caller is waiting for a checkpoint.
+    requested: bool,
+    closing: bool,
     failure: Option<StoreFailure>,
 }
 
@@ -98,31 +99,31 @@ impl Disk {
         let disk = Self {
             env,
             tables,
-            unwritten: Unwritten::default(),
-            journal: Mutex::default(),
-            journaled: AtomicBool::default(),
+            memtable: Memtable::default(),
+            wal: Mutex::default(),
+            has_wal: AtomicBool::default(),
             progress: Mutex::default(),
             changed: Condvar::new(),
-            fails: OnceLock::new(),
-            calls: OnceLock::new(),
+            fail_writer: OnceLock::new(),
+            notifier: OnceLock::new(),
             folder,
         };
-        disk.begin_journal()?;
+        disk.open_wal()?;
         Ok(disk)
     }
 
-    /// Begins a journal if the folder may have one. LMDB has everything.
-    fn begin_journal(&self) -> io::Result<()> {
-        let mut journal = self.journal.lock();
-        if journal.is_none() && self.folder.level() >= JOURNALED {
+    /// Opens the WAL if the directory's format allows one. Everything must be checkpointed.
+    fn open_wal(&self) -> io::Result<()> {
+        let mut wal = self.wal.lock();
+        if wal.is_none() && self.folder.level() >= WAL_LEVEL {
             let (table, last) = wal_position::open(&self.env).map_err(io::Error::other)?;
-            self.progress.lock().written = last.round;
-            *journal = Some(Numbered {
-                journal: Journal::open(self.folder.dir(), last.mark)?,
+            self.progress.lock().checkpointed = last.lsn;
+            *wal = Some(OpenWal {
+                wal: Wal::open(self.folder.dir(), last.salt)?,
                 last,
                 table,
             });
-            self.journaled.store(true, Ordering::Release);
+            self.has_wal.store(true, Ordering::Release);
         }
         Ok(())
     }
@@ -135,31 +136,31 @@ impl Disk {
         &self.env
     }
 
-    /// Sets what is called when the disk fails by itself.
-    pub fn on_failure(&self, fails: impl Fn(StoreFailure) + Send + Sync + 'static) {
-        let _ = self.fails.set(Box::new(fails));
+    /// Sets the handler for failures that occur outside the writer thread.
+    pub fn on_failure(&self, fail_writer: impl Fn(StoreFailure) + Send + Sync + 'static) {
+        let _ = self.fail_writer.set(Box::new(fail_writer));
         if let Some(failure) = self.failure() {
             self.fail(failure);
         }
     }
 
-    /// Sets what calls those who wait for late changes.
-    pub fn on_written(&self, calls: impl Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync + 'static) {
-        let _ = self.calls.set(Box::new(calls));
+    /// Sets the function that runs the callbacks of late changes.
+    pub fn on_written(&self, notifier: impl Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync + 'static) {
+        let _ = self.notifier.set(Box::new(notifier));
     }
 
-    fn call(&self, on_durable: OnDurable, result: Result<(), StoreFailure>) {
-        if let Some(calls) = self.calls.get() {
-            calls(on_durable, result);
+    fn notify(&self, on_durable: OnDurable, result: Result<(), StoreFailure>) {
+        if let Some(notifier) = self.notifier.get() {
+            notifier(on_durable, result);
         }
     }
 
-    /// Whether late changes can wait here.
-    pub fn has_journal(&self) -> bool {
-        self.journaled.load(Ordering::Acquire)
+    /// Whether the store has a WAL, and so can defer late changes to a checkpoint.
+    pub fn has_wal(&self) -> bool {
+        self.has_wal.load(Ordering::Acquire)
     }
 
-    /// Takes changes that LMDB gets with its next commit. Everything that was submitted before them is in the journal.
+    /// Queues changes for the next checkpoint. Everything submitted before them is in the WAL.
     pub fn add_late(&self, changes: LateChanges, on_durable: OnDurable) {
         let mut progress = self.progress.lock();
         if let Some(failure) = progress.failure.clone() {
@@ -168,14 +169,14 @@ impl Disk {
         }
         progress.bytes += changes.bytes;
         progress.late.push((changes, on_durable));
-        progress.late_come += 1;
+        progress.late_submitted += 1;
         self.note_changes(&mut progress);
     }
 
-    /// Has LMDB get what is there.
+    /// Requests a checkpoint now.
     pub fn hasten(&self) {
         let mut progress = self.progress.lock();
-        progress.asked |= progress.since.is_some();
+        progress.requested |= progress.since.is_some();
         self.changed.notify_all();
     }
 
@@ -187,35 +188,31 @@ impl Disk {
     pub fn fail(&self, failure: StoreFailure) {
         let first = self.progress.lock().failure.get_or_insert(failure).clone();
         self.changed.notify_all();
-        if let Some(fails) = self.fails.get() {
-            fails(first);
+        if let Some(fail_writer) = self.fail_writer.get() {
+            fail_writer(first);
         }
     }
 
-    /// Begins to read.
+    /// Opens a consistent view of LMDB and the memtable.
     pub fn reads(&self) -> Result<HeedReads<'_>, StoreFailure> {
-        let (unwritten, txn) = self.unwritten.view(|| self.env.read_txn());
+        let (memtable, txn) = self.memtable.view(|| self.env.read_txn());
         Ok(HeedReads {
             txn: txn.map_err(|error| failure(&error))?,
             tables: self.tables,
-            unwritten,
+            memtable,
         })
     }
 
     /// Waits until LMDB has everything that is durable now. After a failure it may lack late changes, which can be made again.
     pub fn settle(&self) -> Result<(), StoreFailure> {
-        let last = self
-            .journal
-            .lock()
-            .as_ref()
-            .map_or(0, |journal| journal.last.round);
+        let last = self.wal.lock().as_ref().map_or(0, |wal| wal.last.lsn);
         let mut progress = self.progress.lock();
-        let late = progress.late_come;
-        while progress.written < last || (progress.late_written < late && progress.failure.is_none()) {
+        let late = progress.late_submitted;
+        while progress.checkpointed < last || (progress.late_written < late && progress.failure.is_none()) {
             if let Some(failure) = &progress.failure {
                 return Err(failure.clone());
             }
-            progress.asked = true;
+            progress.requested = true;
             self.changed.notify_all();
             self.changed.wait(&mut progress);
         }
@@ -225,122 +222,116 @@ impl Disk {
     fn write(&self, ops: &[&Op]) -> Result<(), StoreFailure> {
         ops.iter().try_for_each(|op| op.check())?;
         let bytes: usize = ops.iter().map(|op| op.bytes()).sum();
-        self.wait_for_lmdb()?;
-        let removed = match bytes <= ROUND_MAX && self.journal.lock().is_some() {
+        self.wait_for_backlog()?;
+        let removed = match bytes <= RECORD_BYTES_MAX && self.wal.lock().is_some() {
             true => self.removed(ops)?,
             false => None,
         };
-        let mut journal = self.journal.lock();
-        let (Some(removed), Some(Numbered { journal, last, .. })) = (removed, &mut *journal) else {
-            drop(journal);
+        let mut wal = self.wal.lock();
+        let (Some(removed), Some(OpenWal { wal, last, .. })) = (removed, &mut *wal) else {
+            drop(wal);
             return self.write_through(ops);
         };
-        let written = journal.write(last.round + 1, ops);
+        let written = wal.write(last.lsn + 1, ops);
         written.map_err(|error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => full::failure(&error),
             _ => StoreFailure::new(FailureKind::Io, format!("writing the journal: {error}")),
         })?;
-        last.round += 1;
-        self.unwritten.add(last.round, changes(ops, removed));
+        last.lsn += 1;
+        self.memtable.add(last.lsn, changes(ops, removed));
         let mut progress = self.progress.lock();
         progress.bytes += bytes;
         self.note_changes(&mut progress);
         Ok(())
     }
 
-    /// There is more for LMDB.
+    /// Wakes the checkpointer if the backlog was empty or is large.
     fn note_changes(&self, progress: &mut Progress) {
         let is_first = progress.since.is_none();
         progress.since.get_or_insert_with(Instant::now);
-        if is_first || progress.bytes >= WRITTEN_AT {
+        if is_first || progress.bytes >= CHECKPOINT_BYTES {
             self.changed.notify_all();
         }
     }
 
-    /// Waits while the journal is too far ahead.
-    fn wait_for_lmdb(&self) -> Result<(), StoreFailure> {
+    /// Blocks while the backlog is at [`BACKLOG_BYTES_MAX`].
+    fn wait_for_backlog(&self) -> Result<(), StoreFailure> {
         let mut progress = self.progress.lock();
-        while progress.failure.is_none() && progress.bytes >= AHEAD_MAX {
+        while progress.failure.is_none() && progress.bytes >= BACKLOG_BYTES_MAX {
             self.changed.wait(&mut progress);
         }
         progress.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// The keys in ranges that a round removes, those of each range for itself; `None` if there are too many for the journal.
+    /// Expands each range delete of a group commit into its keys; `None` if there are too many for the WAL.
     fn removed(&self, ops: &[&Op]) -> Result<Option<Vec<Vec<Bytes>>>, StoreFailure> {
         let mut removed = Vec::new();
-        for (place, op) in ops.iter().enumerate() {
+        for (index, op) in ops.iter().enumerate() {
             let Op::DeleteRange { table, from, to } = op else {
                 continue;
             };
-            let Some(before) = self.reads()?.keys(*table, from, to, RANGE_MAX)? else {
+            let Some(before) = self.reads()?.keys(*table, from, to, RANGE_KEYS_MAX)? else {
                 return Ok(None);
             };
-            let of_round = ops[..place].iter().filter_map(|op| match op {
+            let in_group = ops[..index].iter().filter_map(|op| match op {
                 Op::Put { table: of, key, .. } if of == table && from <= key && key < to => Some(key.clone()),
                 _ => None,
             });
-            removed.push(before.into_iter().chain(of_round).collect());
+            removed.push(before.into_iter().chain(in_group).collect());
         }
         Ok(Some(removed))
     }
 
-    /// Writes a round to LMDB, after everything before it.
+    /// Commits a group straight to LMDB, after a checkpoint of everything before it.
     fn write_through(&self, ops: &[&Op]) -> Result<(), StoreFailure> {
         self.settle()?;
         // Late changes may have failed, which does not matter to a copy.
         if let Some(failure) = self.failure() {
             return Err(failure);
         }
-        let mut journal = self.journal.lock();
-        let next = journal.as_ref().map(|journal| {
-            let round = journal.last.round + 1;
-            (
-                journal.table,
-                Written {
-                    round,
-                    ..journal.last
-                },
-            )
+        let mut wal = self.wal.lock();
+        let next = wal.as_ref().map(|wal| {
+            let lsn = wal.last.lsn + 1;
+            (wal.table, WalPosition { lsn, ..wal.last })
         });
         self.commit(next, |txn| {
             ops.iter().try_for_each(|op| self.tables.change(txn, op))
         })?;
-        if let (Some(numbered), Some((_, next))) = (&mut *journal, next) {
-            numbered.last = next;
-            numbered.journal.begin_anew();
-            self.progress.lock().written = next.round;
+        if let (Some(open), Some((_, next))) = (&mut *wal, next) {
+            open.last = next;
+            open.wal.rewind();
+            self.progress.lock().checkpointed = next.lsn;
         }
         Ok(())
     }
 
-    /// Writes to LMDB what only the journal has.
-    fn write_back(&self) -> Result<(), StoreFailure> {
+    /// Writes the memtable to LMDB in one transaction, then the late changes in another.
+    fn checkpoint(&self) -> Result<(), StoreFailure> {
         let (layer, table, last, late) = {
-            let mut journal = self.journal.lock();
-            let Some(numbered) = &mut *journal else {
+            let mut wal = self.wal.lock();
+            let Some(open) = &mut *wal else {
                 return Ok(());
             };
             let mut progress = self.progress.lock();
-            (progress.since, progress.bytes, progress.asked) = (None, 0, false);
-            // There is room for further rounds.
+            (progress.since, progress.bytes, progress.requested) = (None, 0, false);
+            // Unblocks a writer that waits for the backlog.
             self.changed.notify_all();
-            numbered.journal.turn();
+            open.wal.rotate();
             let late = std::mem::take(&mut progress.late);
-            (self.unwritten.turn(), numbered.table, numbered.last, late)
+            (self.memtable.rotate(), open.table, open.last, late)
         };
         let written = self.commit(Some((table, last)), |txn| self.put_all(txn, &layer));
         if written.is_ok() {
-            self.unwritten.written();
-            self.progress.lock().written = last.round;
+            self.memtable.drop_immutable();
+            self.progress.lock().checkpointed = last.lsn;
             self.changed.notify_all();
         }
-        // By itself: who reads between a commit and the end of its layer sees the layer over what LMDB has, and must not see older
-        // records among newer ones.
+        // A separate transaction: until the immutable layer is dropped it shadows LMDB, and a reader must not see its older records
+        // among newer ones.
         let (changes, waiting): (Vec<_>, Vec<_>) = late.into_iter().unzip();
         let written = written.and_then(|()| self.write_late(changes));
         for on_durable in waiting {
-            self.call(on_durable, written.clone());
+            self.notify(on_durable, written.clone());
         }
         written
     }
@@ -368,7 +359,7 @@ impl Disk {
 
     fn commit(
         &self,
-        written: Option<(Db, Written)>,
+        written: Option<(Db, WalPosition)>,
         change: impl FnOnce(&mut RwTxn<'_>) -> heed::Result<()>,
     ) -> Result<(), StoreFailure> {
         let committed = self.env.write_txn().and_then(|mut txn| {
@@ -378,17 +369,17 @@ impl Disk {
             }
             txn.commit()
         });
-        committed.map_err(|error| match full::behind(&error, self.env.path()) {
+        committed.map_err(|error| match full::cause(&error, self.env.path()) {
             Some(why) => full::failure(&why),
             None => failure(&error),
         })
     }
 
-    /// Brings changes to LMDB until the store is closed, or fails.
+    /// The checkpointer's loop: runs until the store closes or fails.
     fn run(&self) {
         while self.is_due() {
-            if let Err(failure) = self.write_back() {
-                // Whoever waits for the rounds that are missing now never goes on.
+            if let Err(failure) = self.checkpoint() {
+                // Wakes the callers that would otherwise wait for this checkpoint for ever.
                 self.fail(failure);
             }
         }
@@ -397,11 +388,11 @@ impl Disk {
             (std::mem::take(&mut progress.late), progress.failure.clone())
         };
         for (_, on_durable) in late {
-            self.call(on_durable, Err(failure.clone().unwrap_or_else(closed)));
+            self.notify(on_durable, Err(failure.clone().unwrap_or_else(closed)));
         }
     }
 
-    /// Waits until there is something to bring; `false` at the end.
+    /// Waits until a checkpoint is due; `false` when the thread is to exit.
     fn is_due(&self) -> bool {
         let mut progress = self.progress.lock();
         loop {
@@ -409,14 +400,14 @@ impl Disk {
                 return false;
             }
             let Some(since) = progress.since else {
-                if progress.closes {
+                if progress.closing {
                     return false;
                 }
                 self.changed.wait(&mut progress);
                 continue;
             };
-            let due = since + WRITTEN_AFTER;
-            let is_due = progress.asked || progress.closes || progress.bytes >= WRITTEN_AT;
+            let due = since + CHECKPOINT_INTERVAL;
+            let is_due = progress.requested || progress.closing || progress.bytes >= CHECKPOINT_BYTES;
             if is_due || self.changed.wait_until(&mut progress, due).timed_out() {
                 return true;
             }
@@ -424,7 +415,7 @@ impl Disk {
     }
 }
 
-/// What a round does to each key, with the keys in the ranges that it removes.
+/// The per-key changes of a group commit, with range deletes expanded.
 fn changes(ops: &[&Op], removed: Vec<Vec<Bytes>>) -> impl Iterator<Item = Change> {
     let mut removed = removed.into_iter();
     ops.iter().flat_map(move |op| {
@@ -440,7 +431,7 @@ fn changes(ops: &[&Op], removed: Vec<Vec<Bytes>>) -> impl Iterator<Item = Change
     })
 }
 
-/// On the thread that writes to LMDB: if that panics, the store fails, since whoever waits for LMDB would wait for ever.
+/// Fails the store if the checkpointer panics, so that nothing waits for it for ever.
 struct FailsOnPanic<'a>(&'a Disk);
 
 impl Drop for FailsOnPanic<'_> {
@@ -452,36 +443,36 @@ impl Drop for FailsOnPanic<'_> {
     }
 }
 
-/// The writer's end of a disk.
-pub(super) struct HeedMedium {
+/// The writer thread's handle on a [`Disk`]; owns the checkpointer.
+pub(super) struct DiskWriter {
     disk: Arc<Disk>,
-    back: Option<JoinHandle<()>>,
-    /// Changes of the last round: the next one has about as many.
+    checkpointer: Option<JoinHandle<()>>,
+    /// The capacity for the next group's changes, estimated from the last one.
     ops: usize,
 }
 
-impl HeedMedium {
-    /// Starts the thread that brings changes from the journal to LMDB.
+impl DiskWriter {
+    /// Starts the checkpointer.
     pub fn spawn(disk: Arc<Disk>) -> io::Result<Self> {
-        let back = thread::Builder::new().name("throng-pages".to_owned()).spawn({
+        let checkpointer = thread::Builder::new().name("throng-pages".to_owned()).spawn({
             let disk = Arc::clone(&disk);
             move || {
-                let _told = FailsOnPanic(&disk);
+                let _guard = FailsOnPanic(&disk);
                 disk.run();
             }
         })?;
         Ok(Self {
             disk,
-            back: Some(back),
+            checkpointer: Some(checkpointer),
             ops: 0,
         })
     }
 }
 
-impl Medium for HeedMedium {
+impl Medium for DiskWriter {
     fn hold(&mut self, level: Level) -> Result<(), StoreFailure> {
         let held = self.disk.folder.hold(level);
-        held.and_then(|()| self.disk.begin_journal()).map_err(|error| {
+        held.and_then(|()| self.disk.open_wal()).map_err(|error| {
             let kind = match error.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FailureKind::Full,
                 _ => FailureKind::Io,
@@ -501,11 +492,15 @@ impl Medium for HeedMedium {
     }
 }
 
-impl Drop for HeedMedium {
+impl Drop for DiskWriter {
     fn drop(&mut self) {
-        self.disk.progress.lock().closes = true;
+        self.disk.progress.lock().closing = true;
         self.disk.changed.notify_all();
-        if self.back.take().is_some_and(|back| back.join().is_err()) {
+        if self
+            .checkpointer
+            .take()
+            .is_some_and(|checkpointer| checkpointer.join().is_err())
+        {
             tracing::error!(
                 "the thread that writes to LMDB has panicked: the journal keeps what is missing there"
             );

@@ -4,8 +4,8 @@ use std::fmt;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use crate::lmdb::pages::{self, Flaw};
-use crate::lmdb::wal_position::Written;
+use crate::lmdb::pages::{self, Corruption};
+use crate::lmdb::wal_position::WalPosition;
 use crate::store::folder::{self, OpenError};
 use crate::wal;
 
@@ -68,18 +68,20 @@ fn check(dir: &Path) -> Result<Option<Damage>, OpenError> {
         Err(error) => return Err(error),
     }
     match pages::check(&data) {
-        Ok(looked) => {
-            if let Some(Written { round, mark }) = looked.journal
-                && let Some(reason) = wal::left(dir, &mark, round)?.damage
+        Ok(checked) => {
+            if let Some(WalPosition { lsn, salt }) = checked.wal
+                && let Some(reason) = wal::recover(dir, &salt, lsn)?.damage
             {
                 return pages(reason);
             }
-            let damaged = looked.damaged.map(|flaw| flaw.to_string());
+            let damaged = checked.damaged.map(|corruption| corruption.to_string());
             Ok(damaged.or(folder::noted_damage(dir)?).map(Damage::Records))
         }
         // The system refuses, and the disk may have everything.
-        Err(Flaw::Unread { error, .. }) if !folder::is_damage(&error) => Err(OpenError::io(&data, error)),
-        Err(flaw) => pages(flaw.to_string()),
+        Err(Corruption::Unread { error, .. }) if !folder::is_damage(&error) => {
+            Err(OpenError::io(&data, error))
+        }
+        Err(corruption) => pages(corruption.to_string()),
     }
 }
 

@@ -18,10 +18,10 @@ use crate::store::{FailureKind, StoreFailure};
 
 /// What is written to find out whether there is room: more than the blocks that a write which ended early
 /// may have left.
-const TRIED_BYTES: usize = 64 * 1024;
+const PROBE_BYTES: usize = 64 * 1024;
 
 /// How long the disk may take to say why it does not write: a full one says it at once.
-const ANSWER: Duration = Duration::from_millis(200);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The failure of a store whose disk has no room, in the system's words.
 pub(super) fn failure(why: &io::Error) -> StoreFailure {
@@ -31,13 +31,13 @@ pub(super) fn failure(why: &io::Error) -> StoreFailure {
 
 /// What the system says of a disk or a quota without room, if that is behind an error of the environment in
 /// this folder.
-pub(super) fn behind(error: &heed::Error, folder: &Path) -> Option<io::Error> {
+pub(super) fn cause(error: &heed::Error, folder: &Path) -> Option<io::Error> {
     let heed::Error::Io(error) = error else {
         return None;
     };
     let code = error.raw_os_error()?;
     let why = if code == Errno::IO.raw_os_error() {
-        asked(folder)?
+        probe(folder)?
     } else {
         io::Error::from_raw_os_error(code)
     };
@@ -46,12 +46,12 @@ pub(super) fn behind(error: &heed::Error, folder: &Path) -> Option<io::Error> {
 }
 
 /// Why nothing can be written into a folder; `None` if something can, or if the disk does not answer.
-fn asked(folder: &Path) -> Option<io::Error> {
+fn probe(folder: &Path) -> Option<io::Error> {
     let (answer, answered) = mpsc::sync_channel(1);
     let folder = folder.to_owned();
     // One for each failure of a disk, which a store has once.
     thread::spawn(move || drop(answer.send(write_some(&folder))));
-    answered.recv_timeout(ANSWER).ok()?.err()
+    answered.recv_timeout(PROBE_TIMEOUT).ok()?.err()
 }
 
 /// Writes a file that is gone when this returns. Without a sync: a broken disk may take minutes for one.
@@ -59,7 +59,7 @@ fn write_some(folder: &Path) -> io::Result<()> {
     let path = folder.join("room");
     let mut file = File::create(&path)?;
     fs::remove_file(&path)?;
-    file.write_all(&[1; TRIED_BYTES])
+    file.write_all(&[1; PROBE_BYTES])
 }
 
 #[cfg(test)]
@@ -68,7 +68,7 @@ mod tests {
 
     fn found(errno: Errno, folder: &Path) -> Option<io::ErrorKind> {
         let error = heed::Error::Io(io::Error::from_raw_os_error(errno.raw_os_error()));
-        behind(&error, folder).map(|why| why.kind())
+        cause(&error, folder).map(|why| why.kind())
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use crate::lmdb::MAP_BYTES;
-use crate::lmdb::wal_position::{self, Written};
+use crate::lmdb::wal_position::{self, WalPosition};
 use crate::store::Table;
 use crate::store::record::{self, RecordError};
 
@@ -28,9 +28,9 @@ pub(crate) const FILE: &str = "data.mdb";
 /// Pages that say where everything is; LMDB writes them in turns.
 const METAS: u64 = 2;
 
-/// What is wrong with a file.
+/// Corruption found in the file.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Flaw {
+pub(crate) enum Corruption {
     /// The disk does not give a page out, or the file ends before it.
     #[error("page {page} cannot be read: {error}")]
     Unread { page: u64, error: io::Error },
@@ -42,7 +42,7 @@ pub(crate) enum Flaw {
     Record { page: u64, error: RecordError },
 }
 
-impl Flaw {
+impl Corruption {
     fn new(page: u64, what: impl Into<String>) -> Self {
         Self::Page {
             page,
@@ -51,19 +51,19 @@ impl Flaw {
     }
 }
 
-/// What a file holds whose pages are in order.
+/// The result for a file whose page structure is intact.
 #[derive(Debug)]
-pub(crate) struct Looked {
-    /// How much of the journal is in it; `None` if there is none.
-    pub journal: Option<Written>,
+pub(crate) struct Checked {
+    /// The checkpoint position; `None` if the store has no WAL.
+    pub wal: Option<WalPosition>,
     /// A record that is not what was written.
-    pub damaged: Option<Flaw>,
+    pub damaged: Option<Corruption>,
 }
 
 /// Looks through the file in the folder of an environment that nobody has open.
-pub(crate) fn check(data: &Path) -> Result<Looked, Flaw> {
-    let file = File::open(data.join(FILE)).map_err(|error| Flaw::Unread { page: 0, error })?;
-    let (newest, former) = metas(&file)?;
+pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
+    let file = File::open(data.join(FILE)).map_err(|error| Corruption::Unread { page: 0, error })?;
+    let (newest, previous) = metas(&file)?;
     let mut walk = Walk::new(&file, &newest)?;
     for page in 0..METAS {
         walk.take(page, 1)?;
@@ -74,12 +74,12 @@ pub(crate) fn check(data: &Path) -> Result<Looked, Flaw> {
     let mut tables = Vec::new();
     walk.tree(&newest.main, Order::Bytes, &mut |_, page, node| {
         let Value::Tree(tree) = node.value else {
-            return Err(Flaw::new(page, "it has a value in place of a table"));
+            return Err(Corruption::new(page, "it has a value in place of a table"));
         };
         tables.push((page, node.key.to_vec(), tree));
         Ok(())
     })?;
-    let mut journal = None;
+    let mut wal = None;
     if tables
         .first()
         .is_some_and(|(_, name, _)| name == wal_position::TABLE.as_bytes())
@@ -87,12 +87,17 @@ pub(crate) fn check(data: &Path) -> Result<Looked, Flaw> {
         let (_, _, tree) = tables.remove(0);
         walk.tree(&tree, Order::Bytes, &mut |_, page, node| {
             let written = match node.value {
-                Value::Here(value) => wal_position::read(node.key, value),
-                Value::Far { .. } | Value::Tree(_) => None,
+                Value::Inline(value) => wal_position::read(node.key, value),
+                Value::Overflow { .. } | Value::Tree(_) => None,
             };
             match written {
-                Some(_) => journal = written,
-                None => return Err(Flaw::new(page, "it does not say how far the journal is in it")),
+                Some(_) => wal = written,
+                None => {
+                    return Err(Corruption::new(
+                        page,
+                        "it does not say how far the journal is in it",
+                    ));
+                }
             }
             Ok(())
         })?;
@@ -100,41 +105,43 @@ pub(crate) fn check(data: &Path) -> Result<Looked, Flaw> {
     let expected = [Table::Log, Table::Meta, Table::State];
     let names = expected.map(|table| table.to_string().into_bytes());
     if !tables.iter().map(|(_, name, _)| name).eq(&names) {
-        return Err(Flaw::new(newest.main.root, "a table is missing"));
+        return Err(Corruption::new(newest.main.root, "a table is missing"));
     }
     let mut damaged = None;
     for (table, (_, _, tree)) in expected.into_iter().zip(tables) {
         walk.tree(&tree, Order::Bytes, &mut |walk, page, node| {
             let checked = match node.value {
-                Value::Here(value) => record::check(table, node.key, value),
-                Value::Far { first, bytes } => record::check(table, node.key, &walk.far(first, bytes)?),
-                Value::Tree(_) => return Err(Flaw::new(page, "it has a table in place of a value")),
+                Value::Inline(value) => record::check(table, node.key, value),
+                Value::Overflow { first, bytes } => {
+                    record::check(table, node.key, &walk.overflow(first, bytes)?)
+                }
+                Value::Tree(_) => return Err(Corruption::new(page, "it has a table in place of a value")),
             };
             if let Err(error) = checked {
-                damaged.get_or_insert(Flaw::Record { page, error });
+                damaged.get_or_insert(Corruption::Record { page, error });
             }
             Ok(())
         })?;
     }
     // What was written last is used or free. With another last page, the file would grow for nothing.
     if !walk.is_taken(newest.last) {
-        return Err(Flaw::new(newest.last, "nothing leads to the last page"));
+        return Err(Corruption::new(newest.last, "nothing leads to the last page"));
     }
-    walk.hides_nothing(&former.free, newest.txn)?;
-    Ok(Looked { journal, damaged })
+    walk.check_no_rollback(&previous.free, newest.txn)?;
+    Ok(Checked { wal, damaged })
 }
 
 /// The meta page of the last commit, and that of the one before it.
-fn metas(file: &File) -> Result<(Meta, Meta), Flaw> {
+fn metas(file: &File) -> Result<(Meta, Meta), Corruption> {
     // The size of pages is written in the first.
     let first = read(file, 0, 0, META_BYTES)?;
-    let size = Meta::page_bytes(&first).ok_or_else(|| Flaw::new(0, "it names no size of pages"))?;
+    let size = Meta::page_bytes(&first).ok_or_else(|| Corruption::new(0, "it names no size of pages"))?;
     let meta = |number: u64| {
         let bytes = read(file, number, number * size as u64, META_BYTES)?;
-        let meta = Meta::read(&bytes, number).map_err(|what| Flaw::new(number, what))?;
+        let meta = Meta::read(&bytes, number).map_err(|what| Corruption::new(number, what))?;
         match meta.page_bytes == size {
             true => Ok(meta),
-            false => Err(Flaw::new(number, "it names another size of pages")),
+            false => Err(Corruption::new(number, "it names another size of pages")),
         }
     };
     let (even, odd) = (meta(0)?, meta(1)?);
@@ -144,7 +151,7 @@ fn metas(file: &File) -> Result<(Meta, Meta), Flaw> {
             "the last two commits have the numbers {} and {}",
             even.txn, odd.txn
         );
-        return Err(Flaw::new(1, what));
+        return Err(Corruption::new(1, what));
     }
     Ok(match even.txn > odd.txn {
         true => (even, odd),
@@ -152,11 +159,11 @@ fn metas(file: &File) -> Result<(Meta, Meta), Flaw> {
     })
 }
 
-fn read(file: &File, page: u64, from: u64, bytes: usize) -> Result<Vec<u8>, Flaw> {
+fn read(file: &File, page: u64, from: u64, bytes: usize) -> Result<Vec<u8>, Corruption> {
     let mut buffer = vec![0; bytes];
     match file.read_exact_at(&mut buffer, from) {
         Ok(()) => Ok(buffer),
-        Err(error) => Err(Flaw::Unread { page, error }),
+        Err(error) => Err(Corruption::Unread { page, error }),
     }
 }
 
@@ -177,7 +184,7 @@ impl Order {
     }
 }
 
-type Visit<'v> = dyn FnMut(&mut Walk<'_>, u64, &Node<'_>) -> Result<(), Flaw> + 'v;
+type Visit<'v> = dyn FnMut(&mut Walk<'_>, u64, &Node<'_>) -> Result<(), Corruption> + 'v;
 
 /// Keys that a page may have: from the first on, and before the second.
 type Bounds<'b> = (Option<&'b [u8]>, Option<&'b [u8]>);
@@ -191,23 +198,23 @@ struct Walk<'a> {
     last: u64,
     /// A bit for each page: whether it was come to.
     taken: Vec<u64>,
-    /// Pages of long values that were come to.
-    far_pages: u64,
+    /// The number of overflow pages visited.
+    overflow_pages: u64,
 }
 
 impl<'a> Walk<'a> {
-    fn new(file: &'a File, meta: &Meta) -> Result<Self, Flaw> {
+    fn new(file: &'a File, meta: &Meta) -> Result<Self, Corruption> {
         let (size, last) = (meta.page_bytes, meta.last);
         // No store can grow further, and the bits are to fit into memory.
         if last >= (MAP_BYTES / size) as u64 {
-            return Err(Flaw::new(0, format!("it names {last} as the last page")));
+            return Err(Corruption::new(0, format!("it names {last} as the last page")));
         }
         Ok(Self {
             file,
             size,
             last,
             taken: vec![0; (last / 64 + 1) as usize],
-            far_pages: 0,
+            overflow_pages: 0,
         })
     }
 
@@ -217,88 +224,91 @@ impl<'a> Walk<'a> {
     }
 
     /// Notes that something leads to these pages, to which nothing else may lead.
-    fn take(&mut self, first: u64, count: u64) -> Result<(), Flaw> {
+    fn take(&mut self, first: u64, count: u64) -> Result<(), Corruption> {
         if first.saturating_add(count) > self.last + 1 {
             let what = format!("it is after the last page, {}", self.last);
-            return Err(Flaw::new(first, what));
+            return Err(Corruption::new(first, what));
         }
         for page in first..first + count {
             let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
             match self.taken.get_mut(word) {
                 Some(bits) if *bits & bit == 0 => *bits |= bit,
-                _ => return Err(Flaw::new(page, "two places lead to it")),
+                _ => return Err(Corruption::new(page, "two places lead to it")),
             }
         }
         Ok(())
     }
 
     /// Notes the free pages of a node: the commit that freed them is the key.
-    fn take_free(&mut self, page: u64, node: &Node<'_>, newest: u64) -> Result<(), Flaw> {
+    fn take_free(&mut self, page: u64, node: &Node<'_>, newest: u64) -> Result<(), Corruption> {
         if layout::number(node.key).is_none_or(|txn| txn > newest) {
-            return Err(Flaw::new(
+            return Err(Corruption::new(
                 page,
                 "it has free pages of a commit that is yet to come",
             ));
         }
-        let far;
+        let overflow;
         let value = match node.value {
-            Value::Here(value) => value,
-            Value::Far { first, bytes } => {
-                far = self.far(first, bytes)?;
-                &far
+            Value::Inline(value) => value,
+            Value::Overflow { first, bytes } => {
+                overflow = self.overflow(first, bytes)?;
+                &overflow
             }
-            Value::Tree(_) => return Err(Flaw::new(page, "it has a table in place of free pages")),
+            Value::Tree(_) => return Err(Corruption::new(page, "it has a table in place of free pages")),
         };
         let mut numbers = value.chunks_exact(size_of::<u64>());
         let count = numbers.next().and_then(layout::number);
         let count = count.and_then(|count| usize::try_from(count).ok());
         let Some(count) = count.filter(|count| *count <= numbers.len()) else {
-            return Err(Flaw::new(page, "its free pages are more than it has room for"));
+            return Err(Corruption::new(
+                page,
+                "its free pages are more than it has room for",
+            ));
         };
         let mut free = numbers.take(count).filter_map(layout::number);
         free.try_for_each(|free| self.take(free, 1))
     }
 
-    /// A value that has pages of its own: as many as it needs, or more if a longer one was there before.
-    fn far(&mut self, first: u64, bytes: usize) -> Result<Vec<u8>, Flaw> {
-        let flaw = |what: &str| Flaw::new(first, what);
+    /// Reads a value from overflow pages. There may be more pages than it needs, if it replaced a longer value.
+    fn overflow(&mut self, first: u64, bytes: usize) -> Result<Vec<u8>, Corruption> {
+        let corruption = |what: &str| Corruption::new(first, what);
         if first > self.last {
             // The system refuses to read at some places that no file reaches, which would not look like damage.
-            return Err(flaw(&format!("it is after the last page, {}", self.last)));
+            return Err(corruption(&format!("it is after the last page, {}", self.last)));
         }
         let at = first * self.size as u64;
         let head = read(self.file, first, at, Page::HEAD)?;
         let page = Page::new(&head);
-        page.check(first, Kind::Far).map_err(flaw)?;
+        page.check(first, Kind::Overflow).map_err(corruption)?;
         let pages = page.pages().unwrap_or_default();
-        if pages < Page::far_pages(bytes, self.size) {
-            return Err(flaw("its value is longer than its pages"));
+        if pages < Page::overflow_pages(bytes, self.size) {
+            return Err(corruption("its value is longer than its pages"));
         }
         self.take(first, pages)?;
-        self.far_pages += pages;
+        self.overflow_pages += pages;
         read(self.file, first, at + Page::HEAD as u64, bytes)
     }
 
     /// Visits every node of a tree, and compares the tree with its own counts.
-    fn tree(&mut self, tree: &Tree, order: Order, visit: &mut Visit<'_>) -> Result<(), Flaw> {
+    fn tree(&mut self, tree: &Tree, order: Order, visit: &mut Visit<'_>) -> Result<(), Corruption> {
         let mut counted = Tree {
             root: tree.root,
             depth: tree.depth,
             ..Tree::EMPTY
         };
         if tree.root != Tree::EMPTY.root {
-            let far_pages = self.far_pages;
+            let overflow_pages = self.overflow_pages;
             let mut count = |walk: &mut Walk<'_>, page: u64, node: &Node<'_>| {
                 counted.entries += 1;
                 visit(walk, page, node)
             };
             let (branches, leaves) = self.page(tree.root, tree.depth, (None, None), order, &mut count)?;
             (counted.branches, counted.leaves) = (branches, leaves);
-            counted.far_pages = self.far_pages - far_pages;
+            counted.overflow_pages = self.overflow_pages - overflow_pages;
         }
         match counted == *tree {
             true => Ok(()),
-            false => Err(Flaw::new(
+            false => Err(Corruption::new(
                 tree.root,
                 "its tree has other counts than were written down",
             )),
@@ -313,46 +323,46 @@ impl<'a> Walk<'a> {
         bounds: Bounds<'_>,
         order: Order,
         visit: &mut Visit<'_>,
-    ) -> Result<(u64, u64), Flaw> {
-        let flaw = |what: &str| Flaw::new(number, what);
+    ) -> Result<(u64, u64), Corruption> {
+        let corruption = |what: &str| Corruption::new(number, what);
         self.take(number, 1)?;
         let bytes = read(self.file, number, number * self.size as u64, self.size)?;
         let page = Page::new(&bytes);
         let kind = match depth {
-            0 => return Err(flaw("it is deeper than its tree")),
+            0 => return Err(corruption("it is deeper than its tree")),
             1 => Kind::Leaf,
             _ => Kind::Branch,
         };
-        page.check(number, kind).map_err(flaw)?;
+        page.check(number, kind).map_err(corruption)?;
         let mut low = bounds.0;
         let fits = |key: &[u8], low: Option<&[u8]>| {
             low.is_none_or(|low| order.compare(low, key).is_le())
                 && bounds.1.is_none_or(|high| order.compare(key, high).is_lt())
         };
         if kind == Kind::Leaf {
-            let mut former = None;
-            for place in 0..page.nodes() {
-                let node = page.leaf(place).map_err(flaw)?;
-                let ascends = former.is_none_or(|former| order.compare(former, node.key).is_lt());
+            let mut previous = None;
+            for index in 0..page.nodes() {
+                let node = page.leaf(index).map_err(corruption)?;
+                let ascends = previous.is_none_or(|previous| order.compare(previous, node.key).is_lt());
                 if !ascends || !fits(node.key, low) {
-                    return Err(flaw("its keys are not in order"));
+                    return Err(corruption("its keys are not in order"));
                 }
-                former = Some(node.key);
+                previous = Some(node.key);
                 visit(self, number, &node)?;
             }
             return Ok((0, 1));
         }
         let (mut branches, mut leaves) = (1, 0);
         let mut children = Vec::with_capacity(page.nodes());
-        for place in 0..page.nodes() {
-            children.push(page.branch(place).map_err(flaw)?);
+        for index in 0..page.nodes() {
+            children.push(page.branch(index).map_err(corruption)?);
         }
-        self.announce(children.iter().map(|(child, _)| *child));
-        for (place, (child, _)) in children.iter().enumerate() {
+        self.prefetch(children.iter().map(|(child, _)| *child));
+        for (index, (child, _)) in children.iter().enumerate() {
             // The first key of such a page is never looked at.
-            let next = children.get(place + 1).map(|(_, key)| *key);
+            let next = children.get(index + 1).map(|(_, key)| *key);
             if next.is_some_and(|next| !fits(next, low)) {
-                return Err(flaw("its keys are not in order"));
+                return Err(corruption("its keys are not in order"));
             }
             let below = self.page(*child, depth - 1, (low, next.or(bounds.1)), order, visit)?;
             (branches, leaves) = (branches + below.0, leaves + below.1);
@@ -361,8 +371,8 @@ impl<'a> Walk<'a> {
         Ok((branches, leaves))
     }
 
-    /// Has the system read pages that are needed next, all at once.
-    fn announce(&self, pages: impl Iterator<Item = u64>) {
+    /// Asks the kernel to read these pages ahead.
+    fn prefetch(&self, pages: impl Iterator<Item = u64>) {
         #[cfg(target_os = "linux")]
         for page in pages.filter(|page| *page <= self.last) {
             let size = std::num::NonZeroU64::new(self.size as u64);
@@ -378,24 +388,27 @@ impl<'a> Walk<'a> {
         drop(pages);
     }
 
-    /// Refuses a file whose newest commit looks like an older one, which would take it back: its free pages tell.
-    fn hides_nothing(&self, former: &Tree, newest: u64) -> Result<(), Flaw> {
-        let (mut number, mut depth) = (former.root, former.depth);
+    /// Refuses a file whose newest meta page looks like the older one, which would roll a commit back. The free list reveals it.
+    fn check_no_rollback(&self, previous: &Tree, newest: u64) -> Result<(), Corruption> {
+        let (mut number, mut depth) = (previous.root, previous.depth);
         while depth > 0 && number <= self.last {
             let bytes = read(self.file, number, number * self.size as u64, self.size)?;
             let page = Page::new(&bytes);
-            let Some(place) = page.nodes().checked_sub(1) else {
+            let Some(index) = page.nodes().checked_sub(1) else {
                 break;
             };
             if depth == 1 {
-                let freed = page.leaf(place).ok().and_then(|node| layout::number(node.key));
+                let freed = page.leaf(index).ok().and_then(|node| layout::number(node.key));
                 return match freed.is_some_and(|txn| txn > newest) {
-                    true => Err(Flaw::new(number, "it is of a newer commit than the last one")),
+                    true => Err(Corruption::new(
+                        number,
+                        "it is of a newer commit than the last one",
+                    )),
                     false => Ok(()),
                 };
             }
             // The commit before the last one is needed no more, so what is wrong with it does no harm.
-            let Ok((child, _)) = page.branch(place) else { break };
+            let Ok((child, _)) = page.branch(index) else { break };
             (number, depth) = (child, depth - 1);
         }
         Ok(())
@@ -414,11 +427,11 @@ mod tests {
             size: 4_096,
             last: 10,
             taken: vec![0],
-            far_pages: 0,
+            overflow_pages: 0,
         };
         for first in [11, u64::MAX / 4_096, u64::MAX] {
-            let flaw = walk.far(first, 10).unwrap_err().to_string();
-            assert!(flaw.contains("after the last page, 10"), "{flaw}");
+            let corruption = walk.overflow(first, 10).unwrap_err().to_string();
+            assert!(corruption.contains("after the last page, 10"), "{corruption}");
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::wal::memtable::View;
 pub(super) struct HeedReads<'a> {
     pub txn: RoTxn<'a, WithoutTls>,
     pub tables: Tables,
-    pub unwritten: View,
+    pub memtable: View,
 }
 
 type Stored<'a> = heed::Result<(&'a [u8], &'a [u8])>;
@@ -42,7 +42,7 @@ impl HeedReads<'_> {
             Err(error) => Err(failure(&error)),
         });
         let mut keys: Vec<Bytes> = keys.collect::<Result<_, _>>()?;
-        self.unwritten.range(table, (from, to), false, |changed| {
+        self.memtable.range(table, (from, to), false, |changed| {
             keys.extend(changed.take(max).map(|(key, _)| Bytes::copy_from_slice(key)));
         });
         Ok((keys.len() < max).then_some(keys))
@@ -87,7 +87,7 @@ impl HeedReads<'_> {
         while !found.is_full() {
             let mut page = Found::new(limit);
             let is_last = page.take(&mut stored).map_err(|error| failure(&error))?;
-            if self.unwritten.is_empty() {
+            if self.memtable.is_empty() {
                 return Ok(page.records);
             }
             // What is changed after the last record of the page comes with the next one.
@@ -97,7 +97,7 @@ impl HeedReads<'_> {
                 Some(last) => (from.clone(), successor(&last)),
                 None => (from.clone(), to.clone()),
             };
-            self.unwritten.range(table, (&first, &end), back, |changed| {
+            self.memtable.range(table, (&first, &end), back, |changed| {
                 found.take_joined(page.records, changed, back);
             });
             if is_last {
@@ -114,7 +114,7 @@ impl HeedReads<'_> {
 
 impl Reads for HeedReads<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreFailure> {
-        if let Some(changed) = self.unwritten.get(table, key) {
+        if let Some(changed) = self.memtable.get(table, key) {
             return Ok(changed);
         }
         let value = self.tables.of(table).get(&self.txn, key);

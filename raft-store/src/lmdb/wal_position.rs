@@ -7,24 +7,24 @@ use heed::{CommitOrAbort, Env, RwTxn, WithoutTls};
 use super::{Db, Raw};
 use crate::store::Table;
 use crate::store::record;
-use crate::wal::Mark;
+use crate::wal::Salt;
 
-/// The name of the table. A store that never had a journal has none.
+/// The name of the table, which is part of the format. A store that never had a WAL does not have it.
 pub(crate) const TABLE: &str = "journal";
 
 const KEY: &[u8] = b"written";
 
-/// What the table says.
+/// The table's only record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Written {
-    /// The last round of the journal that LMDB has.
-    pub round: u64,
-    /// By what the journal's rounds are known.
-    pub mark: Mark,
+pub(crate) struct WalPosition {
+    /// The LSN of the last WAL record that is in LMDB.
+    pub lsn: u64,
+    /// The salt of this store's WAL records.
+    pub salt: Salt,
 }
 
-/// Opens the table, creating it, and reads what it says.
-pub(super) fn open(env: &Env<WithoutTls>) -> heed::Result<(Db, Written)> {
+/// Opens or creates the table, and reads the position.
+pub(super) fn open(env: &Env<WithoutTls>) -> heed::Result<(Db, WalPosition)> {
     let txn = env.write_txn()?;
     let created = env.create_databases_and_commit(txn, |opener, txn| {
         let table = opener.create_database::<Raw, Raw>(txn, Some(TABLE))?;
@@ -33,27 +33,27 @@ pub(super) fn open(env: &Env<WithoutTls>) -> heed::Result<(Db, Written)> {
     let table = created.unwrap_commit();
     let mut txn = env.write_txn()?;
     if let Some(value) = table.get(&txn, KEY)? {
-        let said = read(KEY, value).ok_or(heed::MdbError::Corrupted)?;
-        return Ok((table, said));
+        let stored = read(KEY, value).ok_or(heed::MdbError::Corrupted)?;
+        return Ok((table, stored));
     }
-    let (round, mark) = (0, rand::random());
-    let first = Written { round, mark };
+    let (lsn, salt) = (0, rand::random());
+    let first = WalPosition { lsn, salt };
     put(&mut txn, &table, first)?;
     txn.commit()?;
     Ok((table, first))
 }
 
-pub(super) fn put(txn: &mut RwTxn<'_>, table: &Db, written: Written) -> heed::Result<()> {
-    let value = [&written.round.to_be_bytes()[..], &written.mark].concat();
+pub(super) fn put(txn: &mut RwTxn<'_>, table: &Db, position: WalPosition) -> heed::Result<()> {
+    let value = [&position.lsn.to_be_bytes()[..], &position.salt].concat();
     table.put(txn, KEY, &record::seal(KEY, &value))
 }
 
-/// What a record of the table says; `None` if it is not what was written.
-pub(crate) fn read(key: &[u8], value: &[u8]) -> Option<Written> {
+/// Decodes the table's record; `None` if it is corrupt.
+pub(crate) fn read(key: &[u8], value: &[u8]) -> Option<WalPosition> {
     record::check(Table::Meta, key, value).ok()?;
-    let (round, mark) = value.get(record::RECORD_HEAD..)?.split_first_chunk()?;
-    (key == KEY).then_some(Written {
-        round: u64::from_be_bytes(*round),
-        mark: mark.try_into().ok()?,
+    let (lsn, salt) = value.get(record::RECORD_HEAD..)?.split_first_chunk()?;
+    (key == KEY).then_some(WalPosition {
+        lsn: u64::from_be_bytes(*lsn),
+        salt: salt.try_into().ok()?,
     })
 }

@@ -43,10 +43,10 @@ const PAGE: Limit = Limit {
     bytes: 1024 * 1024,
 };
 
-/// Nobody is told what is carried out.
-struct Nobody;
+/// Discards the notices of applied entries.
+struct NoObserver;
 
-impl Observer for Nobody {
+impl Observer for NoObserver {
     fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
     fn installed(&self, _: ShardId, _: u64) {}
 }
@@ -83,12 +83,12 @@ pub fn remains(store: &NodeStore) -> io::Result<Remains> {
 pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap> {
     let id = node.id;
     let mut remains = Remains::default();
-    let meta = carry_out(store, META_SHARD, Plane::Meta).await?;
+    let meta = apply_log(store, META_SHARD, Plane::Meta).await?;
     add_all(store, META_SHARD, &meta.applied, &mut remains)?;
     let mut ends = vec![meta];
     for (shard, plane) in shards_of(remains.map())? {
         if shard != META_SHARD {
-            let end = carry_out(store, shard, plane).await?;
+            let end = apply_log(store, shard, plane).await?;
             add_all(store, shard, &end.applied, &mut remains)?;
             ends.push(end);
         }
@@ -102,7 +102,7 @@ pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap
     let mut batch = Batch::new();
     // Older releases know a replica by its node alone.
     batch.needs(Level::SECOND);
-    ends.iter().for_each(|end| begin_anew(&mut batch, end, member));
+    ends.iter().for_each(|end| reset_log(&mut batch, end, member));
     submit_and_wait(store.store(), batch).await?;
     Ok(rebuild.map().clone())
 }
@@ -122,8 +122,11 @@ fn applied_of(store: &NodeStore, shard: ShardId) -> io::Result<Applied> {
 }
 
 /// Applies all that a shard's log holds, and waits until that is on the disk.
-async fn carry_out(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<End> {
-    let shard = store.shard(id, plane, Arc::new(Nobody)).await.map_err(invalid)?;
+async fn apply_log(store: &NodeStore, id: ShardId, plane: Plane) -> io::Result<End> {
+    let shard = store
+        .shard(id, plane, Arc::new(NoObserver))
+        .await
+        .map_err(invalid)?;
     let (mut log, mut machine) = (shard.log, shard.state_machine);
     let (last, vote) = (
         log.get_log_state().await?.last_log_id,
@@ -239,7 +242,7 @@ async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild) -> io::
 }
 
 /// Empties a shard's log, as after a snapshot of its state, in a group of one.
-fn begin_anew(batch: &mut Batch, end: &End, member: Member) {
+fn reset_log(batch: &mut Batch, end: &End, member: Member) {
     let shard = end.shard;
     let index = end.applied.log_id.map_or(0, |at| at.index) + ENTRIES;
     let term = end.term + TERMS;

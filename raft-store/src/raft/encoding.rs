@@ -15,46 +15,46 @@ use throng_protocol::compact;
 use crate::raft::member::Member;
 use crate::raft::types::{Applied, LogId, SnapshotMeta, StoredMembership, Vote, log_id};
 
-/// Bytes are not of the shape that was expected.
+/// The bytes are not a valid encoding.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct ShapeError(pub String);
+pub(crate) struct DecodeError(pub String);
 
-impl From<postcard::Error> for ShapeError {
+impl From<postcard::Error> for DecodeError {
     fn from(error: postcard::Error) -> Self {
         Self(error.to_string())
     }
 }
 
-/// Something that is written in a shape of ours.
-pub(crate) trait Shaped: Sized {
-    /// How it is written.
-    type Shape: Serialize + DeserializeOwned;
+/// A type with a stable encoding.
+pub(crate) trait Encodable: Sized {
+    /// The serialised form.
+    type Encoding: Serialize + DeserializeOwned;
 
-    fn shape(&self) -> Self::Shape;
+    fn to_encoding(&self) -> Self::Encoding;
 
-    fn from_shape(shape: Self::Shape) -> Result<Self, ShapeError>;
+    fn from_encoding(encoded: Self::Encoding) -> Result<Self, DecodeError>;
 }
 
-pub(crate) fn encode(value: &impl Shaped) -> Bytes {
-    write(&value.shape())
+pub(crate) fn encode(value: &impl Encodable) -> Bytes {
+    write(&value.to_encoding())
 }
 
-pub(crate) fn write(shape: &impl Serialize) -> Bytes {
-    compact::write(&[], shape)
+pub(crate) fn write(encoded: &impl Serialize) -> Bytes {
+    compact::write(&[], encoded)
 }
 
-/// Reads all of some bytes.
-pub(crate) fn decode<T: Shaped>(bytes: &[u8]) -> Result<T, ShapeError> {
-    T::from_shape(read(bytes)?)
+/// Decodes a value; trailing bytes are an error.
+pub(crate) fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
+    T::from_encoding(read(bytes)?)
 }
 
-pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ShapeError> {
-    let (shape, rest) = postcard::take_from_bytes(bytes)?;
+pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let (encoded, rest) = postcard::take_from_bytes(bytes)?;
     if !rest.is_empty() {
-        return Err(ShapeError(format!("{} bytes are left over", rest.len())));
+        return Err(DecodeError(format!("{} bytes are left over", rest.len())));
     }
-    Ok(shape)
+    Ok(encoded)
 }
 
 /// A log id.
@@ -98,12 +98,12 @@ impl From<Vote> for Ballot {
 }
 
 impl TryFrom<Ballot> for Vote {
-    type Error = ShapeError;
+    type Error = DecodeError;
 
-    fn try_from(ballot: Ballot) -> Result<Self, ShapeError> {
+    fn try_from(ballot: Ballot) -> Result<Self, DecodeError> {
         let node = ballot
             .node
-            .ok_or_else(|| ShapeError("a vote is for nobody".to_owned()))?;
+            .ok_or_else(|| DecodeError("a vote is for nobody".to_owned()))?;
         Ok(if ballot.committed {
             Self::new_committed(ballot.term, node)
         } else {
@@ -126,15 +126,15 @@ pub(crate) struct SetMembers {
     members: Members,
 }
 
-/// What [`Applied`] is written as.
+/// The encoding of [`Applied`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct AppliedShape {
+pub(crate) struct AppliedEncoding {
     generation: u32,
     last: Option<At>,
     members: SetMembers,
 }
 
-/// What a snapshot is of.
+/// Snapshot metadata.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SnapshotOf {
     last: Option<At>,
@@ -143,112 +143,112 @@ pub(crate) struct SnapshotOf {
     id: String,
 }
 
-impl Shaped for Member {
-    type Shape = u64;
+impl Encodable for Member {
+    type Encoding = u64;
 
-    fn shape(&self) -> u64 {
+    fn to_encoding(&self) -> u64 {
         self.id()
     }
 
-    fn from_shape(id: u64) -> Result<Self, ShapeError> {
+    fn from_encoding(id: u64) -> Result<Self, DecodeError> {
         Ok(Self::of(id))
     }
 }
 
-impl Shaped for LogId {
-    type Shape = At;
+impl Encodable for LogId {
+    type Encoding = At;
 
-    fn shape(&self) -> At {
+    fn to_encoding(&self) -> At {
         (*self).into()
     }
 
-    fn from_shape(at: At) -> Result<Self, ShapeError> {
+    fn from_encoding(at: At) -> Result<Self, DecodeError> {
         Ok(at.into())
     }
 }
 
-impl Shaped for Vote {
-    type Shape = Ballot;
+impl Encodable for Vote {
+    type Encoding = Ballot;
 
-    fn shape(&self) -> Ballot {
+    fn to_encoding(&self) -> Ballot {
         (*self).into()
     }
 
-    fn from_shape(ballot: Ballot) -> Result<Self, ShapeError> {
+    fn from_encoding(ballot: Ballot) -> Result<Self, DecodeError> {
         ballot.try_into()
     }
 }
 
-impl Shaped for Membership<u64, EmptyNode> {
-    type Shape = Members;
+impl Encodable for Membership<u64, EmptyNode> {
+    type Encoding = Members;
 
-    fn shape(&self) -> Members {
+    fn to_encoding(&self) -> Members {
         Members {
             voters: self.get_joint_config().clone(),
             nodes: self.nodes().map(|(id, _)| *id).collect(),
         }
     }
 
-    fn from_shape(members: Members) -> Result<Self, ShapeError> {
+    fn from_encoding(members: Members) -> Result<Self, DecodeError> {
         let nodes = members.nodes.into_iter().map(|id| (id, EmptyNode {}));
         Self::new(members.voters, nodes.collect::<BTreeMap<_, _>>())
-            .map_err(|error| ShapeError(error.to_string()))
+            .map_err(|error| DecodeError(error.to_string()))
     }
 }
 
-impl Shaped for StoredMembership {
-    type Shape = SetMembers;
+impl Encodable for StoredMembership {
+    type Encoding = SetMembers;
 
-    fn shape(&self) -> SetMembers {
+    fn to_encoding(&self) -> SetMembers {
         SetMembers {
             by: self.log_id().map(At::from),
-            members: self.membership().shape(),
+            members: self.membership().to_encoding(),
         }
     }
 
-    fn from_shape(set: SetMembers) -> Result<Self, ShapeError> {
+    fn from_encoding(set: SetMembers) -> Result<Self, DecodeError> {
         Ok(Self::new(
             set.by.map(LogId::from),
-            Membership::from_shape(set.members)?,
+            Membership::from_encoding(set.members)?,
         ))
     }
 }
 
-impl Shaped for Applied {
-    type Shape = AppliedShape;
+impl Encodable for Applied {
+    type Encoding = AppliedEncoding;
 
-    fn shape(&self) -> AppliedShape {
-        AppliedShape {
+    fn to_encoding(&self) -> AppliedEncoding {
+        AppliedEncoding {
             generation: self.generation,
             last: self.log_id.map(At::from),
-            members: self.membership.shape(),
+            members: self.membership.to_encoding(),
         }
     }
 
-    fn from_shape(applied: AppliedShape) -> Result<Self, ShapeError> {
+    fn from_encoding(applied: AppliedEncoding) -> Result<Self, DecodeError> {
         Ok(Self {
             generation: applied.generation,
             log_id: applied.last.map(LogId::from),
-            membership: StoredMembership::from_shape(applied.members)?,
+            membership: StoredMembership::from_encoding(applied.members)?,
         })
     }
 }
 
-impl Shaped for SnapshotMeta {
-    type Shape = SnapshotOf;
+impl Encodable for SnapshotMeta {
+    type Encoding = SnapshotOf;
 
-    fn shape(&self) -> SnapshotOf {
+    fn to_encoding(&self) -> SnapshotOf {
         SnapshotOf {
             last: self.last_log_id.map(At::from),
-            members: self.last_membership.shape(),
+            members: self.last_membership.to_encoding(),
             id: String::new(),
         }
     }
 
-    fn from_shape(snapshot: SnapshotOf) -> Result<Self, ShapeError> {
+    fn from_encoding(snapshot: SnapshotOf) -> Result<Self, DecodeError> {
         Ok(Self {
             last_log_id: snapshot.last.map(LogId::from),
-            last_membership: StoredMembership::from_shape(snapshot.members)?,
+            last_membership: StoredMembership::from_encoding(snapshot.members)?,
         })
     }
 }

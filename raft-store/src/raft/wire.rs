@@ -12,7 +12,7 @@ use openraft::raft::{
 };
 use throng_protocol::ids::ShardId;
 
-use crate::raft::encoding::{ShapeError, decode, encode};
+use crate::raft::encoding::{DecodeError, decode, encode};
 use crate::raft::types::{TypeConfig, Vote};
 
 /// The version of the wire between nodes whose nodes have not heard of [`RaftAnswer::Draining`].
@@ -110,8 +110,8 @@ pub enum RaftAnswer {
 #[error("a Raft message is malformed: {0}")]
 pub struct WireError(String);
 
-impl From<ShapeError> for WireError {
-    fn from(error: ShapeError) -> Self {
+impl From<DecodeError> for WireError {
+    fn from(error: DecodeError) -> Self {
         Self(error.0)
     }
 }

@@ -20,15 +20,15 @@ use throng_state::{Effect, ListChange, Outgoing};
 use crate::log::put_meta;
 use crate::raft::types::{Applied, Entry, LogId, ReplyBytes, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::{RecordReader, Snapshot, SnapshotData, SpooledSnapshot};
-use crate::state::cache::Recent;
-use crate::state::view::{ApplyView, LiveView, NotingReads};
-use crate::state::{Held, Leftovers, Live, ShardState};
+use crate::state::cache::ReadCache;
+use crate::state::view::{ApplyView, FailureTrackingReads, LiveView};
+use crate::state::{Buffered, Leftovers, Live, ShardState};
 use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::store::record;
 use crate::store::{Batch, Reads, Table, settle, submit_and_wait};
 
 /// Entries applied before other tasks get their turn, and readers of the state: about a millisecond.
-const APPLY_TURN: usize = 64;
+const APPLY_CHUNK: usize = 64;
 
 /// Bytes of records per batch while a snapshot is installed: small beside a transaction, so that
 /// other shards' batches ride along.
@@ -79,7 +79,7 @@ pub struct StateMachine {
     state: Arc<ShardState>,
     observer: Arc<dyn Observer>,
     bounds: Bounds,
-    recent: Recent,
+    cache: ReadCache,
 }
 
 impl std::fmt::Debug for StateMachine {
@@ -90,14 +90,14 @@ impl std::fmt::Debug for StateMachine {
     }
 }
 
-/// What was applied since the observer was told.
+/// The entries applied since the observer was last notified.
 #[derive(Default)]
-struct Round {
+struct ApplyPass {
     notices: Vec<Notice>,
     entries: usize,
     /// The index of the last one.
     index: u64,
-    held: Held,
+    buffered: Buffered,
 }
 
 impl StateMachine {
@@ -106,7 +106,7 @@ impl StateMachine {
             state,
             observer,
             bounds,
-            recent: Recent::default(),
+            cache: ReadCache::default(),
         }
     }
 
@@ -114,7 +114,7 @@ impl StateMachine {
     fn apply_all(
         &mut self,
         entries: Vec<io::Result<EntryResponder<TypeConfig>>>,
-        round: &mut Round,
+        pass: &mut ApplyPass,
     ) -> io::Result<()> {
         let state = Arc::clone(&self.state);
         let mut entries = entries.into_iter();
@@ -123,18 +123,18 @@ impl StateMachine {
         let durable = state.trim(&mut live);
         // Begun after the lock was taken: what has left the overlay by then is in it.
         let read = state.store.read(&mut |reads| {
-            let reads = NotingReads::new(reads);
+            let reads = FailureTrackingReads::new(reads);
             applied = entries.by_ref().try_for_each(|next| {
                 let (entry, responder) = next?;
-                let reply = self.apply_one(&entry, &mut live, &reads, round)?;
+                let reply = self.apply_one(&entry, &mut live, &reads, pass)?;
                 answers.extend(responder.map(|responder| (responder, reply)));
                 Ok(())
             });
             // The store has to know if it is damaged.
             reads.end()
         });
-        if round.entries > 0 {
-            round.held = live.hold();
+        if pass.entries > 0 {
+            pass.buffered = live.hold();
         }
         drop(live);
         for (responder, reply) in answers {
@@ -149,7 +149,7 @@ impl StateMachine {
         entry: &Entry,
         live: &mut Live,
         reads: &dyn Reads,
-        round: &mut Round,
+        pass: &mut ApplyPass,
     ) -> io::Result<ReplyBytes> {
         self.state.health.check_io()?;
         let effects = match &entry.payload {
@@ -158,7 +158,7 @@ impl StateMachine {
                 let view = LiveView::new(&self.state, live).within(reads);
                 let view = ApplyView {
                     view,
-                    recent: RefCell::new(&mut self.recent),
+                    cache: RefCell::new(&mut self.cache),
                 };
                 let (plane, index) = (self.state.plane, entry.log_id.index);
                 throng_state::apply_within(&self.bounds, plane, &view, index, &command.0)
@@ -173,7 +173,7 @@ impl StateMachine {
             }
         }
         let mut change = |key: &[u8], value: Option<&[u8]>| {
-            self.recent.change(key, value);
+            self.cache.change(key, value);
             live.change(key, value);
         };
         for effect in effects {
@@ -181,20 +181,20 @@ impl StateMachine {
                 Effect::Put { key, value } => change(&key, Some(&value)),
                 Effect::Delete { key } => change(&key, None),
                 Effect::Reply(bytes) => reply = ReplyBytes(bytes),
-                Effect::Advanced { channel, head } => round.notices.push(Notice::Advanced { channel, head }),
-                Effect::Fenced { app, group } => round.notices.push(Notice::Fenced { app, group }),
+                Effect::Advanced { channel, head } => pass.notices.push(Notice::Advanced { channel, head }),
+                Effect::Fenced { app, group } => pass.notices.push(Notice::Fenced { app, group }),
                 Effect::Listed { app, group, change } => {
-                    round.notices.push(Notice::Listed { app, group, change })
+                    pass.notices.push(Notice::Listed { app, group, change })
                 }
-                Effect::Outbox(outgoing) => round.notices.push(Notice::Outbox(outgoing)),
+                Effect::Outbox(outgoing) => pass.notices.push(Notice::Outbox(outgoing)),
             }
         }
         if let EntryPayload::Membership(membership) = &entry.payload {
             live.applied.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
         }
         live.applied.log_id = Some(entry.log_id);
-        round.entries += 1;
-        round.index = entry.log_id.index;
+        pass.entries += 1;
+        pass.index = entry.log_id.index;
         Ok(reply)
     }
 
@@ -211,17 +211,16 @@ impl StateMachine {
     }
 
     /// Tells the observer what was applied, and has it written.
-    async fn finish(&self, round: Round) -> io::Result<()> {
-        if round.entries == 0 {
+    async fn finish(&self, pass: ApplyPass) -> io::Result<()> {
+        if pass.entries == 0 {
             return Ok(());
         }
         if let Some(failure) = self.state.store.failure().borrow().clone() {
             // What cannot be stored any more is not applied any further, and the replica stops.
             return Err(failure.into());
         }
-        self.observer
-            .applied(self.state.shard, round.index, round.notices);
-        self.state.write_soon(round.held).await
+        self.observer.applied(self.state.shard, pass.index, pass.notices);
+        self.state.schedule_flush(pass.buffered).await
     }
 
     /// Writes a snapshot's records under a generation that does not count yet.
@@ -284,13 +283,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut turns = entries.ready_chunks(APPLY_TURN);
-        while let Some(entries) = turns.next().await {
-            let is_full = entries.len() == APPLY_TURN;
-            let mut round = Round::default();
-            let applied = self.apply_all(entries, &mut round);
+        let mut chunks = entries.ready_chunks(APPLY_CHUNK);
+        while let Some(entries) = chunks.next().await {
+            let is_full = entries.len() == APPLY_CHUNK;
+            let mut pass = ApplyPass::default();
+            let applied = self.apply_all(entries, &mut pass);
             // What was answered before an error is written all the same.
-            self.finish(round).await?;
+            self.finish(pass).await?;
             applied?;
             if is_full {
                 // A replica that catches up has thousands of entries ready at once; the heartbeats of
@@ -317,7 +316,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
         // Nothing of the old state may come to the disk after the record that decides.
-        self.state.hand_over();
+        self.state.start_flush();
         settle(&*self.state.store).await?;
         let old = self.state.live.read().applied.generation;
         let applied = Applied {
@@ -339,7 +338,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 live.overlay.clear();
             }
         }
-        self.recent.clear();
+        self.cache.clear();
         self.state
             .flushed
             .send_modify(|flushed| flushed.applied = applied);

@@ -48,7 +48,7 @@ impl SimStore {
 }
 
 /// Hands late changes to the writer.
-fn hand_over(late: &Late, queue: &WriteQueue) {
+fn flush_late(late: &Late, queue: &WriteQueue) {
     for (changes, on_durable) in std::mem::take(&mut *late.lock()) {
         queue.submit(changes.make().lingering(), on_durable);
     }
@@ -80,22 +80,22 @@ impl Drop for Writing {
 }
 
 async fn write(disk: SimDisk, opening: u64, queue: Arc<WriteQueue>, _writing: Writing) {
-    while let Some(round) = queue.next_round().await {
+    while let Some(group) = queue.next_group().await {
         let begun = Instant::now();
         let result = match queue.known_failure() {
             Some(failure) => Err(failure),
-            None => match disk.hold(opening, round.level()).await {
-                Ok(()) => disk.commit(opening, round.batches().cloned().collect()).await,
+            None => match disk.hold(opening, group.level()).await {
+                Ok(()) => disk.commit(opening, group.batches().cloned().collect()).await,
                 Err(failure) => Err(failure),
             },
         };
-        queue.finish(round, result, begun.elapsed());
+        queue.finish(group, result, begun.elapsed());
     }
 }
 
 impl Drop for SimStore {
     fn drop(&mut self) {
-        hand_over(&self.late, &self.queue);
+        flush_late(&self.late, &self.queue);
         self.queue.close();
     }
 }
@@ -120,13 +120,13 @@ impl Store for SimStore {
             let (late, queue) = (Arc::clone(&self.late), Arc::clone(&self.queue));
             runtime.spawn(async move {
                 sleep(LATE).await;
-                hand_over(&late, &queue);
+                flush_late(&late, &queue);
             });
         }
     }
 
     fn hasten(&self) {
-        hand_over(&self.late, &self.queue);
+        flush_late(&self.late, &self.queue);
         self.queue.submit(Batch::new(), Box::new(|_| {}));
     }
 

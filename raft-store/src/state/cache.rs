@@ -24,20 +24,20 @@ type Value = SmallVec<[u8; 64]>;
 /// A key and its value.
 type Record = (MapKey, Value);
 
-/// What is known of the last record of a prefix and a number.
+/// The result of looking up the last record with a prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asked<R> {
-    /// Nothing: nobody has asked lately.
+pub(crate) enum Lookup<R> {
+    /// A miss, and the first recent lookup.
     First,
-    /// Nothing, though somebody has.
+    /// A repeated miss.
     Again,
-    /// What was made of the record.
+    /// A hit.
     Known(R),
 }
 
-/// What was read, and what was not found.
+/// Cached records, including negative entries.
 #[derive(Debug, Default)]
-pub(crate) struct Recent {
+pub(crate) struct ReadCache {
     /// By their keys.
     records: Generations<Option<Value>>,
     /// The last of those whose keys differ in a number at the end alone, by what they have in common.
@@ -46,7 +46,7 @@ pub(crate) struct Recent {
     asked: Generations<()>,
 }
 
-impl Recent {
+impl ReadCache {
     /// Shows the record under a key, if that is known; there may be none.
     pub fn show<R>(&mut self, key: &[u8], to: impl FnOnce(Option<&[u8]>) -> R) -> Option<R> {
         self.records.show(key, |value| to(value.as_deref()))
@@ -71,15 +71,15 @@ impl Recent {
         &mut self,
         prefix: &[u8],
         to: impl FnOnce(Option<(&[u8], &[u8])>) -> R,
-    ) -> Asked<R> {
+    ) -> Lookup<R> {
         if let Some(known) = self.show_last(prefix, to) {
-            return Asked::Known(known);
+            return Lookup::Known(known);
         }
         match self.asked.show(prefix, |()| ()) {
-            Some(()) => Asked::Again,
+            Some(()) => Lookup::Again,
             None => {
                 self.asked.note(prefix, ());
-                Asked::First
+                Lookup::First
             }
         }
     }
@@ -182,78 +182,78 @@ mod tests {
         MapKey::from_slice(number.to_string().as_bytes())
     }
 
-    fn known(recent: &mut Recent, number: usize) -> Option<Option<Vec<u8>>> {
-        recent.show(&key(number), |value| value.map(<[u8]>::to_vec))
+    fn known(cache: &mut ReadCache, number: usize) -> Option<Option<Vec<u8>>> {
+        cache.show(&key(number), |value| value.map(<[u8]>::to_vec))
     }
 
     #[test]
     fn what_is_asked_for_stays_and_the_rest_goes() {
-        let mut recent = Recent::default();
-        recent.note(&key(0), Some(b"value"));
-        recent.note(&key(1), None);
+        let mut cache = ReadCache::default();
+        cache.note(&key(0), Some(b"value"));
+        cache.note(&key(1), None);
         for number in 2..5 * GENERATION {
-            assert_eq!(known(&mut recent, 0), Some(Some(b"value".to_vec())), "{number}");
-            recent.note(&key(number), None);
+            assert_eq!(known(&mut cache, 0), Some(Some(b"value".to_vec())), "{number}");
+            cache.note(&key(number), None);
         }
-        assert_eq!(known(&mut recent, 1), None);
-        assert!(recent.records.young.len() + recent.records.old.len() <= 2 * GENERATION);
+        assert_eq!(known(&mut cache, 1), None);
+        assert!(cache.records.young.len() + cache.records.old.len() <= 2 * GENERATION);
     }
 
     #[test]
     fn a_record_that_has_changed_is_known_as_it_is_now_whatever_its_age() {
-        let mut recent = Recent::default();
+        let mut cache = ReadCache::default();
         for number in 0..=GENERATION {
-            recent.note(&key(number), None);
+            cache.note(&key(number), None);
         }
         for number in [0, GENERATION] {
-            recent.change(&key(number), Some(b"value"));
-            assert_eq!(known(&mut recent, number), Some(Some(b"value".to_vec())));
-            recent.change(&key(number), None);
-            assert_eq!(known(&mut recent, number), Some(None));
+            cache.change(&key(number), Some(b"value"));
+            assert_eq!(known(&mut cache, number), Some(Some(b"value".to_vec())));
+            cache.change(&key(number), None);
+            assert_eq!(known(&mut cache, number), Some(None));
         }
         let long = [0; VALUE_BYTES_MAX + 1];
-        recent.note(&key(3), Some(b"value"));
-        recent.change(&key(3), Some(&long));
-        assert_eq!(known(&mut recent, 3), None, "long values are not kept");
-        recent.note(&key(3), Some(&long));
-        assert_eq!(known(&mut recent, 3), None);
-        recent.clear();
-        assert_eq!(known(&mut recent, 1), None);
+        cache.note(&key(3), Some(b"value"));
+        cache.change(&key(3), Some(&long));
+        assert_eq!(known(&mut cache, 3), None, "long values are not kept");
+        cache.note(&key(3), Some(&long));
+        assert_eq!(known(&mut cache, 3), None);
+        cache.clear();
+        assert_eq!(known(&mut cache, 1), None);
     }
 
     #[test]
     fn the_last_record_is_worth_a_search_when_it_is_asked_for_again() {
-        let mut recent = Recent::default();
-        let ask = |recent: &mut Recent, prefix: &[u8]| {
-            recent.show_last_if_asked_again(prefix, |last| last.is_none())
+        let mut cache = ReadCache::default();
+        let ask = |cache: &mut ReadCache, prefix: &[u8]| {
+            cache.show_last_if_asked_again(prefix, |last| last.is_none())
         };
-        let asked = [b"one", b"two", b"one"].map(|prefix| ask(&mut recent, prefix));
-        assert_eq!(asked, [Asked::First, Asked::First, Asked::Again]);
-        recent.note_last(b"one", None);
-        assert_eq!(ask(&mut recent, b"one"), Asked::Known(true));
+        let asked = [b"one", b"two", b"one"].map(|prefix| ask(&mut cache, prefix));
+        assert_eq!(asked, [Lookup::First, Lookup::First, Lookup::Again]);
+        cache.note_last(b"one", None);
+        assert_eq!(ask(&mut cache, b"one"), Lookup::Known(true));
     }
 
     #[test]
     fn the_last_record_of_a_prefix_follows_every_change() {
         let numbered = |number: u64| [b"prefix", &number.to_be_bytes()[..]].concat();
-        let last = |recent: &mut Recent| {
-            recent.show_last(b"prefix", |last| {
+        let last = |cache: &mut ReadCache| {
+            cache.show_last(b"prefix", |last| {
                 last.map(|(key, value)| (key.to_vec(), value.to_vec()))
             })
         };
-        let mut recent = Recent::default();
-        recent.change(&numbered(1), Some(b"value"));
-        assert_eq!(last(&mut recent), None, "nobody has looked");
-        recent.note_last(b"prefix", None);
-        assert_eq!(last(&mut recent), Some(None));
-        recent.change(&numbered(5), Some(b"value"));
-        recent.change(&numbered(4), Some(b"other"));
-        recent.change(&numbered(4), None);
-        recent.change(b"short", Some(b"other"));
-        assert_eq!(last(&mut recent), Some(Some((numbered(5), b"value".to_vec()))));
-        recent.change(&numbered(6), Some(b"other"));
-        assert_eq!(last(&mut recent), Some(Some((numbered(6), b"other".to_vec()))));
-        recent.change(&numbered(6), None);
-        assert_eq!(last(&mut recent), None, "it has to be looked for again");
+        let mut cache = ReadCache::default();
+        cache.change(&numbered(1), Some(b"value"));
+        assert_eq!(last(&mut cache), None, "nobody has looked");
+        cache.note_last(b"prefix", None);
+        assert_eq!(last(&mut cache), Some(None));
+        cache.change(&numbered(5), Some(b"value"));
+        cache.change(&numbered(4), Some(b"other"));
+        cache.change(&numbered(4), None);
+        cache.change(b"short", Some(b"other"));
+        assert_eq!(last(&mut cache), Some(Some((numbered(5), b"value".to_vec()))));
+        cache.change(&numbered(6), Some(b"other"));
+        assert_eq!(last(&mut cache), Some(Some((numbered(6), b"other".to_vec()))));
+        cache.change(&numbered(6), None);
+        assert_eq!(last(&mut cache), None, "it has to be looked for again");
     }
 }

@@ -13,63 +13,60 @@ pub(crate) use records::Records;
 
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
-    young: Records,
+    active: Records,
     /// By their numbers, the newest at the end.
-    handed_over: VecDeque<(u64, Arc<Records>)>,
-    /// The number of the last batch that was handed over.
+    flushing: VecDeque<(u64, Arc<Records>)>,
+    /// The number of the last batch whose flush has started.
     last: u64,
 }
 
 impl Overlay {
     /// Changes a record, or deletes it.
     pub fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
-        self.young.insert(key, value);
+        self.active.insert(key, value);
     }
 
     /// What a key was set to, `Some(None)` if it was deleted; `None` if the store knows it.
     pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
-        let older = self.handed_over.iter().rev();
+        let older = self.flushing.iter().rev();
         let older = || {
             older
                 .map(|(_, records)| records)
                 .find_map(|records| records.get(key))
         };
-        self.young.get(key).or_else(older)
+        self.active.get(key).or_else(older)
     }
 
     /// The changed keys of a range, which must not be inverted.
     pub fn range(&self, from: &[u8], to: &[u8], back: bool) -> impl Iterator<Item = Item<'_, [u8]>> {
-        let older = self.handed_over.iter().rev().map(|(_, records)| &**records);
-        let all = std::iter::once(&self.young).chain(older);
+        let older = self.flushing.iter().rev().map(|(_, records)| &**records);
+        let all = std::iter::once(&self.active).chain(older);
         Merged::new(all.map(move |records| records.range(from, to)), back)
     }
 
-    /// Begins a new batch, and gives out the one before it with its number.
-    pub fn hand_over(&mut self) -> (u64, Arc<Records>) {
-        let records = Arc::new(std::mem::take(&mut self.young));
+    /// Freezes the active batch and returns it with its number.
+    pub fn start_flush(&mut self) -> (u64, Arc<Records>) {
+        let records = Arc::new(std::mem::take(&mut self.active));
         self.last += 1;
-        self.handed_over.push_back((self.last, Arc::clone(&records)));
+        self.flushing.push_back((self.last, Arc::clone(&records)));
         (self.last, records)
     }
 
-    /// How many batches are on their way to the disk.
-    pub fn handed_over(&self) -> usize {
-        self.handed_over.len()
+    /// The number of flushes in flight.
+    pub fn flushing(&self) -> usize {
+        self.flushing.len()
     }
 
     /// Gives out batches up to a number, which are durable.
     pub fn trim(&mut self, durable: u64) -> Vec<Arc<Records>> {
-        let count = self.handed_over.partition_point(|(number, _)| *number <= durable);
-        self.handed_over
-            .drain(..count)
-            .map(|(_, records)| records)
-            .collect()
+        let count = self.flushing.partition_point(|(number, _)| *number <= durable);
+        self.flushing.drain(..count).map(|(_, records)| records).collect()
     }
 
     /// Forgets everything: a snapshot has taken its place.
     pub fn clear(&mut self) {
-        self.young = Records::default();
-        self.handed_over.clear();
+        self.active = Records::default();
+        self.flushing.clear();
     }
 }
 
@@ -91,10 +88,10 @@ mod tests {
         let mut overlay = Overlay::default();
         overlay.change(b"a", value("1"));
         overlay.change(b"b", value("1"));
-        assert_eq!(overlay.hand_over().0, 1);
+        assert_eq!(overlay.start_flush().0, 1);
         overlay.change(b"b", None);
         overlay.change(b"c", value("2"));
-        assert_eq!(overlay.hand_over().0, 2);
+        assert_eq!(overlay.start_flush().0, 2);
         overlay.change(b"c", value("3"));
         let mut expected = vec![(b'a', value("1")), (b'b', None), (b'c', value("3"))];
         assert_eq!(all(&overlay, false), expected);

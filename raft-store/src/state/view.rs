@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use throng_state::{View, ViewError};
 
-use crate::state::cache::{Asked, NUMBER, Recent};
+use crate::state::cache::{Lookup, NUMBER, ReadCache};
 use crate::state::{Live, ShardState};
 use crate::store::keys;
 use crate::store::merged::order;
@@ -167,12 +167,12 @@ impl View for LiveView<'_> {
 }
 
 /// Reads of a store that remember the first failure: a state machine is told its text alone.
-pub(crate) struct NotingReads<'a> {
+pub(crate) struct FailureTrackingReads<'a> {
     reads: &'a dyn Reads,
     failure: RefCell<Option<StoreFailure>>,
 }
 
-impl<'a> NotingReads<'a> {
+impl<'a> FailureTrackingReads<'a> {
     pub fn new(reads: &'a dyn Reads) -> Self {
         Self {
             reads,
@@ -193,7 +193,7 @@ impl<'a> NotingReads<'a> {
     }
 }
 
-impl Reads for NotingReads<'_> {
+impl Reads for FailureTrackingReads<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreFailure> {
         self.note(self.reads.get(table, key))
     }
@@ -210,7 +210,7 @@ impl Reads for NotingReads<'_> {
 /// A view for `apply`, which alone changes the records, and so knows what it has read lately.
 pub(crate) struct ApplyView<'a> {
     pub view: LiveView<'a>,
-    pub recent: RefCell<&'a mut Recent>,
+    pub cache: RefCell<&'a mut ReadCache>,
 }
 
 impl View for ApplyView<'_> {
@@ -221,10 +221,10 @@ impl View for ApplyView<'_> {
     }
 
     fn show(&self, key: &[u8], to: &mut dyn FnMut(&[u8])) -> Result<(), ViewError> {
-        let known = self.recent.borrow_mut().show(key, |value| value.map(&mut *to));
+        let known = self.cache.borrow_mut().show(key, |value| value.map(&mut *to));
         if known.is_none() {
             let found = self.view.get(key)?;
-            self.recent.borrow_mut().note(key, found.as_deref());
+            self.cache.borrow_mut().note(key, found.as_deref());
             found.as_deref().map(to);
         }
         Ok(())
@@ -245,18 +245,15 @@ impl View for ApplyView<'_> {
         }
         let prefix = &key[..key.len().saturating_sub(NUMBER)];
         let is_after = |last: Option<(&[u8], &[u8])>| last.is_none_or(|(last, _)| key > last);
-        let asked = self
-            .recent
-            .borrow_mut()
-            .show_last_if_asked_again(prefix, is_after);
+        let asked = self.cache.borrow_mut().show_last_if_asked_again(prefix, is_after);
         let is_new = match asked {
-            Asked::First => false,
-            Asked::Again => {
+            Lookup::First => false,
+            Lookup::Again => {
                 let mut is_new = true;
                 self.show_last_numbered(prefix, &mut |last, _| is_new = key > last)?;
                 is_new
             }
-            Asked::Known(is_new) => is_new,
+            Lookup::Known(is_new) => is_new,
         };
         match is_new {
             true => Ok(None),
@@ -265,7 +262,7 @@ impl View for ApplyView<'_> {
     }
 
     fn show_last_numbered(&self, prefix: &[u8], to: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), ViewError> {
-        let known = self.recent.borrow_mut().show_last(prefix, |last| {
+        let known = self.cache.borrow_mut().show_last(prefix, |last| {
             if let Some((key, value)) = last {
                 to(key, value);
             }
@@ -276,11 +273,11 @@ impl View for ApplyView<'_> {
         let mut is_there = false;
         self.view.show_last_numbered(prefix, &mut |key, value| {
             is_there = true;
-            self.recent.borrow_mut().note_last(prefix, Some((key, value)));
+            self.cache.borrow_mut().note_last(prefix, Some((key, value)));
             to(key, value);
         })?;
         if !is_there {
-            self.recent.borrow_mut().note_last(prefix, None);
+            self.cache.borrow_mut().note_last(prefix, None);
         }
         Ok(())
     }
@@ -302,14 +299,14 @@ mod tests {
     async fn a_key_is_found_whatever_its_number_and_whatever_came_before_it() {
         let (store, health) = (SimDisk::new(1).store(), Arc::new(Health::default()));
         let state = ShardState::load(ShardId(1), Plane::Message, store, health, Spool::Memory).unwrap();
-        let (mut live, mut recent) = (state.live.write(), Recent::default());
+        let (mut live, mut cache) = (state.live.write(), ReadCache::default());
         let numbered = |number: u64| Bytes::from([b"key", &number.to_be_bytes()[..]].concat());
         let value = Bytes::from_static(b"value");
         let mut numbers: Vec<u64> = vec![5, 9, 7, u64::MAX, 0, 10, u64::MAX - 1, 11];
         for place in 0..=numbers.len() {
             let view = ApplyView {
                 view: LiveView::new(&state, &live),
-                recent: RefCell::new(&mut recent),
+                cache: RefCell::new(&mut cache),
             };
             for (of, number) in numbers.iter().enumerate() {
                 let expected = (of < place).then(|| value.clone());
@@ -320,15 +317,15 @@ mod tests {
                 );
             }
             if let Some(number) = numbers.get(place) {
-                recent.change(&numbered(*number), Some(&value));
+                cache.change(&numbered(*number), Some(&value));
                 live.change(&numbered(*number), Some(&value));
             }
         }
         // Nothing is known after a restart.
-        recent.clear();
+        cache.clear();
         let view = ApplyView {
             view: LiveView::new(&state, &live),
-            recent: RefCell::new(&mut recent),
+            cache: RefCell::new(&mut cache),
         };
         for number in numbers.iter().cycle().take(3 * numbers.len()) {
             assert!(
@@ -339,11 +336,11 @@ mod tests {
         // The greatest goes first: what is the last one then has to be looked for again.
         numbers.sort_unstable();
         while let Some(number) = numbers.pop() {
-            recent.change(&numbered(number), None);
+            cache.change(&numbered(number), None);
             live.change(&numbered(number), None);
             let view = ApplyView {
                 view: LiveView::new(&state, &live),
-                recent: RefCell::new(&mut recent),
+                cache: RefCell::new(&mut cache),
             };
             assert_eq!(view.get_growing(&numbered(number)).unwrap(), None);
             for left in &numbers {

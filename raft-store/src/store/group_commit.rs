@@ -33,37 +33,37 @@ pub const TXN_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// would only be memory and latency.
 pub const QUEUE_BYTES_MAX: usize = 16 * TXN_BYTES_MAX;
 
-/// How long batches that [linger](Batch::lingering) wait for one that does not. In a store without a journal that is
-/// the applied state of shards: with ten writes a second it never costs a sync of its own.
+/// How long [lingering](Batch::lingering) batches wait for an urgent one. In a store without a WAL these carry the shards' applied
+/// state, which at ten writes a second then never costs an fsync of its own.
 pub const LINGER: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 struct Jobs {
     waiting: VecDeque<(Batch, OnDurable)>,
-    /// Bytes of `waiting` and of the round being committed.
+    /// Bytes of `waiting` and of the group being committed.
     bytes: usize,
-    /// Somebody waits for one of `waiting`, or a round left it behind.
-    pressing: bool,
-    /// The driver waits without an end: also a batch that lingers must wake it.
-    dozes: bool,
+    /// `waiting` holds a batch that does not linger, or one that did not fit into the last group.
+    urgent: bool,
+    /// The driver waits without a timeout, so a lingering batch must wake it too.
+    parked: bool,
     closed: bool,
 }
 
 /// What the driver does next.
 enum Next {
-    Commit(Round),
+    Commit(CommitGroup),
     /// Waits for a batch that does not linger, until [`LINGER`] is over.
     Linger,
     /// Waits for any batch.
-    Doze,
+    Park,
     End,
 }
 
 impl Jobs {
     /// `lingered`: the driver has just waited for [`LINGER`].
     fn next(&mut self, lingered: bool) -> Next {
-        let due = self.pressing || self.closed || lingered || self.bytes >= TXN_BYTES_MAX;
-        self.dozes = false;
+        let due = self.urgent || self.closed || lingered || self.bytes >= TXN_BYTES_MAX;
+        self.parked = false;
         if self.waiting.is_empty() {
             if self.closed {
                 return Next::End;
@@ -71,36 +71,36 @@ impl Jobs {
             if !lingered {
                 return Next::Linger;
             }
-            self.dozes = true;
-            return Next::Doze;
+            self.parked = true;
+            return Next::Park;
         }
         if due {
-            Next::Commit(take_round(self))
+            Next::Commit(take_group(self))
         } else {
             Next::Linger
         }
     }
 }
 
-/// How the driver is told that there is something to do.
+/// How the driver is woken.
 enum Wake {
     Thread(Condvar),
     Task(Notify),
 }
 
-/// Batches that share one transaction.
-pub(crate) struct Round {
+/// The batches of one group commit.
+pub(crate) struct CommitGroup {
     jobs: Vec<(Batch, OnDurable)>,
     bytes: usize,
 }
 
-impl Round {
+impl CommitGroup {
     /// The changes of all batches, in order.
     pub fn ops(&self) -> impl Iterator<Item = &Op> {
         self.jobs.iter().flat_map(|(batch, _)| batch.ops())
     }
 
-    /// The highest level of which something is in them.
+    /// The highest format that any of the batches needs.
     pub fn level(&self) -> Level {
         let levels = self.batches().map(Batch::level);
         levels.max().unwrap_or(Level::FIRST)
@@ -146,9 +146,9 @@ impl WriteQueue {
     pub fn submit(&self, batch: Batch, on_durable: OnDurable) {
         let mut jobs = self.jobs.lock();
         jobs.bytes += batch.bytes();
-        self.show_bytes(&jobs);
-        jobs.pressing |= !batch.lingers();
-        let wakes = jobs.pressing || jobs.dozes || jobs.bytes >= TXN_BYTES_MAX;
+        self.update_gauge(&jobs);
+        jobs.urgent |= !batch.lingers();
+        let wakes = jobs.urgent || jobs.parked || jobs.bytes >= TXN_BYTES_MAX;
         jobs.waiting.push_back((batch, on_durable));
         drop(jobs);
         if wakes {
@@ -170,12 +170,12 @@ impl WriteQueue {
         }
     }
 
-    /// Tells when and why the writer has failed.
+    /// Watches the writer's failure.
     pub fn failure(&self) -> watch::Receiver<Option<StoreFailure>> {
         self.failure.subscribe()
     }
 
-    /// The failure so far; with one, rounds are finished with it and never committed.
+    /// The failure, if any. After one, groups are finished with it and never committed.
     pub fn known_failure(&self) -> Option<StoreFailure> {
         self.failure.borrow().clone()
     }
@@ -198,8 +198,8 @@ impl WriteQueue {
         self.wake();
     }
 
-    /// Waits on this thread for the jobs of the next round; `None` when closed and empty.
-    pub fn next_round_blocking(&self) -> Option<Round> {
+    /// Blocks until the next group is due; `None` when the queue is closed and empty.
+    pub fn next_group_blocking(&self) -> Option<CommitGroup> {
         let Wake::Thread(work) = &self.wake else {
             unreachable!("invariant: a queue for a task is drained by a task")
         };
@@ -207,9 +207,9 @@ impl WriteQueue {
         let mut lingered = false;
         loop {
             match jobs.next(lingered) {
-                Next::Commit(round) => return Some(round),
+                Next::Commit(group) => return Some(group),
                 Next::Linger => lingered = work.wait_for(&mut jobs, LINGER).timed_out(),
-                Next::Doze => {
+                Next::Park => {
                     work.wait(&mut jobs);
                     lingered = false;
                 }
@@ -218,8 +218,8 @@ impl WriteQueue {
         }
     }
 
-    /// Waits for the jobs of the next round; `None` when closed and empty.
-    pub async fn next_round(&self) -> Option<Round> {
+    /// Waits until the next group is due; `None` when the queue is closed and empty.
+    pub async fn next_group(&self) -> Option<CommitGroup> {
         let Wake::Task(work) = &self.wake else {
             unreachable!("invariant: a queue for a thread is drained by a thread")
         };
@@ -228,9 +228,9 @@ impl WriteQueue {
             let next = self.jobs.lock().next(lingered);
             // A wake-up between the look and the wait is kept by the `Notify`.
             match next {
-                Next::Commit(round) => return Some(round),
+                Next::Commit(group) => return Some(group),
                 Next::Linger => lingered = tokio::time::timeout(LINGER, work.notified()).await.is_err(),
-                Next::Doze => {
+                Next::Park => {
                     work.notified().await;
                     lingered = false;
                 }
@@ -239,24 +239,24 @@ impl WriteQueue {
         }
     }
 
-    /// Tells everybody how a round ended: the callbacks, the counters, and whoever waits for room.
-    pub fn finish(&self, round: Round, result: Result<(), StoreFailure>, took: Duration) {
+    /// Completes a group: updates the metrics, runs the callbacks and wakes blocked producers.
+    pub fn finish(&self, group: CommitGroup, result: Result<(), StoreFailure>, took: Duration) {
         match &result {
             // Without a change nothing was written.
-            Ok(()) if round.bytes == 0 => {}
-            Ok(()) => self.metrics.committed(round.jobs.len(), round.bytes, took),
+            Ok(()) if group.bytes == 0 => {}
+            Ok(()) => self.metrics.committed(group.jobs.len(), group.bytes, took),
             Err(failure) => {
                 self.fail(failure.clone());
-                let failed = round.jobs.len() as u64;
+                let failed = group.jobs.len() as u64;
                 self.metrics.failed_batches.fetch_add(failed, Ordering::Relaxed);
             }
         }
-        for (_, on_durable) in round.jobs {
+        for (_, on_durable) in group.jobs {
             on_durable(result.clone());
         }
         let mut jobs = self.jobs.lock();
-        jobs.bytes -= round.bytes;
-        self.show_bytes(&jobs);
+        jobs.bytes -= group.bytes;
+        self.update_gauge(&jobs);
         drop(jobs);
         self.room.notify_waiters();
     }
@@ -270,28 +270,28 @@ impl WriteQueue {
         }
     }
 
-    fn show_bytes(&self, jobs: &MutexGuard<'_, Jobs>) {
+    fn update_gauge(&self, jobs: &MutexGuard<'_, Jobs>) {
         let queued = &self.metrics.queued_bytes;
         queued.store(jobs.bytes as u64, Ordering::Relaxed);
     }
 }
 
-/// As many batches as share the next transaction.
-fn take_round(jobs: &mut Jobs) -> Round {
-    let mut round = Round {
+/// Takes the batches of the next group commit, up to [`TXN_BYTES_MAX`].
+fn take_group(jobs: &mut Jobs) -> CommitGroup {
+    let mut group = CommitGroup {
         jobs: Vec::new(),
         bytes: 0,
     };
     while let Some((batch, _)) = jobs.waiting.front() {
-        let bytes = round.bytes + batch.bytes();
-        if bytes > TXN_BYTES_MAX && !round.jobs.is_empty() {
+        let bytes = group.bytes + batch.bytes();
+        if bytes > TXN_BYTES_MAX && !group.jobs.is_empty() {
             break;
         }
-        round.bytes = bytes;
-        round.jobs.extend(jobs.waiting.pop_front());
+        group.bytes = bytes;
+        group.jobs.extend(jobs.waiting.pop_front());
     }
-    jobs.pressing = !jobs.waiting.is_empty();
-    round
+    jobs.urgent = !jobs.waiting.is_empty();
+    group
 }
 
 impl Drop for WriteQueue {

@@ -21,7 +21,7 @@ pub struct StoreMetrics {
     pub failed_batches: AtomicU64,
     /// Bytes submitted and not durable yet (a gauge).
     pub queued_bytes: AtomicU64,
-    /// Records whose checksum or shape was wrong when they were read.
+    /// Records read with a wrong checksum or an invalid encoding.
     pub corrupt_records: AtomicU64,
 }
 

@@ -9,21 +9,21 @@ use std::os::unix::fs::FileExt as _;
 
 use throng_planted::planted;
 
-use super::record::ALIGNED;
+use super::record::ALIGNMENT;
 
-/// By how much a file grows at least: only the first turn of a file has syncs that take longer.
+/// The preallocation step. Only writes that extend the file have the slower fsync.
 const GROWTH: usize = 1024 * 1024;
 
 #[derive(Debug)]
-pub(super) struct JournalFile {
+pub(super) struct WalFile {
     file: File,
     length: usize,
     is_direct: bool,
-    /// Has room for a write at an address that direct IO takes.
+    /// Scratch space from which an aligned slice is taken for direct IO.
     buffer: Vec<u8>,
 }
 
-impl JournalFile {
+impl WalFile {
     pub fn new(file: File) -> io::Result<Self> {
         Ok(Self {
             length: file.metadata()?.len() as usize,
@@ -61,11 +61,11 @@ impl JournalFile {
     }
 }
 
-/// So many bytes of a buffer, at an address that is a multiple of [`ALIGNED`].
+/// A slice of `buffer` whose address is a multiple of [`ALIGNMENT`].
 fn aligned(buffer: &mut Vec<u8>, bytes: usize) -> &mut [u8] {
-    buffer.resize(buffer.len().max(bytes + ALIGNED), 0);
+    buffer.resize(buffer.len().max(bytes + ALIGNMENT), 0);
     let address = buffer.as_ptr().addr();
-    &mut buffer[address.next_multiple_of(ALIGNED) - address..][..bytes]
+    &mut buffer[address.next_multiple_of(ALIGNMENT) - address..][..bytes]
 }
 
 #[cfg(target_os = "linux")]
@@ -89,7 +89,7 @@ mod tests {
     /// What a new file holds after these writes, and whether they have left it as direct as it was.
     fn after(writes: &[(&[u8], usize)]) -> (Vec<u8>, bool) {
         let named = tempfile::NamedTempFile::new().unwrap();
-        let mut file = JournalFile::new(named.reopen().unwrap()).unwrap();
+        let mut file = WalFile::new(named.reopen().unwrap()).unwrap();
         let was_direct = file.is_direct;
         for (bytes, at) in writes {
             file.write(bytes, *at).unwrap();
@@ -99,10 +99,18 @@ mod tests {
 
     #[test]
     fn a_file_grows_by_zeros_and_a_write_inside_of_it_leaves_the_rest() {
-        let (found, is_as_direct) =
-            after(&[(&vec![1; GROWTH], 0), (&[2; ALIGNED], GROWTH), (&[3; ALIGNED], 0)]);
-        let rest = GROWTH - ALIGNED;
-        let expected = [vec![3; ALIGNED], vec![1; rest], vec![2; ALIGNED], vec![0; rest]];
+        let (found, is_as_direct) = after(&[
+            (&vec![1; GROWTH], 0),
+            (&[2; ALIGNMENT], GROWTH),
+            (&[3; ALIGNMENT], 0),
+        ]);
+        let rest = GROWTH - ALIGNMENT;
+        let expected = [
+            vec![3; ALIGNMENT],
+            vec![1; rest],
+            vec![2; ALIGNMENT],
+            vec![0; rest],
+        ];
         assert!(found == expected.concat());
         assert!(is_as_direct);
     }
@@ -113,15 +121,15 @@ mod tests {
         use rustix::fs::{Mode, OFlags, fcntl_getfl, open};
 
         let named = tempfile::NamedTempFile::new().unwrap();
-        let file = JournalFile::new(named.reopen().unwrap()).unwrap();
+        let file = WalFile::new(named.reopen().unwrap()).unwrap();
         let can = open(named.path(), OFlags::DIRECT, Mode::empty()).is_ok();
         assert_eq!(fcntl_getfl(&file.file).unwrap().contains(OFlags::DIRECT), can);
     }
 
     #[test]
     fn a_write_that_direct_io_refuses_goes_through_the_page_cache() {
-        let (found, _) = after(&[(&[1; ALIGNED], 0), (&[2; 3], 1), (&[3; ALIGNED], ALIGNED)]);
+        let (found, _) = after(&[(&[1; ALIGNMENT], 0), (&[2; 3], 1), (&[3; ALIGNMENT], ALIGNMENT)]);
         assert_eq!(found[..5], [1, 2, 2, 2, 1]);
-        assert_eq!(found[ALIGNED - 1..][..2], [1, 3]);
+        assert_eq!(found[ALIGNMENT - 1..][..2], [1, 3]);
     }
 }

@@ -19,27 +19,27 @@ use crate::store::merged::{Item, Merged};
 /// A key that was set to a value, or removed.
 pub(crate) type Change = (Table, Bytes, Option<Bytes>);
 
-/// The values of a key by the round that set them, the last one at the end.
+/// The versions of a key by LSN, newest last.
 type Versions = SmallVec<[(u64, Option<Bytes>); 1]>;
 
 type Changes = BTreeMap<MapKey, Versions>;
 
-/// The changes of some rounds that follow each other.
+/// The changes of consecutive WAL records.
 #[derive(Debug, Default)]
 pub(crate) struct Layer {
     tables: RwLock<[Changes; 3]>,
 }
 
 impl Layer {
-    fn add(&self, round: u64, changes: impl Iterator<Item = Change>) {
+    fn add(&self, lsn: u64, changes: impl Iterator<Item = Change>) {
         let mut tables = self.tables.write();
         for (table, key, value) in changes {
             let versions = tables[table as usize]
                 .entry(MapKey::from_slice(&key))
                 .or_default();
             match versions.last_mut() {
-                Some((of, before)) if *of == round => *before = value,
-                _ => versions.push((round, value)),
+                Some((of, before)) if *of == lsn => *before = value,
+                _ => versions.push((lsn, value)),
             }
         }
     }
@@ -48,7 +48,7 @@ impl Layer {
         self.tables.read().iter().all(BTreeMap::is_empty)
     }
 
-    /// Visits what each key is after all of its rounds, table by table and in order.
+    /// Visits the newest version of each key, by table and in key order.
     pub fn each<E>(
         &self,
         mut visit: impl FnMut(Table, &[u8], Option<&Bytes>) -> Result<(), E>,
@@ -67,73 +67,73 @@ impl Layer {
 
 #[derive(Debug, Default)]
 struct Layers {
-    young: Arc<Layer>,
-    /// On its way into LMDB.
-    old: Option<Arc<Layer>>,
-    /// The last round in them.
-    round: u64,
+    active: Arc<Layer>,
+    /// The layer being checkpointed.
+    immutable: Option<Arc<Layer>>,
+    /// The newest LSN in the layers.
+    lsn: u64,
 }
 
-/// All changes that LMDB does not have yet.
+/// All changes that are durable in the WAL and not yet checkpointed.
 #[derive(Debug, Default)]
-pub(crate) struct Unwritten {
+pub(crate) struct Memtable {
     layers: RwLock<Layers>,
 }
 
-impl Unwritten {
-    /// Adds a round, which is durable, and shows it to all who begin to read from now on.
-    pub fn add(&self, round: u64, changes: impl Iterator<Item = Change>) {
-        let young = Arc::clone(&self.layers.read().young);
-        young.add(round, changes);
-        self.layers.write().round = round;
+impl Memtable {
+    /// Adds a durable WAL record, and publishes it to views opened from now on.
+    pub fn add(&self, lsn: u64, changes: impl Iterator<Item = Change>) {
+        let active = Arc::clone(&self.layers.read().active);
+        active.add(lsn, changes);
+        self.layers.write().lsn = lsn;
     }
 
-    /// Begins a new layer, and returns the one before it, which is read until [`Self::written`] is called.
-    pub fn turn(&self) -> Arc<Layer> {
+    /// Freezes the active layer and returns it. It stays readable until [`Self::drop_immutable`].
+    pub fn rotate(&self) -> Arc<Layer> {
         let mut layers = self.layers.write();
-        let old = mem::take(&mut layers.young);
-        layers.old = Some(Arc::clone(&old));
-        old
+        let immutable = mem::take(&mut layers.active);
+        layers.immutable = Some(Arc::clone(&immutable));
+        immutable
     }
 
-    /// LMDB has the older layer.
-    pub fn written(&self) {
-        self.layers.write().old = None;
+    /// Drops the immutable layer once it is checkpointed.
+    pub fn drop_immutable(&self) {
+        self.layers.write().immutable = None;
     }
 
-    /// Begins to read, together with a view of LMDB: no layer goes there in between.
+    /// Opens a view atomically with an LMDB read transaction (`begin`), so that no layer is dropped in between.
     pub fn view<T>(&self, begin: impl FnOnce() -> T) -> (View, T) {
         let layers = self.layers.read();
         let begun = begin();
-        let all = [Some(&layers.young), layers.old.as_ref()];
+        let all = [Some(&layers.active), layers.immutable.as_ref()];
         let filled = all.into_iter().flatten().filter(|layer| !layer.is_empty());
         let view = View {
             layers: filled.cloned().collect(),
-            round: layers.round,
+            lsn: layers.lsn,
         };
         (view, begun)
     }
 }
 
-/// What is in the layers after one round.
+/// A snapshot of the layers at one LSN.
 #[derive(Debug)]
 pub(crate) struct View {
-    /// The younger one first, without empty ones.
+    /// Newest first, without empty layers.
     layers: SmallVec<[Arc<Layer>; 2]>,
-    round: u64,
+    lsn: u64,
 }
 
 impl View {
-    /// Whether all is in LMDB.
+    /// Whether everything is checkpointed.
     pub fn is_empty(&self) -> bool {
         self.layers.is_empty()
     }
 
-    /// What a key was set to, `Some(None)` if it was removed; `None` if LMDB knows it.
+    /// The value of a key: `Some(None)` if it was deleted, `None` if it has to be read from LMDB.
     pub fn get(&self, table: Table, key: &[u8]) -> Option<Option<Bytes>> {
         self.layers.iter().find_map(|layer| {
             let tables = layer.tables.read();
-            version(tables[table as usize].get(key)?, self.round).cloned()
+            version(tables[table as usize].get(key)?, self.lsn).cloned()
         })
     }
 
@@ -150,14 +150,14 @@ impl View {
             self.layers.iter().map(|layer| layer.tables.read()).collect();
         let ranges = tables.iter().map(|tables| {
             let range = tables[table as usize].range::<[u8], _>(bounds);
-            range.filter_map(|(key, versions)| Some((&key[..], version(versions, self.round)?.as_ref())))
+            range.filter_map(|(key, versions)| Some((&key[..], version(versions, self.lsn)?.as_ref())))
         });
         read(&mut Merged::new(ranges, back))
     }
 }
 
-/// The value of a key after a round.
-fn version(versions: &Versions, round: u64) -> Option<&Option<Bytes>> {
+/// The value of a key as of an LSN.
+fn version(versions: &Versions, lsn: u64) -> Option<&Option<Bytes>> {
     let mut known = versions.iter().rev();
-    known.find(|(of, _)| *of <= round).map(|(_, value)| value)
+    known.find(|(of, _)| *of <= lsn).map(|(_, value)| value)
 }

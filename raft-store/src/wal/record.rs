@@ -2,7 +2,7 @@
 //!
 //! | bytes | what |
 //! |---|---|
-//! | 16 | the [`Mark`] of the journal |
+//! | 16 | the [`Salt`] of the journal |
 //! | 4 | CRC-32 of all that follows |
 //! | 4 | bytes of the changes |
 //! | 8 | the round's number |
@@ -12,38 +12,38 @@ use bytes::{Buf as _, Bytes};
 
 use crate::store::{Op, Table};
 
-/// Begins each round of a journal. It is random, and nobody outside learns it: what users write stands in the file as well, and must
-/// not look like a round.
-pub type Mark = [u8; 16];
+/// The first bytes of every record. Random per store and never disclosed: message bodies are in the same file and must not be able to
+/// imitate a record.
+pub type Salt = [u8; 16];
 
-const MARK: usize = size_of::<Mark>();
-const HEAD: usize = MARK + 16;
+const SALT: usize = size_of::<Salt>();
+const HEADER: usize = SALT + 16;
 
-/// Rounds begin at multiples of this, so that one can be looked for after damage. None shares a sector with another: a disk may lose the
-/// one that it writes when the power goes.
-pub const ALIGNED: usize = 4_096;
+/// Records start at multiples of this, so recovery can resynchronise after damage. No two records share a sector, because a power cut
+/// may destroy the sector being written.
+pub const ALIGNMENT: usize = 4_096;
 
-/// Tables by the number that a change has of its own.
+/// The tables, by their code in an encoded change.
 const TABLES: [Table; 3] = [Table::Log, Table::Meta, Table::State];
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
 const DELETE_RANGE: u8 = 2;
 
-/// A round as it was found.
+/// A decoded record: the changes of one group commit.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Round {
-    pub number: u64,
+pub struct WalRecord {
+    pub lsn: u64,
     pub ops: Vec<Op>,
-    /// Where the next one begins.
+    /// The offset of the next record.
     pub end: usize,
 }
 
-/// Writes a round into a buffer that is empty.
-pub fn write(into: &mut Vec<u8>, mark: &Mark, number: u64, ops: &[&Op]) {
-    into.extend_from_slice(mark);
+/// Encodes a record into an empty buffer.
+pub fn write(into: &mut Vec<u8>, salt: &Salt, lsn: u64, ops: &[&Op]) {
+    into.extend_from_slice(salt);
     into.extend_from_slice(&[0; 8]);
-    into.extend_from_slice(&number.to_be_bytes());
+    into.extend_from_slice(&lsn.to_be_bytes());
     for op in ops {
         match op {
             Op::Put { table, key, value } => change(into, PUT, *table, [key, value]),
@@ -51,11 +51,11 @@ pub fn write(into: &mut Vec<u8>, mark: &Mark, number: u64, ops: &[&Op]) {
             Op::DeleteRange { table, from, to } => change(into, DELETE_RANGE, *table, [from, to]),
         }
     }
-    let bytes = length(into.len() - HEAD);
-    into[MARK + 4..MARK + 8].copy_from_slice(&bytes);
-    let crc = crc32fast::hash(&into[MARK + 4..]);
-    into[MARK..MARK + 4].copy_from_slice(&crc.to_be_bytes());
-    into.resize(into.len().next_multiple_of(ALIGNED), 0);
+    let bytes = length(into.len() - HEADER);
+    into[SALT + 4..SALT + 8].copy_from_slice(&bytes);
+    let crc = crc32fast::hash(&into[SALT + 4..]);
+    into[SALT..SALT + 4].copy_from_slice(&crc.to_be_bytes());
+    into.resize(into.len().next_multiple_of(ALIGNMENT), 0);
 }
 
 fn change<const N: usize>(into: &mut Vec<u8>, kind: u8, table: Table, parts: [&Bytes; N]) {
@@ -71,27 +71,27 @@ fn length(bytes: usize) -> [u8; 4] {
     bytes.to_be_bytes()
 }
 
-/// The round that begins at a place; `None` if there is none, or not all of it.
-pub fn read(file: &Bytes, mark: &Mark, at: usize) -> Option<Round> {
+/// Decodes the record at an offset; `None` if there is none or it is torn.
+pub fn read(file: &Bytes, salt: &Salt, at: usize) -> Option<WalRecord> {
     let mut rest = file.slice(at.min(file.len())..);
-    if !rest.starts_with(mark) {
+    if !rest.starts_with(salt) {
         return None;
     }
-    rest.advance(MARK);
+    rest.advance(SALT);
     let crc = rest.try_get_u32().ok()?;
     let bytes = rest.clone().try_get_u32().ok()? as usize;
-    let covered = HEAD - MARK - 4 + bytes;
+    let covered = HEADER - SALT - 4 + bytes;
     if covered > rest.len() || crc32fast::hash(&rest[..covered]) != crc {
         return None;
     }
     rest.advance(4);
-    let number = rest.try_get_u64().ok()?;
+    let lsn = rest.try_get_u64().ok()?;
     let (mut changes, mut ops) = (rest.split_to(bytes), Vec::new());
     while !changes.is_empty() {
         ops.push(op(&mut changes)?);
     }
-    let end = at + (HEAD + bytes).next_multiple_of(ALIGNED);
-    Some(Round { number, ops, end })
+    let end = at + (HEADER + bytes).next_multiple_of(ALIGNMENT);
+    Some(WalRecord { lsn, ops, end })
 }
 
 fn op(changes: &mut Bytes) -> Option<Op> {
@@ -146,11 +146,11 @@ mod tests {
         ]
     }
 
-    const OWN: Mark = [7; 16];
+    const OWN: Salt = [7; 16];
 
-    fn written(number: u64) -> Vec<u8> {
+    fn written(lsn: u64) -> Vec<u8> {
         let (mut bytes, ops) = (Vec::new(), ops());
-        write(&mut bytes, &OWN, number, &ops.iter().collect::<Vec<_>>());
+        write(&mut bytes, &OWN, lsn, &ops.iter().collect::<Vec<_>>());
         bytes
     }
 
@@ -160,9 +160,9 @@ mod tests {
         let end = file.len();
         file.extend_from_slice(&second);
         let file = Bytes::from(file);
-        for (at, number) in [(0, 7), (end, 8)] {
+        for (at, lsn) in [(0, 7), (end, 8)] {
             let found = read(&file, &OWN, at).expect("whole");
-            assert_eq!((found.number, found.ops), (number, ops()));
+            assert_eq!((found.lsn, found.ops), (lsn, ops()));
             assert_eq!(found.end, at + end);
         }
         assert_eq!(read(&file, &OWN, 2 * end), None);
@@ -173,12 +173,12 @@ mod tests {
     #[test]
     fn no_flipped_bit_and_no_cut_gives_another_round() {
         let whole = written(7);
-        for bit in 0..2 * HEAD * 8 {
+        for bit in 0..2 * HEADER * 8 {
             let mut flipped = whole.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
             if let Some(found) = read(&Bytes::from(flipped), &OWN, 0) {
                 // What fills the last part up is read by nobody.
-                assert_eq!((found.number, found.ops), (7, ops()), "bit {bit}");
+                assert_eq!((found.lsn, found.ops), (7, ops()), "bit {bit}");
             }
         }
         let covered = whole.iter().rposition(|byte| *byte != 0).expect("not empty") + 1;

@@ -14,7 +14,7 @@ const VERSION: u32 = 1;
 /// What LMDB writes for the tree of free pages, whose keys are numbers.
 const NUMBER_KEYS: u16 = 0x08;
 
-const VALUE_IS_FAR: u16 = 0x01;
+const VALUE_IS_OVERFLOW: u16 = 0x01;
 const VALUE_IS_TREE: u16 = 0x02;
 
 fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
@@ -47,7 +47,7 @@ pub(super) enum Kind {
     /// It has records.
     Leaf = 2,
     /// It begins a value that is too long for a leaf.
-    Far = 4,
+    Overflow = 4,
     /// It says where everything is.
     Meta = 8,
 }
@@ -58,7 +58,7 @@ pub(super) struct Tree {
     pub depth: u16,
     pub branches: u64,
     pub leaves: u64,
-    pub far_pages: u64,
+    pub overflow_pages: u64,
     pub entries: u64,
     pub root: u64,
 }
@@ -68,7 +68,7 @@ impl Tree {
         depth: 0,
         branches: 0,
         leaves: 0,
-        far_pages: 0,
+        overflow_pages: 0,
         entries: 0,
         root: u64::MAX,
     };
@@ -81,7 +81,7 @@ impl Tree {
             depth: u16_at(bytes, 6)?,
             branches: u64_at(bytes, 8)?,
             leaves: u64_at(bytes, 16)?,
-            far_pages: u64_at(bytes, 24)?,
+            overflow_pages: u64_at(bytes, 24)?,
             entries: u64_at(bytes, 32)?,
             root: u64_at(bytes, 40)?,
         })
@@ -129,9 +129,9 @@ impl Meta {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Value<'a> {
     /// It is in the node.
-    Here(&'a [u8]),
+    Inline(&'a [u8]),
     /// It has pages of its own.
-    Far { first: u64, bytes: usize },
+    Overflow { first: u64, bytes: usize },
     /// It is a table.
     Tree(Tree),
 }
@@ -172,7 +172,7 @@ impl<'a> Page<'a> {
     }
 
     /// How many pages a long value has.
-    pub fn far_pages(bytes: usize, page_bytes: usize) -> u64 {
+    pub fn overflow_pages(bytes: usize, page_bytes: usize) -> u64 {
         ((Self::HEAD - 1 + bytes) / page_bytes + 1) as u64
     }
 
@@ -186,17 +186,17 @@ impl<'a> Page<'a> {
         end.saturating_sub(Self::HEAD) / 2
     }
 
-    fn node(self, place: usize) -> Option<&'a [u8]> {
-        let at = usize::from(u16_at(self.bytes, Self::HEAD + 2 * place)?);
+    fn node(self, index: usize) -> Option<&'a [u8]> {
+        let at = usize::from(u16_at(self.bytes, Self::HEAD + 2 * index)?);
         self.bytes
             .get(at..)
             .filter(|_| at >= Self::HEAD + 2 * self.nodes())
     }
 
     /// A node that leads to a page: its number, and the first key that it may have.
-    pub fn branch(self, place: usize) -> Result<(u64, &'a [u8]), &'static str> {
+    pub fn branch(self, index: usize) -> Result<(u64, &'a [u8]), &'static str> {
         let found = || {
-            let node = self.node(place)?;
+            let node = self.node(index)?;
             let [low, middle, high, key] = [0, 2, 4, 6].map(|at| u16_at(node, at));
             let child = u64::from(low?) | u64::from(middle?) << 16 | u64::from(high?) << 32;
             let key = node.get(Self::NODE_HEAD..Self::NODE_HEAD + usize::from(key?))?;
@@ -206,15 +206,15 @@ impl<'a> Page<'a> {
     }
 
     /// A node that has a record.
-    pub fn leaf(self, place: usize) -> Result<Node<'a>, &'static str> {
+    pub fn leaf(self, index: usize) -> Result<Node<'a>, &'static str> {
         let found = || {
-            let node = self.node(place)?;
+            let node = self.node(index)?;
             let (bytes, flags) = (u32_at(node, 0)? as usize, u16_at(node, 4)?);
             let value = Self::NODE_HEAD + usize::from(u16_at(node, 6)?);
             let (key, value) = (node.get(Self::NODE_HEAD..value)?, node.get(value..)?);
             let value = match flags {
-                0 => Value::Here(value.get(..bytes)?),
-                VALUE_IS_FAR => Value::Far {
+                0 => Value::Inline(value.get(..bytes)?),
+                VALUE_IS_OVERFLOW => Value::Overflow {
                     first: u64_at(value, 0)?,
                     bytes,
                 },

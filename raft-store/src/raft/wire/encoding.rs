@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use throng_protocol::ids::ShardId;
 
 use super::{RaftAnswer, RaftBody, RaftRequest, Stand};
-use crate::raft::encoding::{At, Ballot, ShapeError, Shaped, read, write};
+use crate::raft::encoding::{At, Ballot, DecodeError, Encodable, read, write};
 use crate::raft::entry;
 use crate::raft::types::{Entry, LogId, TypeConfig};
 
@@ -133,10 +133,10 @@ pub(crate) enum NotTaken {
     },
 }
 
-impl Shaped for RaftRequest {
-    type Shape = Request;
+impl Encodable for RaftRequest {
+    type Encoding = Request;
 
-    fn shape(&self) -> Request {
+    fn to_encoding(&self) -> Request {
         let body = match &self.body {
             RaftBody::Append(append) => Body::Append(append.into()),
             RaftBody::Vote(request) => Body::Vote(request.into()),
@@ -165,7 +165,7 @@ impl Shaped for RaftRequest {
         }
     }
 
-    fn from_shape(request: Request) -> Result<Self, ShapeError> {
+    fn from_encoding(request: Request) -> Result<Self, DecodeError> {
         let (life, body) = match request.body {
             Body::OfLife { life, body } => (life, read(&body)?),
             body => (0, body),
@@ -182,7 +182,7 @@ impl Shaped for RaftRequest {
             },
             Body::Look => RaftBody::Look,
             Body::Join { life } => RaftBody::Join { life },
-            Body::OfLife { .. } => return Err(ShapeError("a message is for two lives".to_owned())),
+            Body::OfLife { .. } => return Err(DecodeError("a message is for two lives".to_owned())),
         };
         Ok(Self {
             shard: ShardId(request.shard),
@@ -192,10 +192,10 @@ impl Shaped for RaftRequest {
     }
 }
 
-impl Shaped for RaftAnswer {
-    type Shape = Answer;
+impl Encodable for RaftAnswer {
+    type Encoding = Answer;
 
-    fn shape(&self) -> Answer {
+    fn to_encoding(&self) -> Answer {
         match self {
             Self::Append(answer) => Answer::Append(answer.into()),
             Self::Vote(answer) => Answer::Vote(Voted {
@@ -220,7 +220,7 @@ impl Shaped for RaftAnswer {
         }
     }
 
-    fn from_shape(answer: Answer) -> Result<Self, ShapeError> {
+    fn from_encoding(answer: Answer) -> Result<Self, DecodeError> {
         Ok(match answer {
             Answer::Append(answer) => Self::Append(answer.try_into()?),
             Answer::Vote(Voted { vote, granted, last }) => Self::Vote(VoteResponse {
@@ -258,10 +258,10 @@ impl From<&AppendEntriesRequest<TypeConfig>> for Append {
 }
 
 impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
-    type Error = ShapeError;
+    type Error = DecodeError;
 
-    fn try_from(append: Append) -> Result<Self, ShapeError> {
-        let decode = |bytes| entry::decode(bytes).map_err(|error| ShapeError(error.to_string()));
+    fn try_from(append: Append) -> Result<Self, DecodeError> {
+        let decode = |bytes| entry::decode(bytes).map_err(|error| DecodeError(error.to_string()));
         Ok(Self {
             vote: append.vote.try_into()?,
             prev_log_id: append.prev.map(LogId::from),
@@ -282,9 +282,9 @@ impl From<&VoteRequest<TypeConfig>> for Candidacy {
 }
 
 impl TryFrom<Candidacy> for VoteRequest<TypeConfig> {
-    type Error = ShapeError;
+    type Error = DecodeError;
 
-    fn try_from(candidacy: Candidacy) -> Result<Self, ShapeError> {
+    fn try_from(candidacy: Candidacy) -> Result<Self, DecodeError> {
         Ok(Self {
             vote: candidacy.vote.try_into()?,
             last_log_id: candidacy.last.map(LogId::from),
@@ -304,9 +304,9 @@ impl From<&TransferLeaderRequest<TypeConfig>> for Transfer {
 }
 
 impl TryFrom<Transfer> for TransferLeaderRequest<TypeConfig> {
-    type Error = ShapeError;
+    type Error = DecodeError;
 
-    fn try_from(transfer: Transfer) -> Result<Self, ShapeError> {
+    fn try_from(transfer: Transfer) -> Result<Self, DecodeError> {
         let last = transfer.last.map(LogId::from);
         Ok(Self::new(transfer.from.try_into()?, transfer.to, last))
     }
@@ -324,9 +324,9 @@ impl From<&AppendEntriesResponse<TypeConfig>> for Appended {
 }
 
 impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
-    type Error = ShapeError;
+    type Error = DecodeError;
 
-    fn try_from(appended: Appended) -> Result<Self, ShapeError> {
+    fn try_from(appended: Appended) -> Result<Self, DecodeError> {
         Ok(match appended {
             Appended::All => Self::Success,
             Appended::Upto(upto) => Self::PartialSuccess(upto.map(LogId::from)),
@@ -352,9 +352,9 @@ impl From<&TransferLeaderError<TypeConfig>> for NotTaken {
 }
 
 impl TryFrom<NotTaken> for TransferLeaderError<TypeConfig> {
-    type Error = ShapeError;
+    type Error = DecodeError;
 
-    fn try_from(why: NotTaken) -> Result<Self, ShapeError> {
+    fn try_from(why: NotTaken) -> Result<Self, DecodeError> {
         Ok(match why {
             NotTaken::VoteChanged { expected, actual } => Self::VoteChanged {
                 expected: expected.try_into()?,

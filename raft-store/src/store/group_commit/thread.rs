@@ -15,16 +15,15 @@ use crate::store::{Batch, OnDurable, Op, StoreFailure};
 /// and less than 1 ms at -10; every acknowledgement waits for a commit.
 const WRITER_NICE: i32 = -10;
 
-/// A commit that takes longer than this is told: it takes milliseconds on a disk that is in order.
-const SLOW: Duration = Duration::from_secs(1);
+/// A slower commit is logged; a healthy disk takes milliseconds.
+const SLOW_COMMIT: Duration = Duration::from_secs(1);
 
-/// How often that is told at most.
-const TOLD_EVERY: Duration = Duration::from_secs(60);
+/// The minimum time between two such warnings.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What the writer writes to.
+/// The destination of group commits.
 pub trait Medium: Send + 'static {
-    /// Lets the medium hold what belongs to a level, durably; it never falls. Called before each commit, with the highest
-    /// level of what that commit holds.
+    /// Durably raises the format to `level` if it is lower. Called before each commit with the highest level that the commit needs.
     fn hold(&mut self, level: Level) -> Result<(), StoreFailure>;
 
     /// Makes all changes durable, in order, all or none.
@@ -69,13 +68,13 @@ impl Writer {
         self.queue.room().await;
     }
 
-    /// Has the writer write nothing more when it is called: the medium cannot be relied on.
+    /// A function that puts the writer into the failed state.
     pub fn failer(&self) -> impl Fn(StoreFailure) + Send + Sync + use<> {
         let queue = Arc::clone(&self.queue);
         move |failure| queue.fail(failure)
     }
 
-    /// Has the thread call somebody with a result.
+    /// A function that runs a callback with a result on the writer thread.
     pub fn caller(&self) -> impl Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync + use<> {
         let queue = Arc::clone(&self.queue);
         // After a failure nothing is reported durable.
@@ -84,7 +83,7 @@ impl Writer {
         }
     }
 
-    /// Tells when and why the writer has failed.
+    /// Watches the writer's failure.
     pub fn failure(&self) -> watch::Receiver<Option<StoreFailure>> {
         self.queue.failure()
     }
@@ -107,18 +106,20 @@ fn run(queue: &WriteQueue, mut medium: impl Medium) {
         // Needs a privilege; without it commits are slower on busy machines, and right.
         tracing::debug!(%error, "the store's writer keeps its niceness");
     }
-    let mut told: Option<Instant> = None;
-    while let Some(round) = queue.next_round_blocking() {
+    let mut last_warning: Option<Instant> = None;
+    while let Some(group) = queue.next_group_blocking() {
         match queue.known_failure() {
-            Some(failure) => queue.finish(round, Err(failure), Duration::ZERO),
+            Some(failure) => queue.finish(group, Err(failure), Duration::ZERO),
             None => {
                 let begun = Instant::now();
-                let held = medium.hold(round.level());
-                let result = held.and_then(|()| medium.commit(&mut round.ops()));
+                let held = medium.hold(group.level());
+                let result = held.and_then(|()| medium.commit(&mut group.ops()));
                 let took = begun.elapsed();
-                queue.finish(round, result, took);
-                if took > SLOW && told.is_none_or(|told| told.elapsed() > TOLD_EVERY) {
-                    told = Some(Instant::now());
+                queue.finish(group, result, took);
+                if took > SLOW_COMMIT
+                    && last_warning.is_none_or(|last_warning| last_warning.elapsed() > WARN_INTERVAL)
+                {
+                    last_warning = Some(Instant::now());
                     tracing::warn!(
                         ?took,
                         "the disk is slow: every message waits for a majority of the core nodes' disks"
