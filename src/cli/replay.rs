@@ -84,7 +84,7 @@ fn print(report: &Report, json: bool) {
     if tell::said().is_err() {
         tell::note(text);
     }
-    for failing in report.failings() {
-        tell::note(format_args!("does not hold: {failing}"));
+    for failure in report.failures() {
+        tell::note(format_args!("does not hold: {failure}"));
     }
 }

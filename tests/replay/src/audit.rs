@@ -30,7 +30,7 @@ pub struct Delivered {
 
 /// One observer in one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Watched {
+pub struct DeliveryLog {
     /// Entitled to everything after this position.
     pub from_seq: u64,
     /// Entitled up to this position: where the membership ended.
@@ -39,7 +39,7 @@ pub struct Watched {
     pub delivered: Vec<Delivered>,
 }
 
-impl Watched {
+impl DeliveryLog {
     /// It was started again, and says that it goes on after a position: what it had after that is void, and due again.
     pub fn go_on_after(&mut self, seq: u64) {
         self.delivered.retain(|delivered| delivered.seq <= seq);
@@ -70,7 +70,7 @@ pub struct Verdict {
 
 /// The messages of one channel in the order of the trace: sender and ack.
 #[derive(Debug, Clone, Default)]
-pub struct ChannelTruth<'a> {
+pub struct ChannelHistory<'a> {
     /// `(n, sender, ack)`; an unacked message has none.
     pub messages: Vec<(u64, &'a str, Option<Acked>)>,
     /// Entries that are no messages: positions with the keys they were written under.
@@ -78,18 +78,23 @@ pub struct ChannelTruth<'a> {
 }
 
 /// Judges one channel.
-pub fn judge(truth: &ChannelTruth<'_>, observers: &[&Watched]) -> Verdict {
+pub fn judge(history: &ChannelHistory<'_>, observers: &[&DeliveryLog]) -> Verdict {
     let mut verdict = Verdict {
-        reordered: sender_order_broken(truth),
+        reordered: sender_order_broken(history),
         ..Verdict::default()
     };
-    let log: BTreeMap<u64, u64> = truth
+    let log: BTreeMap<u64, u64> = history
         .messages
         .iter()
         .filter_map(|(n, _, ack)| Some((ack.as_ref()?.seq, *n)))
-        .chain(truth.changes.iter().copied())
+        .chain(history.changes.iter().copied())
         .collect();
-    let acked = truth.messages.iter().filter(|(_, _, ack)| ack.is_some()).count() + truth.changes.len();
+    let acked = history
+        .messages
+        .iter()
+        .filter(|(_, _, ack)| ack.is_some())
+        .count()
+        + history.changes.len();
     // Two messages acked at one position: one of them is lost.
     verdict.lost += (acked - log.len()) as u64;
     for watched in observers {
@@ -98,7 +103,7 @@ pub fn judge(truth: &ChannelTruth<'_>, observers: &[&Watched]) -> Verdict {
     verdict
 }
 
-fn judge_observer(log: &BTreeMap<u64, u64>, watched: &Watched, verdict: &mut Verdict) {
+fn judge_observer(log: &BTreeMap<u64, u64>, watched: &DeliveryLog, verdict: &mut Verdict) {
     let until = watched.until.unwrap_or(u64::MAX).max(watched.from_seq);
     let entitled = log.range((Excluded(watched.from_seq), Included(until)));
     verdict.expected += entitled.clone().count() as u64;
@@ -130,10 +135,10 @@ fn judge_observer(log: &BTreeMap<u64, u64>, watched: &Watched, verdict: &mut Ver
 }
 
 /// How often the log has a sender's message before an earlier one of the same sender.
-fn sender_order_broken(truth: &ChannelTruth<'_>) -> u64 {
+fn sender_order_broken(history: &ChannelHistory<'_>) -> u64 {
     let mut last: BTreeMap<&str, u64> = BTreeMap::new();
     let mut broken = 0;
-    for (_, sender, ack) in &truth.messages {
+    for (_, sender, ack) in &history.messages {
         let Some(ack) = ack else { continue };
         let last = last.entry(sender).or_default();
         broken += u64::from(ack.seq < *last);
@@ -156,7 +161,7 @@ impl std::ops::AddAssign for Verdict {
 mod tests {
     use super::*;
 
-    fn truth(seqs: &[(u64, &'static str, u64)]) -> ChannelTruth<'static> {
+    fn history(seqs: &[(u64, &'static str, u64)]) -> ChannelHistory<'static> {
         let messages = seqs
             .iter()
             .map(|&(n, sender, seq)| {
@@ -172,10 +177,10 @@ mod tests {
             })
             .collect();
         let changes = Vec::new();
-        ChannelTruth { messages, changes }
+        ChannelHistory { messages, changes }
     }
 
-    fn watched(from_seq: u64, entries: &[(u64, u64)]) -> Watched {
+    fn watched(from_seq: u64, entries: &[(u64, u64)]) -> DeliveryLog {
         let delivered = entries
             .iter()
             .map(|&(seq, client_id)| Delivered {
@@ -184,15 +189,15 @@ mod tests {
                 intact: true,
             })
             .collect();
-        Watched {
+        DeliveryLog {
             from_seq,
             until: None,
             delivered,
         }
     }
 
-    fn three() -> ChannelTruth<'static> {
-        truth(&[(10, "ann", 1), (11, "bob", 3), (12, "cid", 2)])
+    fn three() -> ChannelHistory<'static> {
+        history(&[(10, "ann", 1), (11, "bob", 3), (12, "cid", 2)])
     }
 
     #[test]
@@ -262,7 +267,7 @@ mod tests {
 
     #[test]
     fn a_log_against_the_senders_order_is_reordered() {
-        let swapped = truth(&[(10, "ann", 2), (11, "ann", 1)]);
+        let swapped = history(&[(10, "ann", 2), (11, "ann", 1)]);
         assert_eq!(judge(&swapped, &[]).reordered, 1);
     }
 
@@ -278,13 +283,13 @@ mod tests {
 
     #[test]
     fn two_messages_at_one_position_are_a_loss() {
-        assert_eq!(judge(&truth(&[(10, "ann", 1), (11, "bob", 1)]), &[]).lost, 1);
+        assert_eq!(judge(&history(&[(10, "ann", 1), (11, "bob", 1)]), &[]).lost, 1);
     }
 
     #[test]
     fn chat_of_others_in_the_channel_is_nobodys_due() {
         let verdict = judge(
-            &truth(&[(10, "ann", 2)]),
+            &history(&[(10, "ann", 2)]),
             &[&watched(0, &[(1, 777), (2, 10), (3, 778)])],
         );
         assert_eq!(

@@ -17,13 +17,13 @@ use throng_client::{
 use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::MessageId;
 
-use self::model::{Deed, Left, Made, Mention, Model, Sent, State, Wrong};
+use self::model::{AckedChange, Liveness, Mention, Mismatches, Model, Mutation, Sent, State};
 use self::references::Versions;
 use super::audit::Acked;
-use super::observers::Seen;
+use super::context::Context;
+use super::observers::Observed;
 use super::readers;
-use super::readers::recount::{Audience, Mentioned, Said};
-use super::stage::Stage;
+use super::readers::recount::{Audience, LogEntry, Mentioned};
 use crate::Error;
 
 /// Ids of changes: above those of messages, which are numbers of lines.
@@ -48,7 +48,7 @@ pub struct Changes {
     chance: f64,
     seed: u64,
     /// By channel, and for the whole.
-    made: Mutex<BTreeMap<ChannelId, Vec<Made>>>,
+    made: Mutex<BTreeMap<ChannelId, Vec<AckedChange>>>,
     /// Messages that quote an earlier one, by channel.
     quoting: Mutex<BTreeMap<ChannelId, Vec<Quoting>>>,
     /// Refused because nothing was left of the message: which, by channel.
@@ -222,11 +222,11 @@ impl Changes {
 
     /// The message at a place of the trace as it is sent: with its quote, and by chance with a mention. Without changes nobody may mention
     /// all, and some messages mention a reader.
-    pub fn draft(&self, stage: &Stage, place: usize) -> Draft {
-        let line = &stage.trace.lines[place];
+    pub fn draft(&self, context: &Context, index: usize) -> Draft {
+        let line = &context.trace.lines[index];
         let mut draft = Draft::from(line.body());
         if !self.any() {
-            return match self.mentioned(place) {
+            return match self.mentioned(index) {
                 Mentioned::One(name) => draft.mentioning(Mentions {
                     users: UserId::new(&name).into_iter().collect(),
                     ..Mentions::default()
@@ -234,14 +234,14 @@ impl Changes {
                 Mentioned::Nobody | Mentioned::Everybody => draft,
             };
         }
-        if let Some((original, ack)) = quoted(stage, place) {
+        if let Some((original, ack)) = quoted(context, index) {
             let position = position(ack.epoch, ack.seq);
-            draft = match stage.trace.lines[original].ch == line.ch {
+            draft = match context.trace.lines[original].ch == line.ch {
                 true => draft.quoting(position),
-                false => draft.quoting_in(stage.trace.lines[original].ch.clone(), position),
+                false => draft.quoting_in(context.trace.lines[original].ch.clone(), position),
             };
         }
-        match self.mention(place) {
+        match self.mention(index) {
             Mention::All => draft.mentioning(Mentions {
                 all: true,
                 ..Mentions::default()
@@ -255,17 +255,17 @@ impl Changes {
     }
 
     /// Which of the readers the message at a place mentions.
-    pub fn mentioned(&self, place: usize) -> Mentioned {
+    pub fn mentioned(&self, index: usize) -> Mentioned {
         match self.any() {
-            true if self.mention(place) == Mention::All => Mentioned::Everybody,
+            true if self.mention(index) == Mention::All => Mentioned::Everybody,
             true => Mentioned::Nobody,
-            false => readers::mentioned_at(self.seed, place),
+            false => readers::mentioned_at(self.seed, index),
         }
     }
 
     /// Whom the message at a place mentions.
-    fn mention(&self, place: usize) -> Mention {
-        match random_at(self.seed ^ 0x3e47, place).random_range(0..MENTIONS_ONE_IN) {
+    fn mention(&self, index: usize) -> Mention {
+        match random_at(self.seed ^ 0x3e47, index).random_range(0..MENTIONS_ONE_IN) {
             0 => Mention::All,
             1 => Mention::Role,
             _ => Mention::Nobody,
@@ -273,67 +273,68 @@ impl Changes {
     }
 
     /// After the message at a place: maybe changes an earlier one of its channel.
-    pub async fn behind(&self, stage: &Stage, founder: &Client, place: usize) -> Result<(), Error> {
+    pub async fn behind(&self, context: &Context, owner: &Client, index: usize) -> Result<(), Error> {
         // By place, so that what is changed does not depend on who comes first.
-        let mut random = random_at(self.seed ^ 0xc4a6_0000, place);
+        let mut random = random_at(self.seed ^ 0xc4a6_0000, index);
         if !random.random_bool(self.chance) {
             return Ok(());
         }
-        let channel = &stage.trace.lines[place].ch;
+        let channel = &context.trace.lines[index].ch;
         let quotes = random.random_range(0..6) == 0;
         // A third of the quotes is of other channels, where there are any near by.
         let elsewhere = quotes && random.random_range(0..3) == 0;
-        let near = place.saturating_sub(BACK)..=place;
-        let is_one = |earlier: &usize| (stage.trace.lines[*earlier].ch == *channel) != elsewhere;
+        let near = index.saturating_sub(BACK)..=index;
+        let is_one = |earlier: &usize| (context.trace.lines[*earlier].ch == *channel) != elsewhere;
         let earlier: Vec<usize> = near.filter(is_one).collect();
         if earlier.is_empty() {
             return Ok(());
         }
         let target = earlier[random.random_range(0..earlier.len())];
-        let Some(ack) = stage.acked(target).await else {
+        let Some(ack) = context.acked(target).await else {
             return Ok(());
         };
         if quotes {
-            return self.quote(stage, founder, place, target, ack).await;
+            return self.quote(context, owner, index, target, ack).await;
         }
-        let (deed, by_sender) = deed(&mut random, place);
-        let client = match stage.senders.get(&stage.trace.lines[target].u) {
+        let (mutation, by_sender) = mutation(&mut random, index);
+        let client = match context.senders.get(&context.trace.lines[target].u) {
             Some(sender) if by_sender => sender,
-            _ => founder,
+            _ => owner,
         };
-        self.make(stage, client, place, ack.epoch, ack.seq, deed).await
+        self.make(context, client, index, ack.epoch, ack.seq, mutation)
+            .await
     }
 
     /// Sends a message that quotes another one.
     async fn quote(
         &self,
-        stage: &Stage,
-        founder: &Client,
-        place: usize,
+        context: &Context,
+        owner: &Client,
+        index: usize,
         target: usize,
         ack: Acked,
     ) -> Result<(), Error> {
-        let (channel, of) = (&stage.trace.lines[place].ch, &stage.trace.lines[target].ch);
+        let (channel, of) = (&context.trace.lines[index].ch, &context.trace.lines[target].ch);
         self.counts.lock().asked += 1;
-        let (id, at) = (FIRST_ID + place as u64, position(ack.epoch, ack.seq));
+        let (id, at) = (FIRST_ID + index as u64, position(ack.epoch, ack.seq));
         let draft = Draft::from(quoting_body(id));
         let draft = match of == channel {
             true => draft.quoting(at),
             false => draft.quoting_in(of.clone(), at),
         };
-        let asked_us = stage.now_us();
-        let sent = founder.send_with_id(&stage.group, channel, ClientMessageId(id), draft);
+        let asked_us = context.now_us();
+        let sent = owner.send_with_id(&context.group, channel, ClientMessageId(id), draft);
         match sent.await {
             Ok(sent) => {
                 let (seq, of) = (sent.seq.0, (of.clone(), ack.seq));
-                stage.ledger.said(
+                context.ledger.add(
                     channel,
-                    Said {
+                    LogEntry {
                         seq,
                         sender: String::new(),
                         audience: Audience::Everybody,
                         mentioned: Mentioned::Nobody,
-                        stored: Some(stage.since(asked_us)),
+                        stored: Some(context.since(asked_us)),
                     },
                 );
                 let mut quoting = self.quoting.lock();
@@ -350,39 +351,39 @@ impl Changes {
 
     async fn make(
         &self,
-        stage: &Stage,
+        context: &Context,
         client: &Client,
-        place: usize,
+        index: usize,
         epoch: u32,
         target: u64,
-        deed: Deed,
+        mutation: Mutation,
     ) -> Result<(), Error> {
-        let channel = &stage.trace.lines[place].ch;
+        let channel = &context.trace.lines[index].ch;
         self.counts.lock().asked += 1;
         let position = position(epoch, target);
-        let id = ClientMessageId(FIRST_ID + place as u64);
-        let asked_us = stage.now_us();
-        let change = client.change_with_id(&stage.group, channel, id, position, wire(&deed));
+        let id = ClientMessageId(FIRST_ID + index as u64);
+        let asked_us = context.now_us();
+        let change = client.change_with_id(&context.group, channel, id, position, to_change(&mutation));
         let change = change.await;
-        let span = stage.since(asked_us);
-        if matches!(deed, Deed::Recall | Deed::Delete) {
+        let span = context.since(asked_us);
+        if matches!(mutation, Mutation::Recall | Mutation::Delete) {
             let is_gone = change
                 .as_ref()
                 .map_or_else(|error| error.code == Some(Code::TargetGone), |_| true);
-            stage.ledger.removed(channel, target, span.if_done(is_gone));
+            context.ledger.removed(channel, target, span.if_done(is_gone));
         }
         match change {
             Ok(changed) => {
                 let seq = changed.position.seq.0;
-                stage.ledger.no_message(channel, seq, Some(span));
+                context.ledger.no_message(channel, seq, Some(span));
                 let mut made = self.made.lock();
                 let of_channel = made.entry(channel.clone()).or_default();
                 let id = id.0;
-                of_channel.push(Made {
+                of_channel.push(AckedChange {
                     id,
                     seq,
                     target,
-                    deed,
+                    mutation,
                 });
                 Ok(())
             }
@@ -392,7 +393,7 @@ impl Changes {
             }
             Err(error) => {
                 let RequestError { text, .. } = &error;
-                tracing::error!(%channel, target, ?deed, text, "a change was refused");
+                tracing::error!(%channel, target, ?mutation, text, "a change was refused");
                 self.counts.lock().refused_wrong += 1;
                 Ok(())
             }
@@ -400,46 +401,46 @@ impl Changes {
     }
 
     /// The verdict over all observers.
-    pub fn judge(&self, stage: &Stage, seen: &[Seen]) -> ChangeReport {
+    pub fn judge(&self, context: &Context, observed: &[Observed]) -> ChangeReport {
         let made = self.made.lock().clone();
         let all = || made.values().flatten();
-        let count = |is: fn(&Deed) -> bool| all().filter(|made| is(&made.deed)).count() as u64;
+        let count = |is: fn(&Mutation) -> bool| all().filter(|made| is(&made.mutation)).count() as u64;
         let gone = self.gone.lock();
         let counts = *self.counts.lock();
         let mut report = ChangeReport {
             asked: counts.asked,
             made: all().count() as u64,
             too_late: gone.len() as u64,
-            modified: count(|deed| matches!(deed, Deed::Modify(_))),
-            recalled: count(|deed| matches!(deed, Deed::Recall)),
-            deleted: count(|deed| matches!(deed, Deed::Delete)),
-            expanded: count(|deed| matches!(deed, Deed::Expand { .. })),
+            modified: count(|mutation| matches!(mutation, Mutation::Modify(_))),
+            recalled: count(|mutation| matches!(mutation, Mutation::Recall)),
+            deleted: count(|mutation| matches!(mutation, Mutation::Delete)),
+            expanded: count(|mutation| matches!(mutation, Mutation::Expand { .. })),
             refusals_wrong: counts.refused_wrong + without_reason(&gone, &made),
             ..ChangeReport::default()
         };
-        let mut wrong = Wrong::default();
-        let models: BTreeMap<ChannelId, Model> = stage
+        let mut wrong = Mismatches::default();
+        let models: BTreeMap<ChannelId, Model> = context
             .trace
             .channels()
             .into_iter()
             .map(|channel| {
                 let made = made.get(&channel).cloned().unwrap_or_default();
-                let model = Model::new(self.sent(stage, &channel), made);
+                let model = Model::new(self.sent(context, &channel), made);
                 (channel, model)
             })
             .collect();
         for (channel, model) in &models {
-            for seen in seen {
-                let Some(watched) = seen.channels.get(channel) else {
+            for observed in observed {
+                let Some(watched) = observed.channels.get(channel) else {
                     continue;
                 };
-                if let Some(held) = seen.timelines.get(channel) {
+                if let Some(held) = observed.timelines.get(channel) {
                     let (checked, found) = model.compare(watched.from_seq, &states(channel, held));
                     report.messages_checked += checked;
                     wrong += found;
-                    report.judge_references(&models, channel, seen, watched.from_seq, held);
+                    report.judge_references(&models, channel, observed, watched.from_seq, held);
                 }
-                if let Some(held) = seen.refreshed.get(channel) {
+                if let Some(held) = observed.refreshed.get(channel) {
                     let (checked, found) = model.compare_held(&states(channel, held));
                     report.since_checked += checked;
                     wrong += found;
@@ -468,18 +469,18 @@ impl Changes {
     }
 
     /// The messages of a channel as they were sent: those of the trace, and those that quote after them.
-    fn sent(&self, stage: &Stage, channel: &ChannelId) -> Vec<Sent> {
-        let lines = stage.trace.lines.iter().enumerate();
+    fn sent(&self, context: &Context, channel: &ChannelId) -> Vec<Sent> {
+        let lines = context.trace.lines.iter().enumerate();
         let of_trace = lines
             .filter(|(_, line)| line.ch == *channel)
-            .filter_map(|(place, line)| {
-                let quote = quoted(stage, place)
-                    .map(|(original, ack)| (stage.trace.lines[original].ch.to_string(), ack.seq));
+            .filter_map(|(index, line)| {
+                let quote = quoted(context, index)
+                    .map(|(original, ack)| (context.trace.lines[original].ch.to_string(), ack.seq));
                 Some(Sent {
-                    seq: stage.ack(place)?.seq,
+                    seq: context.ack(index)?.seq,
                     body: line.body(),
                     quote,
-                    mention: self.mention(place),
+                    mention: self.mention(index),
                 })
             });
         let quoting = self.quoting.lock();
@@ -499,7 +500,7 @@ impl ChangeReport {
         &mut self,
         models: &BTreeMap<ChannelId, Model>,
         channel: &ChannelId,
-        seen: &Seen,
+        observed: &Observed,
         from: u64,
         timeline: &Timeline,
     ) {
@@ -524,7 +525,7 @@ impl ChangeReport {
                     epoch: quote.position.epoch,
                     seq,
                 };
-                seen.references.original(channel, original)
+                observed.references.original(channel, original)
             };
             self.references_checked += 1;
             let held = held.map(|entry| state(of, entry));
@@ -549,8 +550,8 @@ pub fn is_quoting(id: u64) -> bool {
 }
 
 /// Chances at a place of the trace, whoever comes first.
-fn random_at(seed: u64, place: usize) -> StdRng {
-    StdRng::seed_from_u64(seed ^ (place as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+fn random_at(seed: u64, index: usize) -> StdRng {
+    StdRng::seed_from_u64(seed ^ (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
 fn position(epoch: u32, seq: u64) -> Position {
@@ -561,26 +562,26 @@ fn position(epoch: u32, seq: u64) -> Position {
 }
 
 /// The message that the one at a place quotes, if it was stored.
-fn quoted(stage: &Stage, place: usize) -> Option<(usize, Acked)> {
-    let original = stage.trace.quoted[place]?;
-    Some((original, stage.ack(original)?))
+fn quoted(context: &Context, index: usize) -> Option<(usize, Acked)> {
+    let original = context.trace.quoted[index]?;
+    Some((original, context.ack(original)?))
 }
 
 /// Lets every member mention more than single users, and makes the role that is mentioned.
-pub async fn let_mention(stage: &Stage) -> Result<(), Error> {
+pub async fn allow_mentions(context: &Context) -> Result<(), Error> {
     let everyone = Permissions::EVERYONE.with(Permissions::MENTION_ALL);
     for (role, permissions) in [("everyone", everyone), (ROLE, Permissions::NONE)] {
-        stage.host.put_role(&stage.group, role, permissions).await?;
+        context.host.put_role(&context.group, role, permissions).await?;
     }
     Ok(())
 }
 
 /// Refusals for a message of which nothing is left, where everything is.
-fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<Made>>) -> u64 {
+fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<AckedChange>>) -> u64 {
     let ended = |channel: &ChannelId, target: u64| {
         let of_channel = made.get(channel).into_iter().flatten();
         let mut of_target = of_channel.filter(|made| made.target == target);
-        of_target.any(|made| matches!(made.deed, Deed::Recall | Deed::Delete))
+        of_target.any(|made| matches!(made.mutation, Mutation::Recall | Mutation::Delete))
     };
     let wrong = gone.iter().filter(|(channel, target)| !ended(channel, *target));
     wrong.count() as u64
@@ -588,35 +589,35 @@ fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<Made
 
 /// What is done after the message at a place, and whether by the sender of the message it is done to or by the
 /// founder of the group, who may do everything.
-fn deed(random: &mut StdRng, place: usize) -> (Deed, bool) {
+fn mutation(random: &mut StdRng, index: usize) -> (Mutation, bool) {
     let by_sender = random.random_bool(0.7);
     match random.random_range(0..10) {
-        0..4 => (Deed::Modify(format!("modified behind {place}")), by_sender),
-        4 => (Deed::Recall, by_sender),
-        5 => (Deed::Delete, false),
+        0..4 => (Mutation::Modify(format!("modified behind {index}")), by_sender),
+        4 => (Mutation::Recall, by_sender),
+        5 => (Mutation::Delete, false),
         _ => {
             let mut keys = KEYS.to_vec();
             let mut pick =
                 |random: &mut StdRng| keys.swap_remove(random.random_range(0..keys.len())).to_owned();
             let set = (0..random.random_range(1..=3))
-                .map(|n| (pick(random), format!("{place}.{n}")))
+                .map(|n| (pick(random), format!("{index}.{n}")))
                 .collect();
             let remove = (0..random.random_range(0..=2)).map(|_| pick(random)).collect();
-            (Deed::Expand { set, remove }, by_sender)
+            (Mutation::Expand { set, remove }, by_sender)
         }
     }
 }
 
 /// A deed as the SDK asks for it.
-fn wire(deed: &Deed) -> Change {
-    match deed.clone() {
-        Deed::Modify(body) => Change::Modify {
+fn to_change(mutation: &Mutation) -> Change {
+    match mutation.clone() {
+        Mutation::Modify(body) => Change::Modify {
             body: body.into(),
             mentions: None,
         },
-        Deed::Recall => Change::Recall,
-        Deed::Delete => Change::Delete,
-        Deed::Expand { set, remove } => Change::Expand { set, remove },
+        Mutation::Recall => Change::Recall,
+        Mutation::Delete => Change::Delete,
+        Mutation::Expand { set, remove } => Change::Expand { set, remove },
     }
 }
 
@@ -630,9 +631,9 @@ fn states(channel: &ChannelId, timeline: &Timeline) -> BTreeMap<u64, State> {
 
 fn state(channel: &ChannelId, entry: &Entry) -> State {
     let left = match entry.hole {
-        0 => Left::All,
-        hole if hole == Hole::Recalled.number() => Left::Recalled,
-        _ => Left::Deleted,
+        0 => Liveness::All,
+        hole if hole == Hole::Recalled.number() => Liveness::Recalled,
+        _ => Liveness::Deleted,
     };
     let qualities = entry.qualities.as_deref().cloned().unwrap_or_default();
     State {
@@ -660,13 +661,13 @@ fn mention(mentions: &Mentions) -> Mention {
 
 /// Brings what was held before a client went away up to date, by asking what has changed.
 pub async fn refresh(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
     channel: &ChannelId,
     timeline: &mut Timeline,
     head: u64,
 ) -> Result<(), Error> {
-    let refreshed = client.refresh(&stage.group, channel, timeline, throng_client::Seq(head));
+    let refreshed = client.refresh(&context.group, channel, timeline, throng_client::Seq(head));
     refreshed
         .await
         .map_err(|error| Error::refused("changes cannot be read", channel.as_str(), &error))
@@ -679,11 +680,11 @@ mod tests {
     #[test]
     fn a_refusal_needs_a_recall_or_a_deletion_that_was_made() {
         let (a, b) = (ChannelId::new("a").unwrap(), ChannelId::new("b").unwrap());
-        let recall = Made {
+        let recall = AckedChange {
             id: 1,
             seq: 9,
             target: 4,
-            deed: Deed::Recall,
+            mutation: Mutation::Recall,
         };
         let made = BTreeMap::from([(a.clone(), vec![recall])]);
         assert_eq!(without_reason(&[(a.clone(), 4)], &made), 0);
@@ -694,13 +695,18 @@ mod tests {
     fn deeds_follow_the_seed_and_stay_within_the_limits() {
         let deeds = |seed| {
             let mut random = StdRng::seed_from_u64(seed);
-            (0..200).map(|place| deed(&mut random, place)).collect::<Vec<_>>()
+            (0..200)
+                .map(|index| mutation(&mut random, index))
+                .collect::<Vec<_>>()
         };
         assert_eq!(deeds(1), deeds(1));
         assert_ne!(deeds(1), deeds(2));
-        for (deed, by_sender) in deeds(3) {
-            assert_eq!(wire(&deed).check(), Ok(()));
-            assert!(!by_sender || deed != Deed::Delete, "senders may not delete");
+        for (mutation, by_sender) in deeds(3) {
+            assert_eq!(to_change(&mutation).check(), Ok(()));
+            assert!(
+                !by_sender || mutation != Mutation::Delete,
+                "senders may not delete"
+            );
         }
     }
 

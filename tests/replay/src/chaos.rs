@@ -20,16 +20,16 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::outsiders::Fault;
+use super::context::Context;
+use super::external::Fault;
 use super::report::Chaos;
-use super::stage::Stage;
 use crate::{Error, Host, Node};
 
 /// Between two looks at a system that is not whole yet; a restart takes seconds.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Between two attempts to hit something; a client reconnects in about this time.
-const STRIKE_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a frozen client reads nothing: long enough to fall behind a hot ring at full rate.
 const FREEZE: Duration = Duration::from_secs(3);
@@ -78,7 +78,7 @@ impl Kind {
     }
 
     /// Whether it strikes a program that was started as an observer.
-    fn is_of_programs(self) -> bool {
+    fn targets_external(self) -> bool {
         matches!(self, Self::ObserverFreeze | Self::ObserverKill)
     }
 
@@ -90,12 +90,12 @@ impl Kind {
 
 /// `KIND=COUNT` of `--chaos`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Order {
+pub struct FaultSpec {
     kind: Kind,
     count: u64,
 }
 
-impl FromStr for Order {
+impl FromStr for FaultSpec {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -124,8 +124,8 @@ pub struct Plan {
 
 impl Plan {
     /// Chooses places between 5 % and 95 % of the trace. Refuses a trace in which some fault would find nothing to strike.
-    pub fn new(orders: &[Order], messages: usize, seed: u64) -> Result<Self, Error> {
-        let count: u64 = orders.iter().map(|order| order.count).sum();
+    pub fn new(specs: &[FaultSpec], messages: usize, seed: u64) -> Result<Self, Error> {
+        let count: u64 = specs.iter().map(|spec| spec.count).sum();
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         if count > messages {
             return Err(Error::usage(
@@ -144,10 +144,10 @@ impl Plan {
         let mut random = StdRng::seed_from_u64(seed ^ 0xc4a0_5000);
         let mut faults = Vec::new();
         let mut asked = BTreeMap::new();
-        for order in orders {
-            *asked.entry(order.kind).or_default() += order.count;
-            for _ in 0..order.count {
-                faults.push((random.random_range(first..last), order.kind));
+        for spec in specs {
+            *asked.entry(spec.kind).or_default() += spec.count;
+            for _ in 0..spec.count {
+                faults.push((random.random_range(first..last), spec.kind));
             }
         }
         faults.sort_unstable();
@@ -155,20 +155,20 @@ impl Plan {
     }
 
     /// Whether programs are to be struck.
-    pub fn strikes_programs(&self) -> bool {
+    pub fn targets_external(&self) -> bool {
         self.asked
             .iter()
-            .any(|(kind, asked)| kind.is_of_programs() && *asked > 0)
+            .any(|(kind, asked)| kind.targets_external() && *asked > 0)
     }
 
     /// The places, for the gate of the senders.
-    pub fn places(&self) -> Vec<usize> {
-        self.faults.iter().map(|(place, _)| *place).collect()
+    pub fn indices(&self) -> Vec<usize> {
+        self.faults.iter().map(|(index, _)| *index).collect()
     }
 }
 
 /// Does what the plan says; ends when all is done or the replay is over.
-pub async fn run(stage: Arc<Stage>, plan: Plan, seed: u64) -> Result<BTreeMap<String, Chaos>, Error> {
+pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMap<String, Chaos>, Error> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x00fa_0175);
     let mut results: BTreeMap<Kind, Chaos> = plan
         .asked
@@ -184,30 +184,30 @@ pub async fn run(stage: Arc<Stage>, plan: Plan, seed: u64) -> Result<BTreeMap<St
         })
         .collect();
     let mut recoveries = Vec::new();
-    for (turn, (place, kind)) in plan.faults.iter().enumerate() {
+    for (turn, (index, kind)) in plan.faults.iter().enumerate() {
         if kind.kills_a_process() {
-            whole(&stage).await?;
+            wait_until_ready(&context).await?;
         }
         let kept = plan.share * (plan.faults.len() - turn - 1);
-        stage.gate.open_past(*place, kept);
-        if !stage.acked_at_least(*place).await {
+        context.gate.open_past(*index, kept);
+        if !context.acked_at_least(*index).await {
             break;
         }
-        let Some(inflight) = hit(&stage, *kind, kept, &mut random).await? else {
+        let Some(inflight) = inject_under_load(&context, *kind, kept, &mut random).await? else {
             continue;
         };
         let started = Instant::now();
         let result = results.entry(*kind).or_default();
         result.done += 1;
         result.inflight_hit += u64::from(!inflight.is_empty());
-        let stage = stage.clone();
+        let context = context.clone();
         let kind = *kind;
         recoveries.push(tokio::spawn(async move {
-            stage.all_acked(&inflight).await;
+            context.all_acked(&inflight).await;
             (kind, started.elapsed())
         }));
     }
-    stage.gate.open_all();
+    context.gate.open_all();
     for recovery in recoveries {
         if let Ok((kind, took)) = recovery.await {
             let result = results.entry(kind).or_default();
@@ -221,75 +221,75 @@ pub async fn run(stage: Arc<Stage>, plan: Plan, seed: u64) -> Result<BTreeMap<St
 }
 
 /// Strikes until something was hit, with traffic going on; gives what was in flight.
-async fn hit(
-    stage: &Stage,
+async fn inject_under_load(
+    context: &Context,
     kind: Kind,
     kept: usize,
     random: &mut StdRng,
 ) -> Result<Option<Vec<usize>>, Error> {
-    let deadline = Instant::now() + stage.patience;
-    let mut started = stage.started();
+    let deadline = Instant::now() + context.patience;
+    let mut started = context.started();
     while Instant::now() < deadline {
         started.mark_unchanged();
-        let inflight = stage.inflight();
-        if !inflight.is_empty() && strike(stage, kind, random).await? {
+        let inflight = context.inflight();
+        if !inflight.is_empty() && inject(context, kind, random).await? {
             return Ok(Some(inflight));
         }
         // The client chosen was between two connections, or nothing was in flight: let more be sent.
-        let answered = *stage.answered().borrow();
-        if answered == stage.trace.lines.len() {
+        let answered = *context.answered().borrow();
+        if answered == context.trace.lines.len() {
             break;
         }
-        stage.gate.open_past(answered, kept);
+        context.gate.open_past(answered, kept);
         // What is sent next is struck at once: it may be answered within a millisecond.
-        let _ = tokio::time::timeout(STRIKE_AGAIN, started.changed()).await;
+        let _ = tokio::time::timeout(RETRY_INTERVAL, started.changed()).await;
     }
     Ok(None)
 }
 
 /// One fault; `false` if there was nothing to hit.
-async fn strike(stage: &Stage, kind: Kind, random: &mut StdRng) -> Result<bool, Error> {
+async fn inject(context: &Context, kind: Kind, random: &mut StdRng) -> Result<bool, Error> {
     match kind {
         Kind::LeaderKill => {
-            let nodes = stage.host.nodes()?;
-            let Some(leader) = a_leader(&nodes, &*stage.host, random).await else {
+            let nodes = context.host.nodes()?;
+            let Some(leader) = pick_leader(&nodes, &*context.host, random).await else {
                 return Ok(false);
             };
             kill(&[&leader])
         }
         Kind::EdgeKill => {
-            let nodes = stage.host.nodes()?;
+            let nodes = context.host.nodes()?;
             let edges: Vec<&Node> = nodes.iter().filter(|node| node.core.is_none()).collect();
             edges.choose(random).map_or(Ok(false), |edge| kill(&[*edge]))
         }
         Kind::CoreRestart => {
             // Every core node holds a replica of every shard while there are three of them.
-            let nodes = stage.host.nodes()?;
+            let nodes = context.host.nodes()?;
             let cores: Vec<&Node> = nodes.iter().filter(|node| node.core.is_some()).collect();
             kill(&cores)
         }
-        Kind::ClientDrop => match stage.sender_in_flight(random) {
+        Kind::ClientDrop => match context.sender_in_flight(random) {
             Some(client) => Ok(client.drop_connection().await.is_some()),
             None => Ok(false),
         },
-        Kind::ClientRebind => match stage.sender_in_flight(random) {
+        Kind::ClientRebind => match context.sender_in_flight(random) {
             Some(client) => Ok(client.rebind().await.is_ok()),
             None => Ok(false),
         },
-        Kind::ClientFreeze => match stage.sender_in_flight(random).cloned() {
+        Kind::ClientFreeze => match context.sender_in_flight(random).cloned() {
             Some(client) => {
                 tokio::spawn(async move { client.pause_reading(FREEZE).await });
                 Ok(true)
             }
             None => Ok(false),
         },
-        Kind::ObserverFreeze => Ok(stage.programs.strike(Fault::Freeze, random)),
-        Kind::ObserverKill => Ok(stage.programs.strike(Fault::Kill, random)),
+        Kind::ObserverFreeze => Ok(context.programs.inject(Fault::Freeze, random)),
+        Kind::ObserverKill => Ok(context.programs.inject(Fault::Kill, random)),
     }
 }
 
 /// The node that leads one of the message shards.
-async fn a_leader(nodes: &[Node], host: &dyn Host, random: &mut StdRng) -> Option<Node> {
+async fn pick_leader(nodes: &[Node], host: &dyn Host, random: &mut StdRng) -> Option<Node> {
     for id in nodes.iter().filter_map(|node| node.core) {
         let Some(status) = host.status(id).await else {
             continue;
@@ -333,20 +333,23 @@ fn kill(nodes: &[&Node]) -> Result<bool, Error> {
 }
 
 /// Waits until every process answers and every shard has a leader.
-async fn whole(stage: &Stage) -> Result<(), Error> {
-    let deadline = Instant::now() + stage.patience;
+async fn wait_until_ready(context: &Context) -> Result<(), Error> {
+    let deadline = Instant::now() + context.patience;
     loop {
-        let nodes = stage.host.nodes()?;
+        let nodes = context.host.nodes()?;
         match not_ready(&nodes).await {
             None => return Ok(()),
             Some(node) if Instant::now() > deadline => {
                 return Err(Error::new(
-                    format!("{node} was not ready again within {} s", stage.patience.as_secs()),
-                    stage.host.log_dir().display().to_string(),
+                    format!(
+                        "{node} was not ready again within {} s",
+                        context.patience.as_secs()
+                    ),
+                    context.host.log_dir().display().to_string(),
                     "look into its log",
                 ));
             }
-            Some(_) => tokio::time::sleep(LOOK_AGAIN).await,
+            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
@@ -379,51 +382,51 @@ mod tests {
     fn an_order_names_a_kind_and_a_count() {
         assert_eq!(
             "leader-kill=5".parse(),
-            Ok(Order {
+            Ok(FaultSpec {
                 kind: Kind::LeaderKill,
                 count: 5
             })
         );
-        assert!("leader-kill".parse::<Order>().is_err());
+        assert!("leader-kill".parse::<FaultSpec>().is_err());
         assert!(
             "leader-hug=1"
-                .parse::<Order>()
+                .parse::<FaultSpec>()
                 .expect_err("unknown")
                 .contains("leader-kill")
         );
-        assert!("edge-kill=many".parse::<Order>().is_err());
+        assert!("edge-kill=many".parse::<FaultSpec>().is_err());
     }
 
     #[test]
     fn faults_fall_between_5_and_95_percent_by_seed() {
-        let orders = [
-            Order {
+        let specs = [
+            FaultSpec {
                 kind: Kind::LeaderKill,
                 count: 50,
             },
-            Order {
+            FaultSpec {
                 kind: Kind::ClientDrop,
                 count: 50,
             },
         ];
-        let plan = |seed| Plan::new(&orders, 10_000, seed).expect("long enough");
+        let plan = |seed| Plan::new(&specs, 10_000, seed).expect("long enough");
         assert_ne!(plan(7), plan(8));
         let plan = plan(7);
-        assert_eq!(plan, Plan::new(&orders, 10_000, 7).expect("long enough"));
+        assert_eq!(plan, Plan::new(&specs, 10_000, 7).expect("long enough"));
         assert_eq!(plan.faults.len(), 100);
-        assert!(plan.places().iter().all(|place| (500..9_500).contains(place)));
-        assert!(plan.places().is_sorted());
+        assert!(plan.indices().iter().all(|index| (500..9_500).contains(index)));
+        assert!(plan.indices().is_sorted());
     }
 
     #[test]
     fn a_trace_too_short_for_its_faults_is_refused_and_a_short_one_leaves_each_a_message() {
-        let order = |count| {
-            [Order {
+        let spec = |count| {
+            [FaultSpec {
                 kind: Kind::ClientDrop,
                 count,
             }]
         };
-        let refused = Plan::new(&order(11), 10, 1).expect_err("refused");
+        let refused = Plan::new(&spec(11), 10, 1).expect_err("refused");
         assert!(
             refused
                 .to_string()
@@ -432,8 +435,8 @@ mod tests {
         );
         for messages in [1, 2, 10, 19, 20, 21, 100, 1_000] {
             for count in [1, messages / 2, messages] {
-                let plan = Plan::new(&order(count as u64), messages, 1).expect("long enough");
-                let last = plan.places().last().copied().unwrap_or_default();
+                let plan = Plan::new(&spec(count as u64), messages, 1).expect("long enough");
+                let last = plan.indices().last().copied().unwrap_or_default();
                 assert!(
                     last + plan.share * count <= messages,
                     "{count} in {messages}: {plan:?}"

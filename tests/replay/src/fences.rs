@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use throng_client::ChannelId;
 
-use super::audit::Watched;
+use super::audit::DeliveryLog;
 
 /// One kick, and the return after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,28 +36,28 @@ pub struct Stored {
 }
 
 /// What one device of a kicked user was given from one return to the next kick.
-pub type Stay = BTreeMap<ChannelId, Watched>;
+pub type Stay = BTreeMap<ChannelId, DeliveryLog>;
 
 /// Where the exported logs have the fences: per channel, version to the position in front of it.
-pub type Places = BTreeMap<ChannelId, BTreeMap<u64, u64>>;
+pub type FencePositions = BTreeMap<ChannelId, BTreeMap<u64, u64>>;
 
 /// Counts what breaks the promises of one user's kicks. `stays` has for each device its stays, the
 /// first one ended by the first kick, the last one by nothing.
-pub fn violations(kicks: &[Kick], places: &Places, stored: &[Stored], stays: &[&[Stay]]) -> u64 {
+pub fn violations(kicks: &[Kick], positions: &FencePositions, stored: &[Stored], stays: &[&[Stay]]) -> u64 {
     let mut found = 0;
     for (ordinal, kick) in kicks.iter().enumerate() {
-        for (channel, fences) in places {
-            let Some(place) = fences.get(&kick.version) else {
+        for (channel, fences) in positions {
+            let Some(fence_seq) = fences.get(&kick.version) else {
                 tracing::error!(user = kick.user, %channel, version = kick.version, "the log has no such fence");
                 found += 1;
                 continue;
             };
-            found += behind(kick, channel, *place, stored);
+            found += behind(kick, channel, *fence_seq, stored);
             let stays = stays
                 .iter()
                 .filter_map(|device| device.get(ordinal)?.get(channel));
             found += stays
-                .map(|stay| reached(kick, channel, *place, stay))
+                .map(|stay| reached(kick, channel, *fence_seq, stay))
                 .sum::<u64>();
         }
     }
@@ -65,28 +65,28 @@ pub fn violations(kicks: &[Kick], places: &Places, stored: &[Stored], stays: &[&
 }
 
 /// Messages of the user that got a position after the fence before the return.
-fn behind(kick: &Kick, channel: &ChannelId, place: u64, stored: &[Stored]) -> u64 {
+fn behind(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -> u64 {
     let known = kick.known.get(channel).copied().unwrap_or_default();
     let breaks = |one: &&Stored| {
-        one.channel == *channel && one.seq > place && (one.seq <= known || one.acked_us < kick.joined_us)
+        one.channel == *channel && one.seq > fence_seq && (one.seq <= known || one.acked_us < kick.joined_us)
     };
     let broken: Vec<u64> = stored.iter().filter(breaks).map(|one| one.seq).collect();
     if !broken.is_empty() {
-        tracing::error!(user = kick.user, %channel, place, seqs = ?broken, "messages are behind their sender's fence");
+        tracing::error!(user = kick.user, %channel, fence_seq, seqs = ?broken, "messages are behind their sender's fence");
     }
     broken.len() as u64
 }
 
 /// Entries after the fence that reached a device before the return.
-fn reached(kick: &Kick, channel: &ChannelId, place: u64, stay: &Watched) -> u64 {
+fn reached(kick: &Kick, channel: &ChannelId, fence_seq: u64, stay: &DeliveryLog) -> u64 {
     let broken: Vec<u64> = stay
         .delivered
         .iter()
         .map(|delivered| delivered.seq)
-        .filter(|seq| *seq > place)
+        .filter(|seq| *seq > fence_seq)
         .collect();
     if !broken.is_empty() {
-        tracing::error!(user = kick.user, %channel, place, seqs = ?broken, "entries behind a fence reached the user");
+        tracing::error!(user = kick.user, %channel, fence_seq, seqs = ?broken, "entries behind a fence reached the user");
     }
     broken.len() as u64
 }
@@ -109,7 +109,7 @@ mod tests {
         }
     }
 
-    fn places() -> Places {
+    fn positions() -> FencePositions {
         [(channel(), [(7, 10)].into())].into()
     }
 
@@ -130,9 +130,9 @@ mod tests {
                 intact: true,
             })
             .collect();
-        let watched = Watched {
+        let watched = DeliveryLog {
             delivered,
-            ..Watched::default()
+            ..DeliveryLog::default()
         };
         vec![[(channel(), watched)].into()]
     }
@@ -141,14 +141,14 @@ mod tests {
     fn messages_and_deliveries_up_to_the_fence_and_behind_the_return_are_right() {
         let messages = [stored(9, 500), stored(10, 2_000), stored(13, 1_500)];
         let stays = stays(&[8, 9, 10]);
-        assert_eq!(violations(&[kick()], &places(), &messages, &[&stays]), 0);
+        assert_eq!(violations(&[kick()], &positions(), &messages, &[&stays]), 0);
     }
 
     #[test]
     fn a_message_behind_the_fence_and_before_the_return_is_a_violation() {
         for one in [stored(11, 5_000), stored(12, 5_000), stored(13, 999)] {
             assert_eq!(
-                violations(&[kick()], &places(), std::slice::from_ref(&one), &[]),
+                violations(&[kick()], &positions(), std::slice::from_ref(&one), &[]),
                 1,
                 "{one:?}"
             );
@@ -158,19 +158,19 @@ mod tests {
     #[test]
     fn a_delivery_behind_the_fence_is_a_violation() {
         let stays = stays(&[9, 10, 11, 12]);
-        assert_eq!(violations(&[kick()], &places(), &[], &[&stays]), 2);
+        assert_eq!(violations(&[kick()], &positions(), &[], &[&stays]), 2);
     }
 
     #[test]
     fn deliveries_of_a_later_stay_are_not_judged_by_an_earlier_kick() {
         let mut two = stays(&[10]);
         two.extend(stays(&[11, 12]));
-        assert_eq!(violations(&[kick()], &places(), &[], &[&two]), 0);
+        assert_eq!(violations(&[kick()], &positions(), &[], &[&two]), 0);
     }
 
     #[test]
     fn a_fence_that_is_in_no_log_is_a_violation() {
-        let none: Places = [(channel(), BTreeMap::new())].into();
+        let none: FencePositions = [(channel(), BTreeMap::new())].into();
         assert_eq!(violations(&[kick()], &none, &[], &[]), 1);
     }
 }

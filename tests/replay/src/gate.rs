@@ -23,19 +23,19 @@ impl Gate {
     }
 
     /// Waits until the message at a place may be sent.
-    pub async fn pass(&self, place: usize) {
+    pub async fn pass(&self, index: usize) {
         let mut limit = self.limit.subscribe();
         // The sender is ours: it does not end while we wait.
-        let _ = limit.wait_for(|limit| place < *limit).await;
+        let _ = limit.wait_for(|limit| index < *limit).await;
     }
 
     /// The fault at a place is about to strike. So many messages are kept for the faults after it: in a short trace it
     /// would leave them nothing to strike. One message may always go.
-    pub fn open_past(&self, place: usize, kept: usize) {
-        let beyond = place
+    pub fn open_past(&self, index: usize, kept: usize) {
+        let beyond = index
             .saturating_add(BEYOND)
             .min(self.messages.saturating_sub(kept));
-        let beyond = beyond.max(place.saturating_add(1));
+        let beyond = beyond.max(index.saturating_add(1));
         self.limit.send_modify(|limit| *limit = (*limit).max(beyond));
     }
 
@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn a_fault_leaves_messages_to_those_after_it() {
-        let limit = |messages, place, kept| {
+        let limit = |messages, index, kept| {
             let gate = Gate::new(Some(0), messages);
-            gate.open_past(place, kept);
+            gate.open_past(index, kept);
             *gate.limit.borrow()
         };
         assert_eq!(limit(10_000, 5_000, 40), 5_000 + BEYOND);

@@ -16,10 +16,10 @@ use throng_client::{ChannelId, Client, Code, RequestError, UserId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::context::Context;
 use super::fences::Kick;
 use super::members::Member;
 use super::record::{KickLine, Record, now_us};
-use super::stage::Stage;
 use crate::Error;
 
 /// Members who are kicked in turn. Each has two devices that watch every channel, so that more would
@@ -50,21 +50,21 @@ pub struct Outcome {
 }
 
 /// The places of the kicks, ascending, between 5 % and 95 % of the trace.
-pub fn places(kicks: usize, messages: usize, seed: u64) -> Vec<usize> {
+pub fn indices(kicks: usize, messages: usize, seed: u64) -> Vec<usize> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x6b1c_6b1c);
     let (first, last) = (messages / 20, (messages - messages / 20).max(messages / 20 + 1));
-    let mut places: Vec<usize> = (0..kicks).map(|_| random.random_range(first..last)).collect();
-    places.sort_unstable();
-    places
+    let mut indices: Vec<usize> = (0..kicks).map(|_| random.random_range(first..last)).collect();
+    indices.sort_unstable();
+    indices
 }
 
 /// Chooses who is kicked: users of the trace by seed, the more likely the more they say, so that they
 /// have sends in flight; never the founder, who kicks.
-pub fn members(users: &BTreeMap<String, usize>, founder: &str, kicks: usize, seed: u64) -> Vec<String> {
+pub fn members(users: &BTreeMap<String, usize>, owner: &str, kicks: usize, seed: u64) -> Vec<String> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0bad_5eed);
     let mut weighted: Vec<(f64, &String)> = users
         .iter()
-        .filter(|(user, _)| user.as_str() != founder)
+        .filter(|(user, _)| user.as_str() != owner)
         .map(|(user, messages)| {
             let draw: f64 = random.random_range(f64::EPSILON..1.0);
             (draw.powf(1.0 / *messages as f64), user)
@@ -77,9 +77,9 @@ pub fn members(users: &BTreeMap<String, usize>, founder: &str, kicks: usize, see
 
 /// Kicks at the given places; ends when all is done or nobody can be kicked.
 pub async fn run(
-    stage: Arc<Stage>,
-    founder: Client,
-    places: Vec<usize>,
+    context: Arc<Context>,
+    owner: Client,
+    indices: Vec<usize>,
     seed: u64,
     record: Option<Arc<Record>>,
 ) -> Result<Outcome, Error> {
@@ -87,21 +87,21 @@ pub async fn run(
     let room = Arc::new(Semaphore::new(AT_ONCE));
     let mut under_way: JoinSet<Result<Done, Error>> = JoinSet::new();
     let mut outcome = Outcome::default();
-    for place in places {
-        stage.kick_gate.open_past(place, 0);
-        if !stage.acked_at_least(place).await {
+    for index in indices {
+        context.kick_gate.open_past(index, 0);
+        if !context.acked_at_least(index).await {
             break;
         }
         let Ok(permit) = room.clone().acquire_owned().await else {
             break;
         };
-        let Some(member) = choose(&stage, &mut random).await else {
+        let Some(member) = choose(&context, &mut random).await else {
             continue;
         };
         member.kicked();
-        let (stage, founder, record) = (stage.clone(), founder.clone(), record.clone());
+        let (context, owner, record) = (context.clone(), owner.clone(), record.clone());
         under_way.spawn(async move {
-            let done = kick(&stage, &founder, &member, record.as_deref()).await;
+            let done = kick(&context, &owner, &member, record.as_deref()).await;
             drop(permit);
             done
         });
@@ -109,7 +109,7 @@ pub async fn run(
             outcome.take(done)?;
         }
     }
-    stage.kick_gate.open_all();
+    context.kick_gate.open_all();
     while let Some(done) = under_way.join_next().await {
         outcome.take(done)?;
     }
@@ -117,18 +117,18 @@ pub async fn run(
 }
 
 /// A member with sends in flight, or any if there is none for a while.
-async fn choose(stage: &Stage, random: &mut StdRng) -> Option<Arc<Member>> {
-    let mut answered = stage.answered();
+async fn choose(context: &Context, random: &mut StdRng) -> Option<Arc<Member>> {
+    let mut answered = context.answered();
     let deadline = tokio::time::Instant::now() + INFLIGHT_WAIT;
     loop {
-        let inside = stage.members.values().filter(|member| member.is_admitted());
-        let busy = inside.filter(|member| !stage.inflight_of(&member.user).is_empty());
+        let inside = context.members.values().filter(|member| member.is_admitted());
+        let busy = inside.filter(|member| !context.inflight_of(&member.user).is_empty());
         if let Some(member) = busy.choose(random) {
             return Some(member.clone());
         }
         let more = tokio::time::timeout_at(deadline, answered.changed()).await;
         if !matches!(more, Ok(Ok(()))) {
-            let inside = stage.members.values().filter(|member| member.is_admitted());
+            let inside = context.members.values().filter(|member| member.is_admitted());
             return inside.choose(random).cloned();
         }
     }
@@ -142,8 +142,8 @@ struct Done {
 
 impl Outcome {
     fn take(&mut self, done: Result<Result<Done, Error>, tokio::task::JoinError>) -> Result<(), Error> {
-        let died = |error| Error::new(format!("a kick died: {error}"), "replay", "report it");
-        let done = done.map_err(died)??;
+        let task_failed = |error| Error::new(format!("a kick died: {error}"), "replay", "report it");
+        let done = done.map_err(task_failed)??;
         self.inflight += u64::from(done.inflight);
         self.pending += u64::from(done.pending);
         self.kicks
@@ -161,8 +161,8 @@ impl Outcome {
 
 /// One kick and the return.
 async fn kick(
-    stage: &Stage,
-    founder: &Client,
+    context: &Context,
+    owner: &Client,
     member: &Arc<Member>,
     record: Option<&Record>,
 ) -> Result<Done, Error> {
@@ -175,13 +175,13 @@ async fn kick(
             "give a trace with names that are valid",
         )
     })?;
-    let inflight = stage.inflight_of(&member.user);
+    let inflight = context.inflight_of(&member.user);
     let asked_us = now_us();
-    let fenced = match founder.kick(&stage.group, &user).await {
+    let fenced = match owner.kick(&context.group, &user).await {
         Ok(fenced) => (fenced.version, fenced.pending.is_empty()),
         // The group is older than this replay and another user's: its operator kicks.
         Err(error) if error.code == Some(Code::Forbidden) => {
-            let fenced = stage.host.kick(&stage.group, &member.user).await?;
+            let fenced = context.host.kick(&context.group, &member.user).await?;
             (fenced.version, fenced.is_complete)
         }
         Err(error) => return Err(refused("a member cannot be kicked", &error)),
@@ -190,11 +190,11 @@ async fn kick(
     let done_us = now_us();
     let out = async {
         member.told().await;
-        let mut answered = stage.answered();
+        let mut answered = context.answered();
         let enough = *answered.borrow() + BEHIND;
         let _ = tokio::time::timeout(BEHIND_WAIT, answered.wait_for(|answered| *answered >= enough)).await;
     };
-    if tokio::time::timeout(stage.patience, out).await.is_err() {
+    if tokio::time::timeout(context.patience, out).await.is_err() {
         return Err(Error::new(
             format!("{} was kicked, and its devices were not told", member.user),
             "replay",
@@ -202,9 +202,9 @@ async fn kick(
         ));
     }
     member.quiet().await;
-    let known = stage.heads();
-    let (joined_us, back_us) = (stage.now_us(), now_us());
-    let joined = member.devices[0].join(&stage.group).await;
+    let known = context.heads();
+    let (joined_us, back_us) = (context.now_us(), now_us());
+    let joined = member.devices[0].join(&context.group).await;
     joined.map_err(|error| refused("a kicked member cannot join again", &error))?;
     member.let_in();
     member.standing().await;
@@ -232,25 +232,25 @@ async fn kick(
     })
 }
 
-/// The places of all fences, as the committed logs have them.
-pub async fn exported(stage: &Stage) -> Result<super::fences::Places, Error> {
+/// The positions of all fences, as the committed logs have them.
+pub async fn exported(context: &Context) -> Result<super::fences::FencePositions, Error> {
     let read = |channel: ChannelId| async move {
-        let fences = stage.host.fences(&stage.group, &channel).await?;
-        let places = fences
+        let fences = context.host.fences(&context.group, &channel).await?;
+        let positions = fences
             .into_iter()
             .map(|fence| (fence.version, fence.after.0))
             .collect();
-        Ok::<_, Error>((channel, places))
+        Ok::<_, Error>((channel, positions))
     };
-    let mut all = stream::iter(stage.trace.channels())
+    let mut all = stream::iter(context.trace.channels())
         .map(read)
         .buffer_unordered(AT_ONCE);
-    let mut places = super::fences::Places::new();
+    let mut positions = super::fences::FencePositions::new();
     while let Some(one) = all.next().await {
         let (channel, fences) = one?;
-        places.insert(channel, fences);
+        positions.insert(channel, fences);
     }
-    Ok(places)
+    Ok(positions)
 }
 
 #[cfg(test)]
@@ -263,11 +263,15 @@ mod tests {
 
     #[test]
     fn places_follow_the_seed_and_stay_inside_the_trace() {
-        assert_eq!(places(50, 1_000, 3), places(50, 1_000, 3));
-        assert_ne!(places(50, 1_000, 3), places(50, 1_000, 4));
-        assert!(places(50, 1_000, 3).iter().all(|place| (50..950).contains(place)));
-        assert!(places(50, 1_000, 3).is_sorted());
-        assert_eq!(places(2, 1, 3).len(), 2);
+        assert_eq!(indices(50, 1_000, 3), indices(50, 1_000, 3));
+        assert_ne!(indices(50, 1_000, 3), indices(50, 1_000, 4));
+        assert!(
+            indices(50, 1_000, 3)
+                .iter()
+                .all(|index| (50..950).contains(index))
+        );
+        assert!(indices(50, 1_000, 3).is_sorted());
+        assert_eq!(indices(2, 1, 3).len(), 2);
     }
 
     #[test]

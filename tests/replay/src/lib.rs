@@ -4,19 +4,19 @@
 mod audit;
 mod changes;
 mod chaos;
+mod context;
 mod error;
+mod external;
 mod fences;
 mod gate;
 mod host;
 mod kicks;
 mod members;
 mod observers;
-mod outsiders;
 mod readers;
 mod record;
 mod report;
 mod senders;
-mod stage;
 
 mod trace;
 
@@ -31,22 +31,22 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use throng_client::{Client, GroupId, State};
 use tokio::task::JoinSet;
 
-use self::audit::{ChannelTruth, Verdict, Watched};
+use self::audit::{ChannelHistory, DeliveryLog, Verdict};
+use self::context::{Context, Setup};
 pub use self::error::Error;
+use self::external::{ExternalObserver, ExternalSpec};
 pub use self::host::{Fenced, Host, Login, Node};
-use self::members::{Given, Member};
-use self::observers::Seen;
-use self::outsiders::{Outsider, Outsiders};
-use self::readers::scene::Scene;
+use self::members::{Member, Received};
+use self::observers::Observed;
+use self::readers::scenario::Scenario;
 use self::record::Record;
 pub use self::record::{as_text, hash};
 pub use self::report::Report;
 use self::report::{KickReport, Percentiles};
-use self::stage::{Setting, Stage};
 pub use self::trace::{Line, Trace};
 
 /// Clients that connect or ask at once while the stage is set.
-const SETTING_AT_ONCE: usize = 64;
+const SETUP_CONCURRENCY: usize = 64;
 
 /// The workload and the faults of a replay, as flags of `throng replay`.
 #[derive(Debug, Clone, clap::Args)]
@@ -58,8 +58,8 @@ pub struct Options {
     #[arg(long, default_value_t = 10)]
     observers: usize,
     /// Programs of your own that watch all channels as well, in any language
-    #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = outsiders::parse, conflicts_with = "changes")]
-    outsiders: Vec<Outsiders>,
+    #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = external::parse, conflicts_with = "changes")]
+    programs: Vec<ExternalSpec>,
     /// Chooses habits of observers and times of faults
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -71,7 +71,7 @@ pub struct Options {
     pub patience: Duration,
     /// Faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill
     #[arg(long, value_name = "KIND=COUNT")]
-    chaos: Vec<chaos::Order>,
+    chaos: Vec<chaos::FaultSpec>,
     /// Kick members while they send, and let them in again
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     kicks: usize,
@@ -122,14 +122,14 @@ pub struct Replay {
     options: Options,
     trace: Trace,
     plan: chaos::Plan,
-    scene: Scene,
+    scenario: Scenario,
 }
 
 impl Replay {
     /// Checks the options against the trace and schedules the faults. Needs no cluster, so a usage error is reported before one starts.
     pub fn new(options: Options, trace: Trace) -> Result<Self, Error> {
         let plan = chaos::Plan::new(&options.chaos, trace.lines.len(), options.seed)?;
-        if plan.strikes_programs() && options.outsiders.is_empty() {
+        if plan.targets_external() && options.programs.is_empty() {
             let what = "there is no program to strike";
             return Err(Error::usage(what, "--chaos", "name one with --observer"));
         }
@@ -137,18 +137,18 @@ impl Replay {
             let what = "there is nobody to kick: the founder of the group is the only user";
             return Err(Error::usage(what, "--kicks", "give a trace with more users"));
         }
-        let scene = Scene::new(options.unread_cases.then_some(options.seed), &trace.channels())?;
+        let scenario = Scenario::new(options.unread_cases.then_some(options.seed), &trace.channels())?;
         Ok(Self {
             options,
             trace,
             plan,
-            scene,
+            scenario,
         })
     }
 
     /// Replays the trace into `group` and audits the result. The caller fills in [`Report::wall_s`].
     pub async fn run(self, host: Arc<dyn Host>, group: GroupId) -> Result<Report, Error> {
-        play(&self.options, self.trace, self.plan, self.scene, host, group).await
+        play(&self.options, self.trace, self.plan, self.scenario, host, group).await
     }
 }
 
@@ -156,82 +156,82 @@ async fn play(
     args: &Options,
     trace: Trace,
     plan: chaos::Plan,
-    scene: Scene,
+    scenario: Scenario,
     host: Arc<dyn Host>,
     group: GroupId,
 ) -> Result<Report, Error> {
     let record = args.record.as_deref().map(Record::create).transpose()?;
     let record = record.map(Arc::new);
-    let habits = observers::habits(args.observers, trace.lines.len(), args.seed);
+    let behaviors = observers::behaviors(args.observers, trace.lines.len(), args.seed);
     let names: Vec<String> = (1..=args.observers).map(|n| format!("observer-{n:03}")).collect();
 
-    let kick_places = kicks::places(args.kicks, trace.lines.len(), args.seed);
-    let outsiders = outsiders::all(&args.outsiders);
-    let watchers = names.iter().chain(outsiders.iter().map(|one| &one.name));
+    let kick_indices = kicks::indices(args.kicks, trace.lines.len(), args.seed);
+    let programs = external::all(&args.programs);
+    let watchers = names.iter().chain(programs.iter().map(|one| &one.name));
     let watchers: Vec<String> = watchers.cloned().collect();
-    let cast = set(&*host, &trace, &group, &watchers, args).await?;
-    let gate = gate::Gate::new(plan.places().first().copied(), trace.lines.len());
-    let kick_gate = gate::Gate::new(kick_places.first().copied(), trace.lines.len());
-    let setting = Setting {
+    let participants = enroll(&*host, &trace, &group, &watchers, args).await?;
+    let gate = gate::Gate::new(plan.indices().first().copied(), trace.lines.len());
+    let kick_gate = gate::Gate::new(kick_indices.first().copied(), trace.lines.len());
+    let setup = Setup {
         host,
         trace,
         group,
         patience: args.patience,
-        senders: cast.senders,
-        members: cast.members,
-        founder: cast.founder.clone(),
+        senders: participants.senders,
+        members: participants.members,
+        owner: participants.owner.clone(),
         changes: changes::Changes::new(args.changes, args.seed),
-        scene,
+        scenario,
     };
-    let stage = Arc::new(Stage::new(setting, gate, kick_gate));
+    let context = Arc::new(Context::new(setup, gate, kick_gate));
 
-    if stage.changes.any() {
-        changes::let_mention(&stage).await?;
+    if context.changes.any() {
+        changes::allow_mentions(&context).await?;
     }
-    let mut watching = watch(&stage, &names, &habits, record.as_ref(), outsiders).await?;
-    let members = watch_members(&stage, record.as_ref()).await?;
-    let readers = readers::start(&stage, args.seed).await?;
-    let faults = tokio::spawn(chaos::run(stage.clone(), plan, args.seed));
+    let mut watching = watch(&context, &names, &behaviors, record.as_ref(), programs).await?;
+    let members = watch_members(&context, record.as_ref()).await?;
+    let readers = readers::start(&context, args.seed).await?;
+    let faults = tokio::spawn(chaos::run(context.clone(), plan, args.seed));
     let kicking = kicks::run(
-        stage.clone(),
-        cast.founder,
-        kick_places,
+        context.clone(),
+        participants.owner,
+        kick_indices,
         args.seed,
         record.clone(),
     );
     let kicking = tokio::spawn(kicking);
-    let bar = bar(stage.trace.lines.len() as u64);
-    let ack_times = senders::run(stage.clone(), record.clone(), args.rate.0, bar.clone()).await?;
+    let bar = bar(context.trace.lines.len() as u64);
+    let ack_times = senders::run(context.clone(), record.clone(), args.rate.0, bar.clone()).await?;
     bar.finish_and_clear();
-    let chaos = faults.await.map_err(|error| died(&error))??;
-    let kicked = kicking.await.map_err(|error| died(&error))??;
-    stage.finish(stage.heads());
+    let chaos = faults.await.map_err(|error| task_failed(&error))??;
+    let kicked = kicking.await.map_err(|error| task_failed(&error))??;
+    context.finish(context.heads());
 
-    let mut seen = Vec::new();
+    let mut observed = Vec::new();
     while let Some(one) = watching.join_next().await {
-        seen.push(one.map_err(|error| died(&error))??);
+        observed.push(one.map_err(|error| task_failed(&error))??);
     }
-    let given = members.finish().await?;
+    let received = members.finish().await?;
     if let Some(record) = &record {
         record.finish()?;
     }
-    let mut report = summary(&stage, &seen, &given, &ack_times);
+    let mut report = summary(&context, &observed, &received, &ack_times);
     if let Some(readers) = readers {
-        report.unread = Some(readers.judged(&stage).await?);
+        report.unread = Some(readers.judged(&context).await?);
     }
     report.chaos = chaos;
     if args.kicks > 0 {
-        report.kicks = Some(judge_kicks(args, &stage, &kicked, &given).await?);
+        report.kicks = Some(judge_kicks(args, &context, &kicked, &received).await?);
     }
-    report.resumes += close(&stage).await;
+    report.resumes += close(&context).await;
     Ok(report)
 }
 
 /// Closes all clients that have sent; gives how often they came back to their sessions.
-async fn close(stage: &Stage) -> u64 {
-    let resumes = stage.clients().map(resumes).sum();
-    stream::iter(stage.clients())
-        .for_each_concurrent(SETTING_AT_ONCE, Client::close)
+async fn close(context: &Context) -> u64 {
+    let resumes = context.clients().map(resumes).sum();
+    stream::iter(context.clients())
+        .for_each_concurrent(SETUP_CONCURRENCY, Client::close)
         .await;
     resumes
 }
@@ -245,44 +245,44 @@ fn resumes(client: &Client) -> u64 {
 }
 
 /// Who plays.
-struct Cast {
-    founder: Client,
+struct Participants {
+    owner: Client,
     senders: BTreeMap<String, Client>,
     members: BTreeMap<String, Arc<Member>>,
 }
 
 /// Connects everybody, makes the group and its channels, and makes everybody a member.
-async fn set(
+async fn enroll(
     host: &dyn Host,
     trace: &Trace,
     group: &GroupId,
     observers: &[String],
     args: &Options,
-) -> Result<Cast, Error> {
+) -> Result<Participants, Error> {
     let mut users = trace.users();
     // A trace has a message at least.
-    let founder = users.keys().next().cloned().unwrap_or_default();
-    let chosen = kicks::members(&users, &founder, args.kicks, args.seed);
+    let owner = users.keys().next().cloned().unwrap_or_default();
+    let chosen = kicks::members(&users, &owner, args.kicks, args.seed);
     users.retain(|user, _| !chosen.contains(user));
     let connect = |user: String| async move { Ok((user.clone(), host.connect(&user, "replay").await?)) };
     let clients: BTreeMap<String, Client> = stream::iter(users.into_keys())
         .map(connect)
-        .buffer_unordered(SETTING_AT_ONCE)
+        .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect()
         .await?;
-    let founder = &clients[&founder];
+    let owner = &clients[&owner];
     let refused =
         |what: &str, error: &throng_client::RequestError| Error::refused(what, group.as_str(), error);
-    host.create_or_join(founder, group).await?;
+    host.create_or_join(owner, group).await?;
     for channel in trace.channels() {
-        founder
+        owner
             .create_channel(group, &channel)
             .await
             .map_err(|error| refused("a channel cannot be made", &error))?;
     }
     stream::iter(clients.values())
         .map(|client| async move { client.join(group).await })
-        .buffer_unordered(SETTING_AT_ONCE)
+        .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect::<Vec<()>>()
         .await
         .map_err(|error| refused("a user cannot join", &error))?;
@@ -297,7 +297,7 @@ async fn set(
     };
     let members: BTreeMap<String, Arc<Member>> = stream::iter(chosen)
         .map(member)
-        .buffer_unordered(SETTING_AT_ONCE)
+        .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect()
         .await?;
     let enrol = |user: &String| {
@@ -311,11 +311,11 @@ async fn set(
     };
     stream::iter(observers)
         .map(enrol)
-        .buffer_unordered(SETTING_AT_ONCE)
+        .buffer_unordered(SETUP_CONCURRENCY)
         .try_collect::<Vec<()>>()
         .await?;
-    Ok(Cast {
-        founder: founder.clone(),
+    Ok(Participants {
+        owner: owner.clone(),
         senders: clients,
         members,
     })
@@ -323,34 +323,36 @@ async fn set(
 
 /// Starts the observers and waits until those that are there from the start have subscribed.
 async fn watch(
-    stage: &Arc<Stage>,
+    context: &Arc<Context>,
 
     names: &[String],
-    habits: &[observers::Habit],
+    behaviors: &[observers::Behavior],
     record: Option<&Arc<Record>>,
-    outsiders: Vec<Outsider>,
-) -> Result<JoinSet<Result<Seen, Error>>, Error> {
-    let place_of = stage.trace.place_of();
+    programs: Vec<ExternalObserver>,
+) -> Result<JoinSet<Result<Observed, Error>>, Error> {
+    let index_of = context.trace.index_of();
     let mut watching = JoinSet::new();
     let mut joins = Vec::new();
-    for (name, habit) in names.iter().zip(habits) {
+    for (name, behavior) in names.iter().zip(behaviors) {
         let (joined, has_joined) = tokio::sync::oneshot::channel();
         joins.push(has_joined);
-        let (stage, place_of) = (stage.clone(), place_of.clone());
-        let (name, habit, record) = (name.clone(), *habit, record.cloned());
-        watching.spawn(observers::watch(stage, name, habit, record, place_of, joined));
+        let (context, index_of) = (context.clone(), index_of.clone());
+        let (name, behavior, record) = (name.clone(), *behavior, record.cloned());
+        watching.spawn(observers::watch(
+            context, name, behavior, record, index_of, joined,
+        ));
     }
-    for outsider in outsiders {
+    for program in programs {
         let (joined, has_joined) = tokio::sync::oneshot::channel();
         joins.push(has_joined);
-        let place_of = place_of.clone();
-        watching.spawn(outsiders::watch(stage.clone(), outsider, place_of, joined));
+        let index_of = index_of.clone();
+        watching.spawn(external::watch(context.clone(), program, index_of, joined));
     }
     for join in joins {
         if join.await.is_err() {
             // The observer failed before it stood; its own failure says why.
             if let Some(ended) = watching.join_next().await {
-                ended.map_err(|error| died(&error))??;
+                ended.map_err(|error| task_failed(&error))??;
             }
         }
     }
@@ -358,24 +360,24 @@ async fn watch(
 }
 
 /// The members' devices at work.
-struct Watchers(Vec<(String, tokio::task::JoinHandle<Result<Given, Error>>)>);
+struct Watchers(Vec<(String, tokio::task::JoinHandle<Result<Received, Error>>)>);
 
 /// Starts the members' devices and waits until all have subscribed.
-async fn watch_members(stage: &Arc<Stage>, record: Option<&Arc<Record>>) -> Result<Watchers, Error> {
-    let place_of = stage.trace.place_of();
+async fn watch_members(context: &Arc<Context>, record: Option<&Arc<Record>>) -> Result<Watchers, Error> {
+    let index_of = context.trace.index_of();
     let mut tasks = Vec::new();
-    for member in stage.members.values() {
+    for member in context.members.values() {
         for device in 0..members::DEVICES {
-            let (stage, record) = (stage.clone(), record.cloned());
-            let watching = members::watch(stage, member.clone(), device, record, place_of.clone());
+            let (context, record) = (context.clone(), record.cloned());
+            let watching = members::watch(context, member.clone(), device, record, index_of.clone());
             tasks.push((member.user.clone(), tokio::spawn(watching)));
         }
     }
-    let standing = futures_util::future::join_all(stage.members.values().map(|member| member.standing()));
-    if tokio::time::timeout(stage.patience, standing).await.is_err() {
+    let standing = futures_util::future::join_all(context.members.values().map(|member| member.standing()));
+    if tokio::time::timeout(context.patience, standing).await.is_err() {
         // A device that failed says why.
         for (_, task) in tasks.into_iter().filter(|(_, task)| task.is_finished()) {
-            task.await.map_err(|error| died(&error))??;
+            task.await.map_err(|error| task_failed(&error))??;
         }
         let what = "the devices of members could not subscribe in time";
         return Err(Error::new(what, "replay", "look into the edges' logs"));
@@ -385,39 +387,39 @@ async fn watch_members(stage: &Arc<Stage>, record: Option<&Arc<Record>>) -> Resu
 
 impl Watchers {
     /// What each member's devices were given.
-    async fn finish(self) -> Result<BTreeMap<String, Vec<Given>>, Error> {
-        let mut given: BTreeMap<String, Vec<Given>> = BTreeMap::new();
+    async fn finish(self) -> Result<BTreeMap<String, Vec<Received>>, Error> {
+        let mut received: BTreeMap<String, Vec<Received>> = BTreeMap::new();
         for (user, task) in self.0 {
-            let one = task.await.map_err(|error| died(&error))??;
-            given.entry(user).or_default().push(one);
+            let one = task.await.map_err(|error| task_failed(&error))??;
+            received.entry(user).or_default().push(one);
         }
-        Ok(given)
+        Ok(received)
     }
 }
 
 /// The verdict over all kicks, against the fences that the committed logs have.
 async fn judge_kicks(
     args: &Options,
-    stage: &Stage,
+    context: &Context,
     kicked: &kicks::Outcome,
-    given: &BTreeMap<String, Vec<Given>>,
+    received: &BTreeMap<String, Vec<Received>>,
 ) -> Result<KickReport, Error> {
-    let places = kicks::exported(stage).await?;
+    let positions = kicks::exported(context).await?;
     let mut violations = 0;
     for (user, kicks) in &kicked.kicks {
         let of = |(_, line): &(usize, &Line)| line.u == *user;
-        let messages = stage.trace.lines.iter().enumerate().filter(of);
-        let stored = messages.filter_map(|(place, line)| {
+        let messages = context.trace.lines.iter().enumerate().filter(of);
+        let stored = messages.filter_map(|(index, line)| {
             Some(fences::Stored {
                 channel: line.ch.clone(),
-                seq: stage.ack(place)?.seq,
-                acked_us: stage.acked_us(place),
+                seq: context.ack(index)?.seq,
+                acked_us: context.acked_us(index),
             })
         });
         let stored: Vec<fences::Stored> = stored.collect();
-        let devices = given.get(user).map(Vec::as_slice).unwrap_or_default();
+        let devices = received.get(user).map(Vec::as_slice).unwrap_or_default();
         let stays: Vec<&[fences::Stay]> = devices.iter().map(|device| device.stays.as_slice()).collect();
-        violations += fences::violations(kicks, &places, &stored, &stays);
+        violations += fences::violations(kicks, &positions, &stored, &stays);
     }
     Ok(KickReport {
         asked: args.kicks as u64,
@@ -429,59 +431,66 @@ async fn judge_kicks(
 }
 
 fn summary(
-    stage: &Stage,
-    seen: &[Seen],
-    given: &BTreeMap<String, Vec<Given>>,
+    context: &Context,
+    observed: &[Observed],
+    received: &BTreeMap<String, Vec<Received>>,
     ack_times: &hdrhistogram::Histogram<u64>,
 ) -> Report {
     let mut times = senders::histogram();
     let mut verdict = Verdict::default();
-    for seen in seen {
+    for observed in observed {
         // Both histograms have the same bounds.
-        let _ = times.add(&seen.times);
+        let _ = times.add(&observed.times);
     }
-    for channel in stage.trace.channels() {
-        let mut truth = ChannelTruth::default();
-        for (place, line) in stage
+    for channel in context.trace.channels() {
+        let mut history = ChannelHistory::default();
+        for (index, line) in context
             .trace
             .lines
             .iter()
             .enumerate()
             .filter(|(_, line)| line.ch == channel)
         {
-            truth.messages.push((line.n, &line.u, stage.ack(place)));
+            history.messages.push((line.n, &line.u, context.ack(index)));
         }
-        truth.changes = stage.changes.in_channel(&channel);
-        let stays = given.values().flatten().flat_map(|device| &device.stays);
-        let watched: Vec<&Watched> = seen
+        history.changes = context.changes.in_channel(&channel);
+        let stays = received.values().flatten().flat_map(|device| &device.stays);
+        let watched: Vec<&DeliveryLog> = observed
             .iter()
-            .map(|seen| &seen.channels)
+            .map(|observed| &observed.channels)
             .chain(stays)
             .filter_map(|channels| channels.get(&channel))
             .collect();
-        verdict += audit::judge(&truth, &watched);
+        verdict += audit::judge(&history, &watched);
     }
-    let acked = (0..stage.trace.lines.len())
-        .filter(|place| stage.ack(*place).is_some())
+    let acked = (0..context.trace.lines.len())
+        .filter(|index| context.ack(*index).is_some())
         .count() as u64;
     let mut report = Report {
-        group: stage.group.to_string(),
-        sent: stage.trace.lines.len() as u64,
+        group: context.group.to_string(),
+        sent: context.trace.lines.len() as u64,
         acked,
         ack_ms: Percentiles::of(ack_times),
-        observers: seen.len(),
+        observers: observed.len(),
         expected: 0,
         delivered: 0,
         lost: 0,
         duplicated: 0,
         reordered: 0,
         delivery_ms: Percentiles::of(&times),
-        holes: seen.iter().map(|seen| seen.behind).sum::<u64>()
-            + given.values().flatten().map(|device| device.behind).sum::<u64>(),
-        resumes: seen.iter().map(|seen| seen.resumes).sum(),
+        holes: observed.iter().map(|observed| observed.behind).sum::<u64>()
+            + received
+                .values()
+                .flatten()
+                .map(|device| device.behind)
+                .sum::<u64>(),
+        resumes: observed.iter().map(|observed| observed.resumes).sum(),
         chaos: BTreeMap::new(),
         kicks: None,
-        changes: stage.changes.any().then(|| stage.changes.judge(stage, seen)),
+        changes: context
+            .changes
+            .any()
+            .then(|| context.changes.judge(context, observed)),
         unread: None,
         wall_s: 0.0,
     };
@@ -489,7 +498,7 @@ fn summary(
     report
 }
 
-fn died(error: &tokio::task::JoinError) -> Error {
+fn task_failed(error: &tokio::task::JoinError) -> Error {
     Error::new(
         format!("a part of the replay died: {error}"),
         "replay",

@@ -12,11 +12,11 @@ use throng_client::{ChannelId, Client, Code, Delivery, From, RequestError, Subsc
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::audit::Watched;
+use super::audit::DeliveryLog;
+use super::context::Context;
 use super::fences::Stay;
 use super::observers::{delivered, write_delivery};
 use super::record::{JoinLine, Record};
-use super::stage::Stage;
 use crate::Error;
 
 /// Devices of a member who is kicked.
@@ -24,7 +24,7 @@ pub const DEVICES: usize = 2;
 
 /// What a member may do, as far as this replay knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum Admission {
     /// Everything.
     In,
     /// Nothing; sends are tried all the same, and refused.
@@ -36,7 +36,7 @@ enum Standing {
 /// A member's standing, and how many sends are being tried.
 #[derive(Debug, Clone, Copy)]
 struct Sending {
-    standing: Standing,
+    standing: Admission,
     tries: usize,
 }
 
@@ -61,7 +61,7 @@ impl Member {
             user,
             devices,
             sending: watch::Sender::new(Sending {
-                standing: Standing::In,
+                standing: Admission::In,
                 tries: 0,
             }),
             stay: watch::Sender::new(1),
@@ -76,19 +76,19 @@ impl Member {
 
     /// Whether nobody kicks this member at the moment.
     pub fn is_admitted(&self) -> bool {
-        self.sending.borrow().standing == Standing::In
+        self.sending.borrow().standing == Admission::In
     }
 
     /// From here on refused sends wait for [`Self::back`].
     pub fn kicked(&self) {
         self.sending
-            .send_modify(|sending| sending.standing = Standing::Out);
+            .send_modify(|sending| sending.standing = Admission::Out);
     }
 
     /// Holds further sends back and waits until the last one is answered.
     pub async fn quiet(&self) {
         self.sending
-            .send_modify(|sending| sending.standing = Standing::Returning);
+            .send_modify(|sending| sending.standing = Admission::Returning);
         // The sender is ours: it does not end while we wait.
         let _ = self
             .sending
@@ -105,12 +105,12 @@ impl Member {
     /// The devices have come back: sends go on.
     pub fn back(&self) {
         self.sending
-            .send_modify(|sending| sending.standing = Standing::In);
+            .send_modify(|sending| sending.standing = Admission::In);
     }
 
     /// Waits until the user may send.
     pub async fn admission(&self) {
-        let is_in = |sending: &Sending| sending.standing == Standing::In;
+        let is_in = |sending: &Sending| sending.standing == Admission::In;
         let _ = self.sending.subscribe().wait_for(is_in).await;
     }
 
@@ -118,7 +118,7 @@ impl Member {
     pub async fn try_send(&self) -> Try<'_> {
         loop {
             let begun = self.sending.send_if_modified(|sending| {
-                let may = sending.standing != Standing::Returning;
+                let may = sending.standing != Admission::Returning;
                 sending.tries += usize::from(may);
                 may
             });
@@ -158,7 +158,7 @@ impl Drop for Try<'_> {
 
 /// What one device was given.
 #[derive(Debug, Default)]
-pub struct Given {
+pub struct Received {
     /// Stay by stay.
     pub stays: Vec<Stay>,
     /// Channels that were still behind when patience ended.
@@ -173,36 +173,36 @@ enum Event {
 
 /// One device at work.
 struct Device {
-    stage: Arc<Stage>,
+    context: Arc<Context>,
     member: Arc<Member>,
     device: usize,
     name: String,
     record: Option<(Arc<Record>, BufWriter<File>)>,
-    place_of: Arc<BTreeMap<u64, usize>>,
-    given: Given,
+    index_of: Arc<BTreeMap<u64, usize>>,
+    received: Received,
 }
 
 /// Watches all channels through every stay, until everything has come or patience ends.
 pub async fn watch(
-    stage: Arc<Stage>,
+    context: Arc<Context>,
     member: Arc<Member>,
     device: usize,
     record: Option<Arc<Record>>,
-    place_of: Arc<BTreeMap<u64, usize>>,
-) -> Result<Given, Error> {
+    index_of: Arc<BTreeMap<u64, usize>>,
+) -> Result<Received, Error> {
     let name = format!("{}.{}", member.user, device + 1);
     let record = match record {
         Some(record) => Some((record.clone(), record.client(&name)?)),
         None => None,
     };
     let mut device = Device {
-        stage,
+        context,
         member,
         device,
         name,
         record,
-        place_of,
-        given: Given::default(),
+        index_of,
+        received: Received::default(),
     };
     while let Some(events) = device.come().await? {
         if !device.stay(events).await? {
@@ -212,15 +212,15 @@ pub async fn watch(
     if let Some((record, out)) = &mut device.record {
         record.written(out.flush())?;
     }
-    Ok(device.given)
+    Ok(device.received)
 }
 
 impl Device {
     /// Waits to be let in and subscribes; `None` when the replay ends while the user is out.
     async fn come(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Error> {
-        let next = self.given.stays.len() + 1;
+        let next = self.received.stays.len() + 1;
         let mut stay = self.member.stay.subscribe();
-        let mut finished = self.stage.finished();
+        let mut finished = self.context.finished();
         tokio::select! {
             biased;
             _ = stay.wait_for(|stay| *stay >= next) => {}
@@ -228,9 +228,9 @@ impl Device {
         }
         let client = self.member.devices[self.device].clone();
         let mut all = SelectAll::new();
-        self.given.stays.push(Stay::new());
-        for channel in self.stage.trace.channels() {
-            let subscribed = client.subscribe(&self.stage.group, &channel, From::Head).await;
+        self.received.stays.push(Stay::new());
+        for channel in self.context.trace.channels() {
+            let subscribed = client.subscribe(&self.context.group, &channel, From::Head).await;
             let subscription = subscribed.map_err(|error| {
                 Error::refused(
                     &format!("{} cannot subscribe", self.name),
@@ -246,10 +246,10 @@ impl Device {
     }
 
     fn joined(&mut self, channel: &ChannelId, from_seq: u64) -> Result<(), Error> {
-        if let Some(stay) = self.given.stays.last_mut() {
-            let watched = Watched {
+        if let Some(stay) = self.received.stays.last_mut() {
+            let watched = DeliveryLog {
                 from_seq,
-                ..Watched::default()
+                ..DeliveryLog::default()
             };
             stay.insert(channel.clone(), watched);
         }
@@ -265,15 +265,15 @@ impl Device {
 
     /// Takes what comes; `true` when the membership has ended, `false` when the replay is over.
     async fn stay(&mut self, mut events: SelectAll<BoxStream<'static, Event>>) -> Result<bool, Error> {
-        let mut finished = self.stage.finished();
+        let mut finished = self.context.finished();
         let mut deadline: Option<Instant> = None;
         loop {
             let heads = finished.borrow().clone();
             if let Some(heads) = &heads {
                 let behind = self.behind(heads);
-                let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.stage.patience);
+                let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.context.patience);
                 if behind == 0 || Instant::now() >= deadline {
-                    self.given.behind = behind;
+                    self.received.behind = behind;
                     return Ok(false);
                 }
             }
@@ -298,10 +298,10 @@ impl Device {
     }
 
     fn take(&mut self, delivery: &Delivery) -> Result<(), Error> {
-        let place = self.place_of.get(&delivery.client_message_id.0).copied();
-        let line = place.map(|place| &self.stage.trace.lines[place]);
+        let index = self.index_of.get(&delivery.client_message_id.0).copied();
+        let line = index.map(|index| &self.context.trace.lines[index]);
         let delivered = delivered(delivery, line);
-        let stay = self.given.stays.last_mut();
+        let stay = self.received.stays.last_mut();
         if let Some(watched) = stay.and_then(|stay| stay.get_mut(&delivery.channel)) {
             watched.delivered.push(delivered);
         }
@@ -326,17 +326,22 @@ impl Device {
                 ));
             }
         }
-        if let Some(watched) = self.given.stays.last_mut().and_then(|stay| stay.get_mut(channel)) {
+        if let Some(watched) = self
+            .received
+            .stays
+            .last_mut()
+            .and_then(|stay| stay.get_mut(channel))
+        {
             watched.until = Some(watched.last());
         }
         Ok(())
     }
 
     fn behind(&self, heads: &BTreeMap<ChannelId, u64>) -> u64 {
-        let Some(stay) = self.given.stays.last() else {
+        let Some(stay) = self.received.stays.last() else {
             return 0;
         };
-        let is_behind = |(channel, watched): &(&ChannelId, &Watched)| {
+        let is_behind = |(channel, watched): &(&ChannelId, &DeliveryLog)| {
             heads.get(*channel).is_some_and(|head| watched.last() < *head)
         };
         stay.iter().filter(is_behind).count() as u64

@@ -13,11 +13,11 @@ use rand::{Rng, SeedableRng};
 use throng_client::{ChannelId, Client, Delivery, EntryKind, From, Position, Seq, Subscription, Timeline};
 use tokio::time::Instant;
 
-use super::audit::{Delivered, Watched};
+use super::audit::{Delivered, DeliveryLog};
 use super::changes::{self, references::References};
+use super::context::Context;
 use super::record::{DeliveryLine, JoinLine, Record, hash, now_us, write_line};
 use super::senders::histogram;
-use super::stage::Stage;
 use super::trace::Line;
 use crate::Error;
 
@@ -26,7 +26,7 @@ const READ_QUOTED_AT: usize = 50;
 
 /// How an observer behaves. Places are counts of answered messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Habit {
+pub enum Behavior {
     /// There from the first message to the last.
     Stays,
     /// Away between two places; comes back with the positions it had.
@@ -36,25 +36,25 @@ pub enum Habit {
 }
 
 /// Chooses the habits of all observers by seed: seven in ten stay, two come and go, one is late.
-pub fn habits(observers: usize, messages: usize, seed: u64) -> Vec<Habit> {
+pub fn behaviors(observers: usize, messages: usize, seed: u64) -> Vec<Behavior> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0b5e_2e25);
     (0..observers)
         .map(|observer| match observer % 10 {
-            0..=6 => Habit::Stays,
+            0..=6 => Behavior::Stays,
             7 | 8 => {
                 let away = random.random_range(messages / 10..=messages / 2);
-                Habit::ComesAndGoes(away, away + random.random_range(messages / 20..=messages / 3))
+                Behavior::ComesAndGoes(away, away + random.random_range(messages / 20..=messages / 3))
             }
-            _ => Habit::JoinsLate(random.random_range(messages / 10..=messages * 4 / 5)),
+            _ => Behavior::JoinsLate(random.random_range(messages / 10..=messages * 4 / 5)),
         })
         .collect()
 }
 
 /// What an observer saw.
 #[derive(Debug)]
-pub struct Seen {
+pub struct Observed {
     /// By channel.
-    pub channels: BTreeMap<ChannelId, Watched>,
+    pub channels: BTreeMap<ChannelId, DeliveryLog>,
     /// How often a connection was replaced and its session resumed.
     pub resumes: u64,
     /// First attempt to delivery in microseconds, while it was there the whole time.
@@ -69,7 +69,7 @@ pub struct Seen {
     pub references: References,
 }
 
-impl Seen {
+impl Observed {
     /// Nothing yet.
     pub fn new() -> Self {
         Self {
@@ -88,25 +88,25 @@ impl Seen {
 struct Observer {
     name: String,
     device: String,
-    habit: Habit,
-    stage: Arc<Stage>,
+    behavior: Behavior,
+    context: Arc<Context>,
     record: Option<(Arc<Record>, BufWriter<File>)>,
     /// The place of a message in the trace, by its `n`.
-    place_of: Arc<BTreeMap<u64, usize>>,
-    seen: Seen,
+    index_of: Arc<BTreeMap<u64, usize>>,
+    observed: Observed,
 }
 
 /// Watches until everything has come or patience ends. `joined` is told once the first
 /// subscriptions stand (for late ones at once).
 pub async fn watch(
-    stage: Arc<Stage>,
+    context: Arc<Context>,
 
     name: String,
-    habit: Habit,
+    behavior: Behavior,
     record: Option<Arc<Record>>,
-    place_of: Arc<BTreeMap<u64, usize>>,
+    index_of: Arc<BTreeMap<u64, usize>>,
     joined: tokio::sync::oneshot::Sender<()>,
-) -> Result<Seen, Error> {
+) -> Result<Observed, Error> {
     let record = match record {
         Some(record) => Some((record.clone(), record.client(&name)?)),
         None => None,
@@ -115,41 +115,41 @@ pub async fn watch(
     let mut observer = Observer {
         name,
         device,
-        habit,
-        stage,
+        behavior,
+        context,
         record,
-        place_of,
-        seen: Seen::new(),
+        index_of,
+        observed: Observed::new(),
     };
     let (mut joined, mut from) = (Some(joined), None);
-    if let Habit::JoinsLate(place) = habit {
+    if let Behavior::JoinsLate(index) = behavior {
         joined.take().map(|joined| joined.send(()));
-        observer.stage.acked_at_least(place).await;
+        observer.context.acked_at_least(index).await;
     }
     loop {
         let client = observer
-            .stage
+            .context
             .host
             .connect(&observer.name, &observer.device)
             .await?;
         let subscriptions = observer.subscribe(&client, from.as_ref()).await?;
         joined.take().map(|joined| joined.send(()));
-        let leave_at = match (habit, &from) {
-            (Habit::ComesAndGoes(away, _), None) => Some(away),
+        let leave_at = match (behavior, &from) {
+            (Behavior::ComesAndGoes(away, _), None) => Some(away),
             _ => None,
         };
-        let positions = observer.drink(&client, subscriptions, leave_at).await?;
-        observer.seen.resumes += crate::resumes(&client);
+        let positions = observer.consume(&client, subscriptions, leave_at).await?;
+        observer.observed.resumes += crate::resumes(&client);
         if positions.is_none() {
             observer.refresh(&client).await?;
         }
         client.close().await;
-        match (habit, positions) {
-            (Habit::ComesAndGoes(_, back), Some(positions)) => {
-                observer.seen.refreshed = observer.seen.timelines.clone();
-                observer.seen.resumes += 1;
+        match (behavior, positions) {
+            (Behavior::ComesAndGoes(_, back), Some(positions)) => {
+                observer.observed.refreshed = observer.observed.timelines.clone();
+                observer.observed.resumes += 1;
                 from = Some(positions);
-                observer.stage.acked_at_least(back).await;
+                observer.context.acked_at_least(back).await;
             }
             _ => break,
         }
@@ -157,7 +157,7 @@ pub async fn watch(
     if let Some((record, out)) = &mut observer.record {
         record.written(out.flush())?;
     }
-    Ok(observer.seen)
+    Ok(observer.observed)
 }
 
 type Positions = BTreeMap<ChannelId, Position>;
@@ -169,13 +169,13 @@ impl Observer {
         from: Option<&Positions>,
     ) -> Result<SelectAll<Subscription>, Error> {
         let mut all = SelectAll::new();
-        for channel in self.stage.trace.channels() {
+        for channel in self.context.trace.channels() {
             let start = match from.and_then(|positions| positions.get(&channel)) {
                 Some(position) => From::Position(*position),
                 None => From::Head,
             };
             let subscription = client
-                .subscribe(&self.stage.group, &channel, start)
+                .subscribe(&self.context.group, &channel, start)
                 .await
                 .map_err(|error| {
                     Error::refused(
@@ -184,13 +184,13 @@ impl Observer {
                         &error,
                     )
                 })?;
-            if !self.seen.channels.contains_key(&channel) {
+            if !self.observed.channels.contains_key(&channel) {
                 let from_seq = subscription.start().seq.0;
-                self.seen.channels.insert(
+                self.observed.channels.insert(
                     channel.clone(),
-                    Watched {
+                    DeliveryLog {
                         from_seq,
-                        ..Watched::default()
+                        ..DeliveryLog::default()
                     },
                 );
                 if let Some((record, _)) = &self.record {
@@ -208,37 +208,37 @@ impl Observer {
 
     /// Takes deliveries until everything has come, patience ends (`None`), or it is time to go
     /// (the positions held).
-    async fn drink(
+    async fn consume(
         &mut self,
         client: &Client,
         mut all: SelectAll<Subscription>,
         leave_at: Option<usize>,
     ) -> Result<Option<Positions>, Error> {
-        let stage = self.stage.clone();
-        let (mut finished, mut answered) = (stage.finished(), stage.answered());
+        let context = self.context.clone();
+        let (mut finished, mut answered) = (context.finished(), context.answered());
         let mut deadline: Option<Instant> = None;
         let mut versions = None;
         loop {
             let heads = finished.borrow().clone();
-            if self.seen.references.waiting() >= READ_QUOTED_AT {
+            if self.observed.references.waiting() >= READ_QUOTED_AT {
                 self.read_quoted(client).await?;
             }
             if let Some(heads) = &heads {
-                let versions = versions.get_or_insert_with(|| stage.changes.versions());
+                let versions = versions.get_or_insert_with(|| context.changes.versions());
                 let mut behind = self.behind(heads);
                 if behind == 0 {
                     self.read_quoted(client).await?;
-                    behind = self.seen.references.behind(versions);
+                    behind = self.observed.references.behind(versions);
                 }
-                deadline = deadline.or_else(|| Some(Instant::now() + stage.patience));
+                deadline = deadline.or_else(|| Some(Instant::now() + context.patience));
                 if behind == 0 || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                    self.seen.behind = behind;
+                    self.observed.behind = behind;
                     return Ok(None);
                 }
             }
             let leaving = async {
                 match leave_at {
-                    Some(place) => drop(answered.wait_for(|answered| *answered >= place).await),
+                    Some(index) => drop(answered.wait_for(|answered| *answered >= index).await),
                     None => std::future::pending().await,
                 }
             };
@@ -262,29 +262,29 @@ impl Observer {
     }
 
     async fn read_quoted(&mut self, client: &Client) -> Result<(), Error> {
-        let Seen {
+        let Observed {
             references,
             timelines,
             ..
-        } = &mut self.seen;
-        references.read(&self.stage, client, timelines).await
+        } = &mut self.observed;
+        references.read(&self.context, client, timelines).await
     }
 
     /// Brings what it held when it went away up to date.
     async fn refresh(&mut self, client: &Client) -> Result<(), Error> {
-        let heads = self.stage.heads();
-        for (channel, timeline) in &mut self.seen.refreshed {
+        let heads = self.context.heads();
+        for (channel, timeline) in &mut self.observed.refreshed {
             let head = heads.get(channel).copied().unwrap_or_default();
-            changes::refresh(&self.stage, client, channel, timeline, head).await?;
+            changes::refresh(&self.context, client, channel, timeline, head).await?;
         }
         Ok(())
     }
 
     fn behind(&self, heads: &BTreeMap<ChannelId, u64>) -> u64 {
-        let is_behind = |(channel, watched): (&ChannelId, &Watched)| {
+        let is_behind = |(channel, watched): (&ChannelId, &DeliveryLog)| {
             heads.get(channel).is_some_and(|head| watched.last() < *head)
         };
-        self.seen
+        self.observed
             .channels
             .iter()
             .filter(|entry| is_behind(*entry))
@@ -293,27 +293,27 @@ impl Observer {
 
     fn take(&mut self, delivery: &Delivery) -> Result<(), Error> {
         let channel = &delivery.channel;
-        let place = self.place_of.get(&delivery.client_message_id.0).copied();
-        let line = place.map(|place| &self.stage.trace.lines[place]);
-        if let (Some(place), Habit::Stays) = (place, self.habit)
-            && let Some(took) = self.stage.elapsed_us(place)
+        let index = self.index_of.get(&delivery.client_message_id.0).copied();
+        let line = index.map(|index| &self.context.trace.lines[index]);
+        if let (Some(index), Behavior::Stays) = (index, self.behavior)
+            && let Some(took) = self.context.elapsed_us(index)
         {
-            self.seen.times.saturating_record(took.max(1));
+            self.observed.times.saturating_record(took.max(1));
         }
         if delivery.kind == EntryKind::Quoted.number() {
-            self.stage.ledger.no_message(channel, delivery.seq.0, None);
+            self.context.ledger.no_message(channel, delivery.seq.0, None);
         }
         let delivered = delivered(delivery, line);
-        if self.stage.changes.any() {
-            let timeline = self.seen.timelines.entry(channel.clone());
+        if self.context.changes.any() {
+            let timeline = self.observed.timelines.entry(channel.clone());
             let timeline = timeline.or_insert_with(|| Timeline::new(delivery.epoch));
             let mut entry = delivery.entry();
             // Not as a part of the frame it came in, which would be kept as long.
             entry.body = bytes::Bytes::copy_from_slice(&entry.body);
             timeline.deliver(delivery.epoch, delivery.prev, &[entry]);
-            self.seen.references.take(delivery, timeline);
+            self.observed.references.take(delivery, timeline);
         }
-        if let Some(watched) = self.seen.channels.get_mut(channel) {
+        if let Some(watched) = self.observed.channels.get_mut(channel) {
             watched.delivered.push(delivered);
         }
         let Some((record, out)) = &mut self.record else {
@@ -375,19 +375,19 @@ mod tests {
 
     #[test]
     fn habits_follow_the_seed_and_stay_inside_the_trace() {
-        let habits_of = |seed| habits(100, 1_000, seed);
+        let habits_of = |seed| behaviors(100, 1_000, seed);
         assert_eq!(habits_of(1), habits_of(1));
         assert_ne!(habits_of(1), habits_of(2));
         let stay = habits_of(1)
             .iter()
-            .filter(|habit| **habit == Habit::Stays)
+            .filter(|behavior| **behavior == Behavior::Stays)
             .count();
         assert_eq!(stay, 70);
-        for habit in habits_of(3) {
-            match habit {
-                Habit::ComesAndGoes(away, back) => assert!(100 <= away && away < back && back <= 834),
-                Habit::JoinsLate(place) => assert!((100..=800).contains(&place)),
-                Habit::Stays => {}
+        for behavior in habits_of(3) {
+            match behavior {
+                Behavior::ComesAndGoes(away, back) => assert!(100 <= away && away < back && back <= 834),
+                Behavior::JoinsLate(index) => assert!((100..=800).contains(&index)),
+                Behavior::Stays => {}
             }
         }
     }

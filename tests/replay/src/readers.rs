@@ -4,13 +4,13 @@
 //!
 //! What they were told is judged when everything is acked ([`verdict`]): only then is it known what the logs had.
 
-mod acts;
-mod ask;
+mod actions;
 pub mod ledger;
-mod place;
+mod position;
+mod query;
 mod reader;
 pub mod recount;
-pub mod scene;
+pub mod scenario;
 mod tally;
 pub mod verdict;
 
@@ -22,11 +22,11 @@ use rand::{Rng, SeedableRng};
 
 use tokio::task::JoinHandle;
 
-use self::ask::Heard;
+use self::query::Poll;
 use self::reader::Reader;
 use self::recount::Mentioned;
-use super::died;
-use super::stage::Stage;
+use super::context::Context;
+use super::task_failed;
 use crate::Error;
 
 /// Users who read. A few are enough for reports of several users to meet at an edge, and cost nothing beside hundreds of senders.
@@ -35,7 +35,7 @@ const READERS: usize = 4;
 /// The readers at work, and whoever plays the cases.
 #[derive(Debug)]
 pub struct Readers {
-    reading: Vec<JoinHandle<Result<Vec<Heard>, Error>>>,
+    reading: Vec<JoinHandle<Result<Vec<Poll>, Error>>>,
     talking: Option<JoinHandle<Result<(), Error>>>,
 }
 
@@ -43,9 +43,9 @@ pub struct Readers {
 const MENTIONS_ONE_IN: u32 = 50;
 
 /// Which reader the message at a place of the trace mentions.
-pub fn mentioned_at(seed: u64, place: usize) -> Mentioned {
-    let place = (place as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let mut random = StdRng::seed_from_u64(seed ^ 0x00e2_a710 ^ place);
+pub fn mentioned_at(seed: u64, index: usize) -> Mentioned {
+    let index = (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let mut random = StdRng::seed_from_u64(seed ^ 0x00e2_a710 ^ index);
     match random.random_range(0..MENTIONS_ONE_IN) {
         0 => Mentioned::One(name(random.random_range(0..READERS))),
         _ => Mentioned::Nobody,
@@ -58,40 +58,40 @@ fn name(number: usize) -> String {
 }
 
 /// Connects the readers and lets them read; `None` if the cluster does not know yet what is unread.
-pub async fn start(stage: &Arc<Stage>, seed: u64) -> Result<Option<Readers>, Error> {
-    if !stage.host.counts_unread().await {
+pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>, Error> {
+    if !context.host.counts_unread().await {
         let what = "this cluster does not count what is unread until its upgrade is finished";
-        if stage.scene.is_set() {
+        if context.scenario.is_set() {
             let next = "finish it with `throng ctl upgrade finish`, or leave the flag out";
             return Err(Error::new(what, "--unread-cases", next));
         }
-        stage.host.note(&format!("nobody reads: {what}"));
+        context.host.note(&format!("nobody reads: {what}"));
         return Ok(None);
     }
-    if stage.scene.is_set() {
-        scene::set(stage).await?;
+    if context.scenario.is_set() {
+        scenario::set(context).await?;
     }
-    let coming = (0..READERS).map(|number| Reader::come(stage, number, seed));
+    let coming = (0..READERS).map(|number| Reader::come(context, number, seed));
     let readers = try_join_all(coming).await?;
     let reading = readers.into_iter().map(|reader| tokio::spawn(reader.read()));
     let reading = reading.collect();
-    let talking = stage
-        .scene
+    let talking = context
+        .scenario
         .is_set()
-        .then(|| tokio::spawn(scene::talk(stage.clone())));
+        .then(|| tokio::spawn(scenario::talk(context.clone())));
     Ok(Some(Readers { reading, talking }))
 }
 
 impl Readers {
     /// What they were told; waits until they have asked once more after the last message.
-    async fn finish(self) -> Result<Vec<Heard>, Error> {
-        let mut heard = Vec::new();
+    async fn finish(self) -> Result<Vec<Poll>, Error> {
+        let mut polls = Vec::new();
         for task in self.reading {
-            heard.extend(task.await.map_err(|error| died(&error))??);
+            polls.extend(task.await.map_err(|error| task_failed(&error))??);
         }
         if let Some(talking) = self.talking {
-            talking.await.map_err(|error| died(&error))??;
+            talking.await.map_err(|error| task_failed(&error))??;
         }
-        Ok(heard)
+        Ok(polls)
     }
 }

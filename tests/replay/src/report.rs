@@ -123,11 +123,11 @@ impl Report {
     }
 
     /// What does not hold of all that was checked, for people.
-    pub fn failings(&self) -> Vec<String> {
-        let mut failings = Vec::new();
+    pub fn failures(&self) -> Vec<String> {
+        let mut failures = Vec::new();
         let mut unless = |holds: bool, why: String| {
             if !holds {
-                failings.push(why);
+                failures.push(why);
             }
         };
         let Self {
@@ -176,21 +176,21 @@ impl Report {
         if let Some(changes) = self.changes {
             unless(changes.holds(), changes.line());
         }
-        let unread = self.unread.as_ref().and_then(UnreadReport::failing);
+        let unread = self.unread.as_ref().and_then(UnreadReport::failure);
         unless(unread.is_none(), unread.unwrap_or_default());
-        failings
+        failures
     }
 
     /// Whether every promise that was checked holds.
     pub fn passed(&self) -> bool {
-        self.failings().is_empty()
+        self.failures().is_empty()
     }
 
     /// The report as one JSON object, with the failed checks in `broken`.
     pub fn to_json(&self) -> String {
         let judged = Judged {
             report: self,
-            broken: &self.failings(),
+            broken: &self.failures(),
         };
         serde_json::to_string(&judged).unwrap_or_default()
     }

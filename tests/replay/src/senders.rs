@@ -13,9 +13,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::audit::Acked;
+use super::context::Context;
 use super::members::Member;
 use super::record::{Record, SendLine, now_us};
-use super::stage::Stage;
 use crate::Error;
 
 /// Messages under way at once: enough to keep every shard's group commit full, few enough that a
@@ -24,7 +24,7 @@ const WINDOW: usize = 512;
 
 /// Sends everything; gives the times from first attempt to ack in microseconds.
 pub async fn run(
-    stage: Arc<Stage>,
+    context: Arc<Context>,
     record: Option<Arc<Record>>,
     rate: Option<u32>,
     bar: ProgressBar,
@@ -33,22 +33,22 @@ pub async fn run(
     let mut pace = rate.map(|rate| tokio::time::interval(Duration::from_secs(1) / rate.max(1)));
     let mut tasks = JoinSet::new();
     let mut times = histogram();
-    for place in 0..stage.trace.lines.len() {
+    for index in 0..context.trace.lines.len() {
         if let Some(pace) = &mut pace {
             pace.tick().await;
         }
-        stage.gate.pass(place).await;
-        stage.kick_gate.pass(place).await;
+        context.gate.pass(index).await;
+        context.kick_gate.pass(index).await;
         let Ok(permit) = window.clone().acquire_owned().await else {
             break;
         };
-        let (stage, record) = (stage.clone(), record.clone());
+        let (context, record) = (context.clone(), record.clone());
         let bar = bar.clone();
         tasks.spawn(async move {
-            let mut outcome = send(&stage, place, record.as_deref()).await;
-            if stage.changes.any()
+            let mut outcome = send(&context, index, record.as_deref()).await;
+            if context.changes.any()
                 && outcome.is_ok()
-                && let Err(error) = stage.changes.behind(&stage, &stage.founder, place).await
+                && let Err(error) = context.changes.behind(&context, &context.owner, index).await
             {
                 outcome = Err(error);
             }
@@ -84,28 +84,28 @@ fn take(
 }
 
 /// Sends one message; `None` if it was given up.
-async fn send(stage: &Stage, place: usize, record: Option<&Record>) -> Result<Option<u64>, Error> {
-    for earlier in [stage.trace.previous[place], stage.trace.quoted[place]]
+async fn send(context: &Context, index: usize, record: Option<&Record>) -> Result<Option<u64>, Error> {
+    for earlier in [context.trace.previous[index], context.trace.quoted[index]]
         .into_iter()
         .flatten()
     {
-        stage.acked(earlier).await;
+        context.acked(earlier).await;
     }
-    let line = &stage.trace.lines[place];
-    let Some((client, member)) = stage.sender(place) else {
+    let line = &context.trace.lines[index];
+    let Some((client, member)) = context.sender(index) else {
         return Ok(None);
     };
-    stage.start(place);
-    let ack = match send_as(stage, client, member, place).await {
+    context.start(index);
+    let ack = match send_as(context, client, member, index).await {
         Ok(ack) => ack,
         Err(error) => {
             tracing::error!(n = line.n, user = %line.u, channel = %line.ch, %error, "a send was given up");
-            stage.answer(place, None);
+            context.answer(index, None);
             return Ok(None);
         }
     };
-    let took = stage.answer(
-        place,
+    let took = context.answer(
+        index,
         Some(Acked {
             epoch: ack.epoch.0,
             seq: ack.seq.0,
@@ -132,22 +132,22 @@ async fn send(stage: &Stage, place: usize, record: Option<&Record>) -> Result<Op
 /// Sends a message; one that is refused because its sender was kicked goes again, under the same id,
 /// once the sender is back.
 async fn send_as(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
     member: Option<&Arc<Member>>,
-    place: usize,
+    index: usize,
 ) -> Result<Ack, SendError> {
-    let line = &stage.trace.lines[place];
+    let line = &context.trace.lines[index];
     loop {
-        let (id, mut draft) = (ClientMessageId(line.n), stage.changes.draft(stage, place));
-        if stage.scene.is_uncounted(place) {
+        let (id, mut draft) = (ClientMessageId(line.n), context.changes.draft(context, index));
+        if context.scenario.is_uncounted(index) {
             draft = draft.uncounted();
         }
         let trying = match member {
             Some(member) => Some(member.try_send().await),
             None => None,
         };
-        let sent = client.send_with_id(&stage.group, &line.ch, id, draft).await;
+        let sent = client.send_with_id(&context.group, &line.ch, id, draft).await;
         drop(trying);
         match (sent, member) {
             (Err(error), Some(member)) if error.code == Some(Code::NotMember) => member.admission().await,

@@ -37,13 +37,13 @@ impl Trace {
     /// Finds what must be acked before what.
     pub fn new(lines: Vec<Line>) -> Self {
         let mut last: BTreeMap<(&str, &str), usize> = BTreeMap::new();
-        let mut place_of: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut index_of: BTreeMap<u64, usize> = BTreeMap::new();
         let (mut previous, mut quoted) = (Vec::with_capacity(lines.len()), Vec::with_capacity(lines.len()));
-        for (place, line) in lines.iter().enumerate() {
-            previous.push(last.insert((&line.u, line.ch.as_str()), place));
+        for (index, line) in lines.iter().enumerate() {
+            previous.push(last.insert((&line.u, line.ch.as_str()), index));
             // Only earlier messages of the part that is played can be waited for.
-            quoted.push(line.q.and_then(|q| place_of.get(&q).copied()));
-            place_of.insert(line.n, place);
+            quoted.push(line.q.and_then(|q| index_of.get(&q).copied()));
+            index_of.insert(line.n, index);
         }
         Self {
             lines,
@@ -70,9 +70,9 @@ impl Trace {
     }
 
     /// The place of every message, by its `n`.
-    pub fn place_of(&self) -> Arc<BTreeMap<u64, usize>> {
-        let places = self.lines.iter().enumerate();
-        Arc::new(places.map(|(place, line)| (line.n, place)).collect())
+    pub fn index_of(&self) -> Arc<BTreeMap<u64, usize>> {
+        let indices = self.lines.iter().enumerate();
+        Arc::new(indices.map(|(index, line)| (line.n, index)).collect())
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// What was done to a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Deed {
+pub enum Mutation {
     /// It got another body.
     Modify(String),
     /// It was taken back.
@@ -26,7 +26,7 @@ pub enum Deed {
 
 /// A change that was acked.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Made {
+pub struct AckedChange {
     /// The key it was made under.
     pub id: u64,
     /// Its position.
@@ -34,12 +34,12 @@ pub struct Made {
     /// The position of the message.
     pub target: u64,
     /// What it did.
-    pub deed: Deed,
+    pub mutation: Mutation,
 }
 
 /// What is left of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Left {
+pub enum Liveness {
     /// Everything.
     #[default]
     All,
@@ -82,7 +82,7 @@ pub struct State {
     /// Its body; empty if nothing is left.
     pub body: Vec<u8>,
     /// What is left.
-    pub left: Left,
+    pub left: Liveness,
     /// The position of its last change; 0 for none.
     pub version: u64,
     /// Its expansion.
@@ -95,7 +95,7 @@ pub struct State {
 
 /// What was found wrong, by the kind of what should have been seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Wrong {
+pub struct Mismatches {
     /// Bodies.
     pub bodies: u64,
     /// Recalls that do not show, or show where there is none.
@@ -112,7 +112,7 @@ pub struct Wrong {
     pub missing: u64,
 }
 
-impl std::ops::AddAssign for Wrong {
+impl std::ops::AddAssign for Mismatches {
     fn add_assign(&mut self, other: Self) {
         self.bodies += other.bodies;
         self.recalls += other.recalls;
@@ -130,7 +130,7 @@ pub struct Model(BTreeMap<u64, State>);
 
 impl Model {
     /// Starts with the messages as they were sent and makes the changes in their order.
-    pub fn new(sent: impl IntoIterator<Item = Sent>, mut made: Vec<Made>) -> Self {
+    pub fn new(sent: impl IntoIterator<Item = Sent>, mut made: Vec<AckedChange>) -> Self {
         let message = |sent: Sent| {
             let state = State {
                 body: sent.body,
@@ -144,7 +144,7 @@ impl Model {
         made.sort_by_key(|made| made.seq);
         for made in made {
             if let Some(state) = messages.get_mut(&made.target) {
-                state.make(made.seq, made.deed);
+                state.make(made.seq, made.mutation);
             }
         }
         Self(messages)
@@ -152,8 +152,8 @@ impl Model {
 
     /// Compares what a client holds, which must be every message after a position. Gives how many were
     /// compared.
-    pub fn compare(&self, from: u64, held: &BTreeMap<u64, State>) -> (u64, Wrong) {
-        let mut wrong = Wrong::default();
+    pub fn compare(&self, from: u64, held: &BTreeMap<u64, State>) -> (u64, Mismatches) {
+        let mut wrong = Mismatches::default();
         let due = self.0.range(from.saturating_add(1)..);
         let mut compared = 0;
         for (seq, expected) in due {
@@ -172,8 +172,8 @@ impl Model {
     }
 
     /// Compares only what a client holds.
-    pub fn compare_held(&self, held: &BTreeMap<u64, State>) -> (u64, Wrong) {
-        let mut wrong = Wrong::default();
+    pub fn compare_held(&self, held: &BTreeMap<u64, State>) -> (u64, Mismatches) {
+        let mut wrong = Mismatches::default();
         let mut compared = 0;
         for (seq, found) in held {
             if let Some(expected) = self.0.get(seq) {
@@ -186,13 +186,13 @@ impl Model {
 }
 
 impl State {
-    fn make(&mut self, seq: u64, deed: Deed) {
+    fn make(&mut self, seq: u64, mutation: Mutation) {
         self.version = seq;
-        match deed {
-            Deed::Modify(body) => self.body = body.into_bytes(),
-            Deed::Recall => self.empty(Left::Recalled),
-            Deed::Delete => self.empty(Left::Deleted),
-            Deed::Expand { set, remove } => {
+        match mutation {
+            Mutation::Modify(body) => self.body = body.into_bytes(),
+            Mutation::Recall => self.empty(Liveness::Recalled),
+            Mutation::Delete => self.empty(Liveness::Deleted),
+            Mutation::Expand { set, remove } => {
                 for key in remove {
                     self.keys.remove(&key);
                 }
@@ -201,20 +201,20 @@ impl State {
         }
     }
 
-    fn empty(&mut self, left: Left) {
+    fn empty(&mut self, left: Liveness) {
         self.left = left;
         self.body.clear();
         self.keys.clear();
         (self.quote, self.mention) = (None, Mention::Nobody);
     }
 
-    fn differences(&self, found: &Self) -> Wrong {
+    fn differences(&self, found: &Self) -> Mismatches {
         let is = |wrong: bool| u64::from(wrong);
         let either = |left| (self.left == left) != (found.left == left);
-        Wrong {
+        Mismatches {
             bodies: is(self.body != found.body),
-            recalls: is(either(Left::Recalled)),
-            deletions: is(either(Left::Deleted)),
+            recalls: is(either(Liveness::Recalled)),
+            deletions: is(either(Liveness::Deleted)),
             expansions: is(self.keys != found.keys),
             versions: is(self.version != found.version),
             qualities: is((&self.quote, self.mention) != (&found.quote, found.mention)),
@@ -227,17 +227,17 @@ impl State {
 mod tests {
     use super::*;
 
-    fn made(seq: u64, target: u64, deed: Deed) -> Made {
-        Made {
+    fn made(seq: u64, target: u64, mutation: Mutation) -> AckedChange {
+        AckedChange {
             id: seq,
             seq,
             target,
-            deed,
+            mutation,
         }
     }
 
-    fn expand(key: &str, value: &str, remove: &[&str]) -> Deed {
-        Deed::Expand {
+    fn expand(key: &str, value: &str, remove: &[&str]) -> Mutation {
+        Mutation::Expand {
             set: vec![(key.to_owned(), value.to_owned())],
             remove: remove.iter().map(|key| (*key).to_owned()).collect(),
         }
@@ -251,13 +251,13 @@ mod tests {
             mention: if seq == 3 { Mention::All } else { Mention::Nobody },
         });
         let changes = vec![
-            made(9, 1, Deed::Modify("last".to_owned())),
-            made(5, 1, Deed::Modify("first".to_owned())),
+            made(9, 1, Mutation::Modify("last".to_owned())),
+            made(5, 1, Mutation::Modify("first".to_owned())),
             made(6, 2, expand("k", "v", &[])),
-            made(7, 2, Deed::Recall),
+            made(7, 2, Mutation::Recall),
             made(8, 3, expand("a", "1", &["b"])),
             made(10, 3, expand("b", "2", &["a"])),
-            made(11, 2, Deed::Delete),
+            made(11, 2, Mutation::Delete),
         ];
         Model::new(sent, changes)
     }
@@ -279,16 +279,16 @@ mod tests {
             },
         };
         BTreeMap::from([
-            (1, state("last", Left::All, 9, &[])),
-            (2, state("", Left::Deleted, 11, &[])),
-            (3, state("three", Left::All, 10, &[("b", "2")])),
+            (1, state("last", Liveness::All, 9, &[])),
+            (2, state("", Liveness::Deleted, 11, &[])),
+            (3, state("three", Liveness::All, 10, &[("b", "2")])),
         ])
     }
 
     #[test]
     fn changes_are_made_in_the_order_of_their_positions() {
-        assert_eq!(model().compare(0, &right()), (3, Wrong::default()));
-        assert_eq!(model().compare_held(&right()), (3, Wrong::default()));
+        assert_eq!(model().compare(0, &right()), (3, Mismatches::default()));
+        assert_eq!(model().compare_held(&right()), (3, Mismatches::default()));
     }
 
     #[test]
@@ -298,27 +298,27 @@ mod tests {
             change(&mut held);
             model().compare(0, &held).1
         };
-        let none = Wrong::default();
+        let none = Mismatches::default();
         let body = wrong(|held| held.get_mut(&1).expect("held").body.clear());
-        assert_eq!(body, Wrong { bodies: 1, ..none });
-        let alive = wrong(|held| held.get_mut(&2).expect("held").left = Left::All);
-        assert_eq!(alive, Wrong { deletions: 1, ..none });
-        let recalled = wrong(|held| held.get_mut(&3).expect("held").left = Left::Recalled);
-        assert_eq!(recalled, Wrong { recalls: 1, ..none });
+        assert_eq!(body, Mismatches { bodies: 1, ..none });
+        let alive = wrong(|held| held.get_mut(&2).expect("held").left = Liveness::All);
+        assert_eq!(alive, Mismatches { deletions: 1, ..none });
+        let recalled = wrong(|held| held.get_mut(&3).expect("held").left = Liveness::Recalled);
+        assert_eq!(recalled, Mismatches { recalls: 1, ..none });
         let keys = wrong(|held| held.get_mut(&3).expect("held").keys.clear());
         assert_eq!(
             keys,
-            Wrong {
+            Mismatches {
                 expansions: 1,
                 ..none
             }
         );
         let version = wrong(|held| held.get_mut(&1).expect("held").version = 5);
-        assert_eq!(version, Wrong { versions: 1, ..none });
+        assert_eq!(version, Mismatches { versions: 1, ..none });
         let mention = wrong(|held| held.get_mut(&3).expect("held").mention = Mention::Role);
-        assert_eq!(mention, Wrong { qualities: 1, ..none });
+        assert_eq!(mention, Mismatches { qualities: 1, ..none });
         let missing = wrong(|held| drop(held.remove(&3)));
-        assert_eq!(missing, Wrong { missing: 1, ..none });
+        assert_eq!(missing, Mismatches { missing: 1, ..none });
     }
 
     #[test]
@@ -334,7 +334,7 @@ mod tests {
     fn only_what_lies_behind_the_position_is_due() {
         let mut held = right();
         held.remove(&1);
-        assert_eq!(model().compare(1, &held), (2, Wrong::default()));
-        assert_eq!(model().compare_held(&held), (2, Wrong::default()));
+        assert_eq!(model().compare(1, &held), (2, Mismatches::default()));
+        assert_eq!(model().compare_held(&held), (2, Mismatches::default()));
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use throng_client::{ChannelId, Client, Delivery, Entry, Epoch, Original, Originals, Seq, Shown, Timeline};
 use throng_protocol::ids::MessageId;
 
-use super::super::stage::Stage;
+use super::super::context::Context;
 use crate::Error;
 
 /// Places read at once, as many as the protocol allows.
@@ -60,7 +60,7 @@ impl References {
     /// Reads what is wanted.
     pub async fn read(
         &mut self,
-        stage: &Stage,
+        context: &Context,
         client: &Client,
         timelines: &mut BTreeMap<ChannelId, Timeline>,
     ) -> Result<(), Error> {
@@ -71,7 +71,7 @@ impl References {
             let mut seqs: Vec<Seq> = unread.into_iter().collect();
             while !seqs.is_empty() {
                 let asked: Vec<Seq> = seqs.iter().take(READ_AT_ONCE).copied().collect();
-                let (head, entries) = read(stage, client, &channel, epoch, asked.clone()).await?;
+                let (head, entries) = read(context, client, &channel, epoch, asked.clone()).await?;
                 // What an empty page was asked for is gone.
                 let through = entries.last().map(|entry| entry.seq).or(asked.last().copied());
                 seqs.retain(|seq| Some(*seq) > through);
@@ -84,7 +84,7 @@ impl References {
             // Each page answers for one message at least.
             while let Some(wanted) = others.wanted().first() {
                 let seqs = wanted.seqs.clone();
-                let (_, entries) = read(stage, client, &wanted.channel, wanted.epoch, seqs).await?;
+                let (_, entries) = read(context, client, &wanted.channel, wanted.epoch, seqs).await?;
                 others.read(wanted, &entries);
             }
         }
@@ -115,13 +115,13 @@ impl References {
 }
 
 async fn read(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
     channel: &ChannelId,
     epoch: Epoch,
     seqs: Vec<Seq>,
 ) -> Result<(Seq, Vec<Entry>), Error> {
-    let page = client.messages(&stage.group, channel, epoch, seqs).await;
+    let page = client.messages(&context.group, channel, epoch, seqs).await;
     let page =
         page.map_err(|error| Error::refused("quoted messages cannot be read", channel.as_str(), &error))?;
     Ok((page.head, page.entries))

@@ -6,37 +6,37 @@ use std::ops::RangeInclusive;
 use parking_lot::Mutex;
 use throng_client::ChannelId;
 
-use super::recount::{Audience, Log, Mentioned, Said, Span};
-use crate::stage::Stage;
+use super::recount::{Audience, Log, LogEntry, Mentioned, Span};
+use crate::context::Context;
 
 /// Written by all who store something, and read when everything is acked.
 #[derive(Debug, Default)]
-pub struct Ledger(Mutex<BTreeMap<ChannelId, Page>>);
+pub struct Ledger(Mutex<BTreeMap<ChannelId, ChannelLedger>>);
 
 /// What is known of one channel.
 #[derive(Debug, Default)]
-struct Page {
-    said: Vec<Said>,
+struct ChannelLedger {
+    entries: Vec<LogEntry>,
     removed: Vec<(u64, Span)>,
     hidden: BTreeMap<String, BTreeMap<u64, Span>>,
 }
 
 impl Ledger {
     /// Notes an entry.
-    pub fn said(&self, channel: &ChannelId, said: Said) {
-        self.page(channel, |page| page.said.push(said));
+    pub fn add(&self, channel: &ChannelId, entry: LogEntry) {
+        self.page(channel, |page| page.entries.push(entry));
     }
 
     /// Notes an entry that is no message, and that the replay has stored or has come across.
     pub fn no_message(&self, channel: &ChannelId, seq: u64, stored: Option<Span>) {
-        let said = Said {
+        let entry = LogEntry {
             seq,
             sender: String::new(),
             audience: Audience::Nobody,
             mentioned: Mentioned::Nobody,
             stored,
         };
-        self.said(channel, said);
+        self.add(channel, entry);
     }
 
     /// Notes that somebody has asked for a message to be recalled or deleted for all.
@@ -55,29 +55,30 @@ impl Ledger {
         });
     }
 
-    fn page(&self, channel: &ChannelId, write: impl FnOnce(&mut Page)) {
+    fn page(&self, channel: &ChannelId, write: impl FnOnce(&mut ChannelLedger)) {
         write(self.0.lock().entry(channel.clone()).or_default());
     }
 
     /// The logs of all channels, with the messages of the trace.
-    pub fn logs(&self, stage: &Stage) -> BTreeMap<ChannelId, Log> {
+    pub fn logs(&self, context: &Context) -> BTreeMap<ChannelId, Log> {
         let mut pages = std::mem::take(&mut *self.0.lock());
-        for (place, line) in stage.trace.lines.iter().enumerate() {
-            let Some(ack) = stage.ack(place) else { continue };
-            let said = Said {
+        for (index, line) in context.trace.lines.iter().enumerate() {
+            let Some(ack) = context.ack(index) else { continue };
+            let entry = LogEntry {
                 seq: ack.seq,
                 sender: line.u.clone(),
-                audience: match stage.scene.is_uncounted(place) {
+                audience: match context.scenario.is_uncounted(index) {
                     true => Audience::Uncounted,
                     false => Audience::Everybody,
                 },
-                mentioned: stage.changes.mentioned(place),
-                stored: Some(stage.span(place)),
+                mentioned: context.changes.mentioned(index),
+                stored: Some(context.span(index)),
             };
-            pages.entry(line.ch.clone()).or_default().said.push(said);
+            pages.entry(line.ch.clone()).or_default().entries.push(entry);
         }
-        let log =
-            |(channel, page): (ChannelId, Page)| (channel, Log::new(page.said, &page.removed, page.hidden));
+        let log = |(channel, page): (ChannelId, ChannelLedger)| {
+            (channel, Log::new(page.entries, &page.removed, page.hidden))
+        };
         pages.into_iter().map(log).collect()
     }
 }

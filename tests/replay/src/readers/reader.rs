@@ -11,11 +11,11 @@ use rand::{Rng, SeedableRng};
 use throng_client::{ChannelId, ChannelList, Client, Epoch, Position, ReadUpTo, RequestError, Seq};
 use tokio::time::Instant;
 
-use super::ask::{Heard, Standing, Told, ask, place};
-use super::place::{Mark, Place};
-use super::scene;
+use super::position::{Mark, ReadPosition};
+use super::query::{Poll, ReaderState, Sample, ask, read_position};
+use super::scenario;
 use crate::Error;
-use crate::stage::Stage;
+use crate::context::Context;
 
 /// Devices of each: what one reads the other one has read.
 const DEVICES: usize = 2;
@@ -36,7 +36,7 @@ const BACK_ONE_IN: u32 = 6;
 const NEVER_READ_ONE_IN: usize = 5;
 
 /// Between two questions for a channel from which the cluster is about to remove something: it does so within half a minute or so.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A user who reads.
 #[derive(Debug)]
@@ -44,16 +44,16 @@ pub struct Reader {
     pub(super) name: String,
     /// Which one it is: chances differ by it.
     pub(super) number: usize,
-    pub(super) stage: Arc<Stage>,
+    pub(super) context: Arc<Context>,
 
     seed: u64,
     pub(super) devices: [Device; DEVICES],
-    pub(super) standing: Standing,
+    pub(super) standing: ReaderState,
     /// Whether the user has been a member before.
     pub(super) was_member: bool,
     /// Whether the user has been let into the private channel before.
     pub(super) was_let_in: bool,
-    heard: Vec<Heard>,
+    polls: Vec<Poll>,
 }
 
 /// One device.
@@ -67,34 +67,34 @@ pub struct Device {
     /// When it is away: from one place of the trace to another.
     absences: Vec<(usize, usize)>,
     /// What it was told last of each channel: its end, and up to where it is read, in the epoch of its log.
-    pub(super) told: BTreeMap<ChannelId, (u64, Place)>,
+    pub(super) latest: BTreeMap<ChannelId, (u64, ReadPosition)>,
     /// Its list of all channels, which it keeps while it is away.
     list: ChannelList,
 }
 
 impl Reader {
     /// Connects a reader's devices, and makes the user a member who reads from the first message on.
-    pub async fn come(stage: &Arc<Stage>, number: usize, seed: u64) -> Result<Self, Error> {
+    pub async fn come(context: &Arc<Context>, number: usize, seed: u64) -> Result<Self, Error> {
         let mut random = random_at(seed, number, usize::MAX);
         let device = |device: usize| Device {
             name: format!("device-{}", device + 1),
             client: None,
-            edge: device % stage.host.edges(),
-            absences: absences(&mut random, stage.trace.lines.len()),
-            told: BTreeMap::new(),
+            edge: device % context.host.edges(),
+            absences: absences(&mut random, context.trace.lines.len()),
+            latest: BTreeMap::new(),
             list: ChannelList::default(),
         };
         let mut reader = Self {
             name: super::name(number),
             number,
-            stage: stage.clone(),
+            context: context.clone(),
 
             seed,
             devices: std::array::from_fn(device),
-            standing: Standing::default(),
+            standing: ReaderState::default(),
             was_member: false,
             was_let_in: false,
-            heard: Vec::new(),
+            polls: Vec::new(),
         };
         for device in 0..DEVICES {
             reader.connect(device).await?;
@@ -104,24 +104,24 @@ impl Reader {
     }
 
     /// Reads until the trace is over, and asks once more when everything is stored.
-    pub async fn read(mut self) -> Result<Vec<Heard>, Error> {
-        let messages = self.stage.trace.lines.len();
+    pub async fn read(mut self) -> Result<Vec<Poll>, Error> {
+        let messages = self.context.trace.lines.len();
         let mut random = random_at(self.seed, self.number, messages);
         let mut turns: Vec<usize> = (0..TURNS).map(|_| random.random_range(0..messages)).collect();
         turns.sort_unstable();
-        let mut finished = self.stage.finished();
-        let answered = self.stage.answered();
-        for (turn, place) in turns.iter().enumerate() {
+        let mut finished = self.context.finished();
+        let answered = self.context.answered();
+        for (turn, index) in turns.iter().enumerate() {
             // Who is late goes on with the last turn that has come, so that nobody waits for readers in the end.
             let is_past = |next: &usize| *next <= *answered.borrow();
             if turns.get(turn + 1).is_some_and(is_past) {
                 continue;
             }
-            self.stage.acked_at_least(*place).await;
+            self.context.acked_at_least(*index).await;
             if finished.borrow().is_some() {
                 break;
             }
-            self.turn(*place).await?;
+            self.turn(*index).await?;
         }
         // The stage is ours: it does not end while we wait.
         let _ = finished.wait_for(Option::is_some).await;
@@ -129,30 +129,30 @@ impl Reader {
             self.come_or_go(device, messages).await?;
         }
         self.ask().await?;
-        let deadline = Instant::now() + self.stage.patience;
+        let deadline = Instant::now() + self.context.patience;
         while self.awaits_retention() && Instant::now() < deadline {
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             self.ask().await?;
         }
         for client in self.here() {
             client.close().await;
         }
-        Ok(self.heard)
+        Ok(self.polls)
     }
 
     /// Whether a short trace was over before the cluster has removed anything.
     fn awaits_retention(&self) -> bool {
-        let told = self.heard.last().and_then(|heard| heard.second.as_ref());
-        let mut told = told.into_iter().flatten();
-        told.any(|told| scene::is_short(&told.answer.channel) && told.answer.oldest <= Seq(1))
+        let sample = self.polls.last().and_then(|poll| poll.second.as_ref());
+        let mut sample = sample.into_iter().flatten();
+        sample.any(|sample| scenario::is_short(&sample.answer.channel) && sample.answer.oldest <= Seq(1))
     }
 
-    async fn turn(&mut self, place: usize) -> Result<(), Error> {
-        let mut random = random_at(self.seed, self.number, place);
+    async fn turn(&mut self, index: usize) -> Result<(), Error> {
+        let mut random = random_at(self.seed, self.number, index);
         for device in 0..DEVICES {
-            self.come_or_go(device, place).await?;
+            self.come_or_go(device, index).await?;
         }
-        if self.stage.scene.is_set() {
+        if self.context.scenario.is_set() {
             self.act(&mut random).await?;
         }
         if self.standing.is_member {
@@ -168,15 +168,15 @@ impl Reader {
 
     async fn connect(&mut self, device: usize) -> Result<(), Error> {
         let Device { edge, name, .. } = &self.devices[device];
-        let client = self.stage.host.connect_at(*edge, &self.name, name).await?;
+        let client = self.context.host.connect_at(*edge, &self.name, name).await?;
         self.devices[device].client = Some(client);
         Ok(())
     }
 
     /// A device goes away or comes back, if a place of the trace is one where it does.
-    async fn come_or_go(&mut self, device: usize, place: usize) -> Result<(), Error> {
+    async fn come_or_go(&mut self, device: usize, index: usize) -> Result<(), Error> {
         let Device { client, absences, .. } = &mut self.devices[device];
-        let is_away = absences.iter().any(|(from, to)| (*from..*to).contains(&place));
+        let is_away = absences.iter().any(|(from, to)| (*from..*to).contains(&index));
         match client {
             Some(_) if is_away => {
                 if let Some(client) = client.take() {
@@ -193,7 +193,7 @@ impl Reader {
     async fn come_back(&mut self, device: usize) -> Result<(), Error> {
         let other = 1 - device;
         let before = self.devices[device].edge;
-        let next = (before + 1) % self.stage.host.edges();
+        let next = (before + 1) % self.context.host.edges();
         self.devices[device].edge = next;
         if next != before && self.devices[other].edge == next {
             self.devices[other].edge = before;
@@ -207,10 +207,10 @@ impl Reader {
 
     /// Reads some channels up to random places, or marks what comes after one as unread again.
     async fn mark(&mut self, random: &mut StdRng) -> Result<(), Error> {
-        let channels: Vec<&ChannelId> = self.standing.places.keys().collect();
+        let channels: Vec<&ChannelId> = self.standing.positions.keys().collect();
         let channels = channels.into_iter().enumerate();
-        let is_read = |(place, channel): &(usize, &ChannelId)| {
-            !(place + self.number).is_multiple_of(NEVER_READ_ONE_IN) && self.may_read(channel)
+        let is_read = |(index, channel): &(usize, &ChannelId)| {
+            !(index + self.number).is_multiple_of(NEVER_READ_ONE_IN) && self.may_read(channel)
         };
         let read: Vec<&ChannelId> = channels.filter(is_read).map(|(_, channel)| channel).collect();
         let mut marks: Vec<(&ChannelId, Vec<(usize, Mark)>)> = Vec::new();
@@ -220,7 +220,7 @@ impl Reader {
         let reports = marks.iter().flat_map(|(channel, marks)| {
             let of_device = |(device, mark): &(usize, Mark)| {
                 let client = self.devices[*device].client.as_ref();
-                report(&self.stage, client, channel, *mark)
+                report(&self.context, client, channel, *mark)
             };
             marks.iter().map(of_device)
         });
@@ -229,10 +229,10 @@ impl Reader {
             .map_err(|error| Error::refused("what was read cannot be reported", &self.name, &error))?;
         let read = marks.into_iter().map(|(channel, marks)| {
             let marks: Vec<Mark> = marks.into_iter().map(|(_, mark)| mark).collect();
-            (channel.clone(), self.standing.places[channel].after(&marks))
+            (channel.clone(), self.standing.positions[channel].after(&marks))
         });
-        let read: Vec<(ChannelId, Place)> = read.collect();
-        self.standing.places.extend(read);
+        let read: Vec<(ChannelId, ReadPosition)> = read.collect();
+        self.standing.positions.extend(read);
         Ok(())
     }
 
@@ -241,80 +241,80 @@ impl Reader {
         let (mut marks, mut goes_back) = (Vec::new(), random.random_range(0..BACK_ONE_IN) == 0);
         for (device, at) in self.devices.iter().enumerate() {
             let (reports, part) = (random.random_bool(0.7), random.random::<f64>());
-            let told = at.told.get(channel).filter(|_| reports && at.client.is_some());
-            let Some((head, read)) = told else { continue };
+            let sample = at.latest.get(channel).filter(|_| reports && at.client.is_some());
+            let Some((head, read)) = sample else { continue };
             // From the place before the first entry to the last one.
             let seq = (part * (*head as f64 + 1.0)) as u64;
-            let place = Place { seq, ..*read };
+            let position = ReadPosition { seq, ..*read };
             let back = std::mem::take(&mut goes_back);
-            marks.push((device, Mark { place, back }));
+            marks.push((device, Mark { position, back }));
         }
         marks
     }
 
     /// All devices that are there ask at once.
     async fn ask(&mut self) -> Result<(), Error> {
-        let (stage, user, standing) = (&self.stage, &self.name, &self.standing);
+        let (context, user, standing) = (&self.context, &self.name, &self.standing);
         let here = self.devices.iter_mut().filter_map(|device| {
             let Device {
                 name, client, list, ..
             } = device;
-            Some(ask(stage, client.as_ref()?, user, name, standing, list))
+            Some(ask(context, client.as_ref()?, user, name, standing, list))
         });
-        let heard = try_join_all(here)
+        let polls = try_join_all(here)
             .await
             .map_err(|error| Error::refused("what is unread cannot be read", &self.name, &error))?;
-        for heard in &heard {
-            let device = self.devices.iter_mut().find(|device| device.name == heard.device);
+        for poll in &polls {
+            let device = self.devices.iter_mut().find(|device| device.name == poll.device);
             let Some(device) = device else { continue };
-            for Told { answer, read, .. } in heard.second.iter().flatten() {
+            for Sample { answer, read, .. } in poll.second.iter().flatten() {
                 let channel = &answer.channel;
-                self.standing.places.entry(channel.clone()).or_insert(*read);
-                let place = Place {
+                self.standing.positions.entry(channel.clone()).or_insert(*read);
+                let position = ReadPosition {
                     epoch: answer.epoch.0,
-                    ..place(answer.read)
+                    ..read_position(answer.read)
                 };
-                device.told.insert(channel.clone(), (answer.head.0, place));
+                device.latest.insert(channel.clone(), (answer.head.0, position));
             }
         }
-        self.heard.extend(heard);
+        self.polls.extend(polls);
         Ok(())
     }
 }
 
 /// Chances of a reader at a place of the trace, whenever the reader gets there.
-fn random_at(seed: u64, reader: usize, place: usize) -> StdRng {
-    let place = (place as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    StdRng::seed_from_u64(seed ^ 0x0ead_e125 ^ ((reader as u64) << 56) ^ place)
+fn random_at(seed: u64, reader: usize, index: usize) -> StdRng {
+    let index = (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    StdRng::seed_from_u64(seed ^ 0x0ead_e125 ^ ((reader as u64) << 56) ^ index)
 }
 
 /// When a device is away: nobody is at the last message.
 fn absences(random: &mut StdRng, messages: usize) -> Vec<(usize, usize)> {
-    let mut places: Vec<usize> = (0..2 * ABSENCES)
+    let mut indices: Vec<usize> = (0..2 * ABSENCES)
         .map(|_| random.random_range(0..messages))
         .collect();
-    places.sort_unstable();
-    places.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
+    indices.sort_unstable();
+    indices.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
 }
 
 async fn report(
-    stage: &Stage,
+    context: &Context,
     client: Option<&Client>,
     channel: &ChannelId,
     mark: Mark,
 ) -> Result<(), RequestError> {
     let Some(client) = client else { return Ok(()) };
     let position = Position {
-        epoch: Epoch(mark.place.epoch),
-        seq: Seq(mark.place.seq),
+        epoch: Epoch(mark.position.epoch),
+        seq: Seq(mark.position.seq),
     };
     let read = ReadUpTo {
         position,
-        generation: mark.place.generation,
+        generation: mark.position.generation,
     };
     match mark.back {
-        true => client.mark_unread(&stage.group, channel, read).await,
-        false => client.mark_read(&stage.group, channel, read).await,
+        true => client.mark_unread(&context.group, channel, read).await,
+        false => client.mark_read(&context.group, channel, read).await,
     }
     .map(drop)
 }

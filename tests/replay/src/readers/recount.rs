@@ -62,7 +62,7 @@ pub enum Mentioned {
 
 /// An entry of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Said {
+pub struct LogEntry {
     /// Its position.
     pub seq: u64,
     /// Who sent it; empty for somebody who does not read.
@@ -77,7 +77,7 @@ pub struct Said {
 
 /// What somebody was told to have read of a channel, and up to where the count goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Question<'a> {
+pub struct CountQuery<'a> {
     /// Who asked.
     pub user: &'a str,
     /// Whether only messages that mention the user are asked about.
@@ -134,7 +134,7 @@ impl fmt::Display for Count {
 #[derive(Debug, Default)]
 pub struct Log {
     /// By position, each with when it was taken back.
-    entries: Vec<(Said, Option<Span>)>,
+    entries: Vec<(LogEntry, Option<Span>)>,
     /// When each user has hidden which positions.
     hidden: BTreeMap<String, BTreeMap<u64, Span>>,
     /// When acks came, ascending, and the last position that was acked by then.
@@ -154,13 +154,15 @@ enum Counts {
 impl Log {
     /// From its entries, the positions of messages that were recalled or deleted for all, and those that users have hidden.
     pub fn new(
-        mut entries: Vec<Said>,
+        mut entries: Vec<LogEntry>,
         removed: &[(u64, Span)],
         hidden: BTreeMap<String, BTreeMap<u64, Span>>,
     ) -> Self {
-        entries.sort_by_key(|said| said.seq);
-        entries.dedup_by_key(|said| said.seq);
-        let stored = entries.iter().filter_map(|said| Some((said.stored?, said.seq)));
+        entries.sort_by_key(|entry| entry.seq);
+        entries.dedup_by_key(|entry| entry.seq);
+        let stored = entries
+            .iter()
+            .filter_map(|entry| Some((entry.stored?, entry.seq)));
         let mut acked: Vec<(u64, u64)> = stored
             .clone()
             .map(|(span, seq)| (span.answered_us, seq))
@@ -178,10 +180,11 @@ impl Log {
             first = first.min(*seq);
             *seq = first;
         }
-        let mut entries: Vec<(Said, Option<Span>)> = entries.into_iter().map(|said| (said, None)).collect();
+        let mut entries: Vec<(LogEntry, Option<Span>)> =
+            entries.into_iter().map(|entry| (entry, None)).collect();
         for (seq, span) in removed {
-            if let Ok(place) = entries.binary_search_by_key(seq, |(said, _)| said.seq) {
-                let gone = entries[place].1.get_or_insert(*span);
+            if let Ok(index) = entries.binary_search_by_key(seq, |(entry, _)| entry.seq) {
+                let gone = entries[index].1.get_or_insert(*span);
                 // Of several who take it back the first one does.
                 gone.asked_us = gone.asked_us.min(span.asked_us);
                 gone.answered_us = gone.answered_us.min(span.answered_us);
@@ -197,7 +200,7 @@ impl Log {
 
     /// The first position that is known.
     pub fn first(&self) -> u64 {
-        self.entries.first().map_or(u64::MAX, |(said, _)| said.seq)
+        self.entries.first().map_or(u64::MAX, |(entry, _)| entry.seq)
     }
 
     /// The last position that was acked before a moment.
@@ -213,33 +216,31 @@ impl Log {
     }
 
     /// What may be told. An entry that the replay does not know is somebody else's, and may be one that counts.
-    pub fn count(&self, question: &Question<'_>) -> Count {
-        let first = question.read.unwrap_or_default().saturating_add(1);
-        let from = self.entries.partition_point(|(said, _)| said.seq < first);
-        let to = self
-            .entries
-            .partition_point(|(said, _)| said.seq <= question.head);
+    pub fn count(&self, query: &CountQuery<'_>) -> Count {
+        let first = query.read.unwrap_or_default().saturating_add(1);
+        let from = self.entries.partition_point(|(entry, _)| entry.seq < first);
+        let to = self.entries.partition_point(|(entry, _)| entry.seq <= query.head);
         let known = self.entries.get(from..to).unwrap_or_default();
-        let kept = first.max(question.oldest);
-        let places = question.head.saturating_add(1).saturating_sub(kept);
-        let known_kept = known.iter().filter(|(said, _)| said.seq >= kept).count() as u64;
+        let kept = first.max(query.oldest);
+        let slots = query.head.saturating_add(1).saturating_sub(kept);
+        let known_kept = known.iter().filter(|(entry, _)| entry.seq >= kept).count() as u64;
         let mut count = Count {
-            most: places.saturating_sub(known_kept),
+            most: slots.saturating_sub(known_kept),
             ..Count::default()
         };
         let judge = Judge {
-            question,
-            hidden: self.hidden.get(question.user),
+            query,
+            hidden: self.hidden.get(query.user),
             // What was acked before the user asked to get in came before that, and what was sent after the answer came after it.
-            before: question
+            before: query
                 .entrance
                 .map_or(0, |entrance| self.acked_before(entrance.span.asked_us)),
-            after: question
+            after: query
                 .entrance
                 .map_or(0, |entrance| self.sent_after(entrance.span.answered_us)),
         };
-        for (said, gone) in known {
-            let counts = judge.counts(said, gone.as_ref(), &mut count.cases);
+        for (entry, gone) in known {
+            let counts = judge.counts(entry, gone.as_ref(), &mut count.cases);
             count.least += u64::from(matches!(counts, Counts::Yes));
             count.most += u64::from(!matches!(counts, Counts::No));
         }
@@ -249,7 +250,7 @@ impl Log {
 
 /// Judges the entries of a log for one question.
 struct Judge<'a> {
-    question: &'a Question<'a>,
+    query: &'a CountQuery<'a>,
     hidden: Option<&'a BTreeMap<u64, Span>>,
     /// Entries up to this one came before the user.
     before: u64,
@@ -259,8 +260,8 @@ struct Judge<'a> {
 
 impl Judge<'_> {
     /// Whether an entry counts; notes the case that decides it.
-    fn counts(&self, said: &Said, gone: Option<&Span>, cases: &mut Cases) -> Counts {
-        let Question {
+    fn counts(&self, entry: &LogEntry, gone: Option<&Span>, cases: &mut Cases) -> Counts {
+        let CountQuery {
             user,
             mentions,
             asked,
@@ -268,24 +269,24 @@ impl Judge<'_> {
             entrance,
             read,
             ..
-        } = self.question;
-        let is_asked_about = match &said.mentioned {
+        } = self.query;
+        let is_asked_about = match &entry.mentioned {
             Mentioned::Nobody => !mentions,
             Mentioned::Everybody => true,
             Mentioned::One(name) => !mentions || name == user,
         };
-        let case = match &said.audience {
+        let case = match &entry.audience {
             _ if !is_asked_about => return Counts::No,
             Audience::Nobody => return Counts::No,
             Audience::Uncounted => Some(Case::OwnOrUncounted),
-            _ if said.sender == *user => Some(Case::OwnOrUncounted),
+            _ if entry.sender == *user => Some(Case::OwnOrUncounted),
             Audience::Only(users) if !users.iter().any(|other| other == user) => Some(Case::Targeted),
-            _ if said.seq <= self.before => match entrance {
+            _ if entry.seq <= self.before => match entrance {
                 Some(Entrance { is_return: true, .. }) => Some(Case::CameBack),
                 _ if read.is_none() => Some(Case::NotReadYet),
                 _ => return Counts::No,
             },
-            _ if said.seq < *oldest => Some(Case::Retention),
+            _ if entry.seq < *oldest => Some(Case::Retention),
             _ if gone.is_some_and(|gone| gone.is_before(asked)) => Some(Case::Removed),
             _ => None,
         };
@@ -293,16 +294,16 @@ impl Judge<'_> {
             cases.insert(case);
             return Counts::No;
         }
-        let hidden = self.hidden.and_then(|hidden| hidden.get(&said.seq));
+        let hidden = self.hidden.and_then(|hidden| hidden.get(&entry.seq));
         if hidden.is_some_and(|hidden| hidden.is_before(asked)) {
             cases.insert(Case::Hidden);
             return Counts::No;
         }
-        if matches!(said.audience, Audience::Only(_)) {
+        if matches!(entry.audience, Audience::Only(_)) {
             cases.insert(Case::Targeted);
         }
         let is_settled = |span: Option<&Span>| span.is_none_or(|span| asked.is_before(span));
-        match said.seq >= self.after && is_settled(gone) && is_settled(hidden) {
+        match entry.seq >= self.after && is_settled(gone) && is_settled(hidden) {
             true => Counts::Yes,
             false => Counts::Maybe,
         }
@@ -321,23 +322,23 @@ mod tests {
     }
 
     /// Ten entries of bob, each stored within ten microseconds: the first from 10 to 20.
-    fn entries() -> Vec<Said> {
-        let said = |seq| Said {
+    fn entries() -> Vec<LogEntry> {
+        let entry = |seq| LogEntry {
             seq,
             sender: "bob".to_owned(),
             audience: Audience::Everybody,
             mentioned: Mentioned::Nobody,
             stored: Some(span(10 * seq, 10 * seq + 10)),
         };
-        (1..=10).map(said).collect()
+        (1..=10).map(entry).collect()
     }
 
-    fn log(entries: Vec<Said>) -> Log {
+    fn log(entries: Vec<LogEntry>) -> Log {
         Log::new(entries, &[], BTreeMap::new())
     }
 
-    fn question() -> Question<'static> {
-        Question {
+    fn query() -> CountQuery<'static> {
+        CountQuery {
             user: "ann",
             mentions: false,
             asked: span(200, 210),
@@ -349,24 +350,24 @@ mod tests {
     }
 
     /// The least and the most, and what decided about some.
-    fn told(log: &Log, question: &Question<'_>) -> (u64, u64, Cases) {
-        let Count { least, most, cases } = log.count(question);
+    fn sample(log: &Log, query: &CountQuery<'_>) -> (u64, u64, Cases) {
+        let Count { least, most, cases } = log.count(query);
         (least, most, cases)
     }
 
     #[test]
     fn what_lies_after_the_place_and_up_to_the_head_counts() {
-        let (log, ask, none) = (log(entries()), question(), Cases::default());
-        assert_eq!(told(&log, &ask), (10, 10, none));
-        let read = Question { read: Some(4), ..ask };
-        assert_eq!(told(&log, &read), (6, 6, none));
-        assert_eq!(told(&log, &Question { head: 7, ..read }), (3, 3, none));
-        let all = Question {
+        let (log, ask, none) = (log(entries()), query(), Cases::default());
+        assert_eq!(sample(&log, &ask), (10, 10, none));
+        let read = CountQuery { read: Some(4), ..ask };
+        assert_eq!(sample(&log, &read), (6, 6, none));
+        assert_eq!(sample(&log, &CountQuery { head: 7, ..read }), (3, 3, none));
+        let all = CountQuery {
             read: Some(10),
             ..ask
         };
-        assert_eq!(told(&log, &all), (0, 0, none));
-        let three = log.count(&Question { head: 7, ..read });
+        assert_eq!(sample(&log, &all), (0, 0, none));
+        let three = log.count(&CountQuery { head: 7, ..read });
         assert!(three.allows(3) && !three.allows(2) && !three.allows(4));
     }
 
@@ -374,27 +375,27 @@ mod tests {
     fn each_message_counts_for_whom_it_must() {
         let mut some = entries();
         some[3].audience = Audience::Nobody;
-        assert_eq!(told(&log(some.clone()), &question()), (9, 9, Cases::default()));
+        assert_eq!(sample(&log(some.clone()), &query()), (9, 9, Cases::default()));
         some[4].audience = Audience::Uncounted;
         let own = Cases::of(Case::OwnOrUncounted);
-        assert_eq!(told(&log(some), &question()), (8, 8, own));
+        assert_eq!(sample(&log(some), &query()), (8, 8, own));
         let mut some = entries();
         some[5].sender = "ann".to_owned();
-        assert_eq!(told(&log(some.clone()), &question()), (9, 9, own));
+        assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own));
         some[5].audience = Audience::Only(vec!["ann".to_owned()]);
-        assert_eq!(told(&log(some.clone()), &question()), (9, 9, own), "one's own");
+        assert_eq!(sample(&log(some.clone()), &query()), (9, 9, own), "one's own");
         some[5].sender = "bob".to_owned();
         let targeted = Cases::of(Case::Targeted);
-        assert_eq!(told(&log(some.clone()), &question()), (10, 10, targeted));
+        assert_eq!(sample(&log(some.clone()), &query()), (10, 10, targeted));
         some[5].audience = Audience::Only(vec!["eve".to_owned()]);
-        assert_eq!(told(&log(some), &question()), (9, 9, targeted));
+        assert_eq!(sample(&log(some), &query()), (9, 9, targeted));
     }
 
     #[test]
     fn a_message_that_was_taken_back_counts_until_then_and_may_count_meanwhile() {
         let count = |gone: &[(u64, Span)]| {
             let log = Log::new(entries(), gone, BTreeMap::new());
-            told(&log, &question())
+            sample(&log, &query())
         };
         let removed = Cases::of(Case::Removed);
         assert_eq!(count(&[(4, span(150, 199))]), (9, 9, removed));
@@ -419,14 +420,14 @@ mod tests {
     fn what_a_user_has_hidden_or_retention_has_removed_does_not_count() {
         let hidden = BTreeMap::from([(4, span(150, 199)), (5, span(150, 205))]);
         let log = Log::new(entries(), &[], BTreeMap::from([("ann".to_owned(), hidden)]));
-        let ask = question();
-        assert_eq!(told(&log, &ask), (8, 9, Cases::of(Case::Hidden)));
+        let ask = query();
+        assert_eq!(sample(&log, &ask), (8, 9, Cases::of(Case::Hidden)));
         assert_eq!(
-            told(&log, &Question { user: "eve", ..ask }),
+            sample(&log, &CountQuery { user: "eve", ..ask }),
             (10, 10, Cases::default())
         );
-        let short = Question { oldest: 8, ..ask };
-        assert_eq!(told(&log, &short), (3, 3, Cases::of(Case::Retention)));
+        let short = CountQuery { oldest: 8, ..ask };
+        assert_eq!(sample(&log, &short), (3, 3, Cases::of(Case::Retention)));
     }
 
     #[test]
@@ -434,12 +435,12 @@ mod tests {
         let log = log(entries());
         let since = |span, is_return, read| {
             let entrance = Some(Entrance { span, is_return });
-            told(
+            sample(
                 &log,
-                &Question {
+                &CountQuery {
                     entrance,
                     read,
-                    ..question()
+                    ..query()
                 },
             )
         };
@@ -459,7 +460,7 @@ mod tests {
         let mut some = entries();
         some.remove(6);
         some.remove(2);
-        assert_eq!(told(&log(some), &question()), (8, 10, Cases::default()));
+        assert_eq!(sample(&log(some), &query()), (8, 10, Cases::default()));
     }
 
     #[test]

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use throng_client::ChannelId;
 
-use super::ask::{Answer, Heard, Told, place};
-use super::recount::{Count, Log, Question};
+use super::query::{Answer, Poll, Sample, read_position};
+use super::recount::{Count, CountQuery, Log};
 use super::tally::{Case, Cases, Tally};
-use super::{Readers, scene};
+use super::{Readers, scenario};
 use crate::Error;
-use crate::stage::Stage;
+use crate::context::Context;
 
 /// Wrong answers that are described: the first ones say what is wrong, and thousands may follow from it.
 const DESCRIBED_MAX: usize = 3;
@@ -68,7 +68,7 @@ impl UnreadReport {
     }
 
     /// What does not hold.
-    pub fn failing(&self) -> Option<String> {
+    pub fn failure(&self) -> Option<String> {
         let wrong = self.wrong + self.mentions_wrong + self.lists_wrong;
         if wrong > 0 || self.checked == 0 || self.mentions_checked == 0 || self.lists_checked == 0 {
             return Some(self.line());
@@ -79,7 +79,7 @@ impl UnreadReport {
         ))
     }
 
-    fn take(&mut self, kind: Kind, judged: Result<Cases, String>, heard: &Heard) {
+    fn take(&mut self, kind: Kind, judged: Result<Cases, String>, poll: &Poll) {
         let (checked, wrong) = match kind {
             Kind::Unread => (&mut self.checked, &mut self.wrong),
             Kind::Mentions => (&mut self.mentions_checked, &mut self.mentions_wrong),
@@ -94,7 +94,7 @@ impl UnreadReport {
             }
             Err(why) => {
                 *wrong += 1;
-                let Heard { user, device, .. } = heard;
+                let Poll { user, device, .. } = poll;
                 if *wrong <= LOGGED_MAX {
                     tracing::error!(user, device, why, "what is unread was told wrongly");
                 }
@@ -110,37 +110,37 @@ impl UnreadReport {
 
 impl Readers {
     /// Waits for the readers, and judges what they were told. Everything has to be acked by now.
-    pub async fn judged(self, stage: &Stage) -> Result<UnreadReport, Error> {
-        let heard = self.finish().await?;
-        let logs = stage.ledger.logs(stage);
-        let mut public = stage.trace.channels();
+    pub async fn judged(self, context: &Context) -> Result<UnreadReport, Error> {
+        let polls = self.finish().await?;
+        let logs = context.ledger.logs(context);
+        let mut public = context.trace.channels();
         let mut report = UnreadReport::default();
-        if stage.scene.is_set() {
+        if context.scenario.is_set() {
             report.cases = Some(Tally::default());
-            public.extend(scene::public());
+            public.extend(scenario::public());
         }
-        for heard in &heard {
-            for told in [&heard.first, &heard.second] {
-                for told in told.iter().flatten() {
-                    report.take(Kind::Unread, told.judge(&logs, &heard.user), heard);
-                    report.take(Kind::Mentions, told.judge_mentions(&logs, &heard.user), heard);
+        for poll in &polls {
+            for sample in [&poll.first, &poll.second] {
+                for sample in sample.iter().flatten() {
+                    report.take(Kind::Unread, sample.judge(&logs, &poll.user), poll);
+                    report.take(Kind::Mentions, sample.judge_mentions(&logs, &poll.user), poll);
                 }
                 report.take(
                     Kind::Unread,
-                    heard.judge_channels(&public, told.as_deref()),
-                    heard,
+                    poll.judge_channels(&public, sample.as_deref()),
+                    poll,
                 );
             }
-            report.take(Kind::Unread, heard.judge_total(&logs, false), heard);
-            report.take(Kind::Mentions, heard.judge_total(&logs, true), heard);
-            for list in &heard.lists {
-                for told in list.iter().flatten() {
-                    let judged = told.judge(&logs, &heard.user);
-                    let judged = judged.and_then(|_| told.judge_mentions(&logs, &heard.user));
-                    report.take(Kind::List, judged.map_err(in_list), heard);
+            report.take(Kind::Unread, poll.judge_total(&logs, false), poll);
+            report.take(Kind::Mentions, poll.judge_total(&logs, true), poll);
+            for list in &poll.lists {
+                for sample in list.iter().flatten() {
+                    let judged = sample.judge(&logs, &poll.user);
+                    let judged = judged.and_then(|_| sample.judge_mentions(&logs, &poll.user));
+                    report.take(Kind::List, judged.map_err(in_list), poll);
                 }
-                let judged = heard.judge_channels(&public, list.as_deref());
-                report.take(Kind::List, judged.map_err(in_list), heard);
+                let judged = poll.judge_channels(&public, list.as_deref());
+                report.take(Kind::List, judged.map_err(in_list), poll);
             }
         }
         Ok(report)
@@ -153,10 +153,10 @@ fn in_list(why: String) -> String {
     format!("{why} (in the list of all channels)")
 }
 
-impl Told {
+impl Sample {
     fn judge(&self, logs: &Logs, user: &str) -> Result<Cases, String> {
         let answer = &self.answer;
-        let (channel, head, read) = (&answer.channel, answer.head, place(answer.read));
+        let (channel, head, read) = (&answer.channel, answer.head, read_position(answer.read));
         if read != self.read {
             return Err(format!(
                 "was told that {channel} is read up to {read}, and it is {}",
@@ -171,14 +171,14 @@ impl Told {
                 "was told that {channel} ends at {head}, and {acked} was acked before"
             ));
         }
-        let gone = scene::may_be_gone(channel, head.0);
+        let gone = scenario::may_be_gone(channel, head.0);
         if answer.oldest.0 > log.first().max(gone + 1) {
             return Err(format!(
                 "was told that {channel} begins at {}, and it keeps more",
                 answer.oldest
             ));
         }
-        let count = log.count(&self.question(user, false));
+        let count = log.count(&self.query(user, false));
         match count.allows(answer.unread) {
             true => Ok(count.cases),
             false => Err(format!(
@@ -197,7 +197,7 @@ impl Told {
         } = &self.answer;
         let nothing_known = Log::default();
         let log = logs.get(channel).unwrap_or(&nothing_known);
-        let count = log.count(&self.question(user, true));
+        let count = log.count(&self.query(user, true));
         match count.allows(*mentions) {
             true => Ok(count.cases),
             false => Err(format!(
@@ -206,9 +206,9 @@ impl Told {
         }
     }
 
-    fn question<'a>(&self, user: &'a str, mentions: bool) -> Question<'a> {
+    fn query<'a>(&self, user: &'a str, mentions: bool) -> CountQuery<'a> {
         let answer = &self.answer;
-        Question {
+        CountQuery {
             user,
             mentions,
             asked: self.asked,
@@ -221,22 +221,24 @@ impl Told {
     }
 }
 
-impl Heard {
+impl Poll {
     /// Whether the user was told of the channels that the user gets into: of others there may be more in the group.
-    fn judge_channels(&self, public: &[ChannelId], told: Option<&[Told]>) -> Result<Cases, String> {
-        let told = match (self.is_member, told) {
-            (true, Some(told)) => told,
+    fn judge_channels(&self, public: &[ChannelId], sample: Option<&[Sample]>) -> Result<Cases, String> {
+        let sample = match (self.is_member, sample) {
+            (true, Some(sample)) => sample,
             (false, None) => return Ok(Cases::of(Case::NoAccess)),
             (true, None) => return Err("was taken for no member".to_owned()),
             (false, Some(_)) => return Err("was told of channels, and was no member".to_owned()),
         };
-        let is_told = |channel: &ChannelId| told.iter().any(|told| told.answer.channel == *channel);
+        let is_told = |channel: &ChannelId| sample.iter().any(|sample| sample.answer.channel == *channel);
         if let Some(missing) = public.iter().find(|channel| !is_told(channel)) {
             return Err(format!("was not told of {missing}"));
         }
         match (
             self.is_let_in,
-            told.iter().any(|told| scene::is_private(&told.answer.channel)),
+            sample
+                .iter()
+                .any(|sample| scenario::is_private(&sample.answer.channel)),
         ) {
             (true, true) => Ok(Cases::default()),
             (false, false) => Ok(Cases::of(Case::NoAccess)),
@@ -249,27 +251,28 @@ impl Heard {
     /// was counted up to an entry between those of the two, and from one that was kept then: retention goes on as well.
     fn judge_total(&self, logs: &Logs, mentions: bool) -> Result<Cases, String> {
         let nothing_known = Log::default();
-        let sum = |told: &Option<Vec<Told>>, kept: &Option<Vec<Told>>, part: fn(&Count) -> u64| -> u64 {
-            let counts = told.iter().flatten().map(|told| {
-                let mut kept = kept.iter().flatten().map(|kept| &kept.answer);
-                let kept = kept.find(|kept| kept.channel == told.answer.channel);
-                let question = Question {
-                    asked: self.total.asked,
-                    oldest: kept.unwrap_or(&told.answer).oldest.0,
-                    ..told.question(&self.user, mentions)
-                };
-                let log = logs.get(&told.answer.channel);
-                part(&log.unwrap_or(&nothing_known).count(&question))
-            });
-            counts.sum()
-        };
+        let sum =
+            |sample: &Option<Vec<Sample>>, kept: &Option<Vec<Sample>>, part: fn(&Count) -> u64| -> u64 {
+                let counts = sample.iter().flatten().map(|sample| {
+                    let mut kept = kept.iter().flatten().map(|kept| &kept.answer);
+                    let kept = kept.find(|kept| kept.channel == sample.answer.channel);
+                    let query = CountQuery {
+                        asked: self.total.asked,
+                        oldest: kept.unwrap_or(&sample.answer).oldest.0,
+                        ..sample.query(&self.user, mentions)
+                    };
+                    let log = logs.get(&sample.answer.channel);
+                    part(&log.unwrap_or(&nothing_known).count(&query))
+                });
+                counts.sum()
+            };
         let all = Count {
             least: sum(&self.first, &self.second, |count| count.least),
             most: sum(&self.second, &self.first, |count| count.most),
             ..Count::default()
         };
-        let told = self.total.unread;
-        match told.map(|(unread, mentioning)| if mentions { mentioning } else { unread }) {
+        let sample = self.total.unread;
+        match sample.map(|(unread, mentioning)| if mentions { mentioning } else { unread }) {
             Some(unread) if !self.is_member => Err(format!(
                 "was told of {unread} unread in the group, and was no member"
             )),
@@ -290,8 +293,8 @@ impl Heard {
 mod tests {
     use throng_client::{Epoch, ReadUpTo, Seq};
 
-    use super::super::ask::{Standing, Total};
-    use super::super::recount::{Audience, Mentioned, Said, Span};
+    use super::super::query::{ReaderState, Total};
+    use super::super::recount::{Audience, LogEntry, Mentioned, Span};
     use super::*;
 
     const ASKED: Span = Span {
@@ -299,7 +302,7 @@ mod tests {
         answered_us: 110,
     };
 
-    fn told(channel: &ChannelId, oldest: u64) -> Option<Vec<Told>> {
+    fn sample(channel: &ChannelId, oldest: u64) -> Option<Vec<Sample>> {
         let answer = Answer {
             channel: channel.clone(),
             epoch: Epoch(1),
@@ -309,13 +312,13 @@ mod tests {
             mentions: 0,
             read: ReadUpTo::default(),
         };
-        Some(vec![Told::new(ASKED, answer, &Standing::default())])
+        Some(vec![Sample::new(ASKED, answer, &ReaderState::default())])
     }
 
     #[test]
     fn a_total_may_be_from_before_or_after_retention_removed_something() {
         let channel = ChannelId::new("general").expect("valid");
-        let said = |seq| Said {
+        let entry = |seq| LogEntry {
             seq,
             sender: "bob".to_owned(),
             audience: Audience::Everybody,
@@ -325,23 +328,23 @@ mod tests {
                 answered_us: seq + 1,
             }),
         };
-        let log = Log::new((1..=3).map(said).collect(), &[], BTreeMap::new());
+        let log = Log::new((1..=3).map(entry).collect(), &[], BTreeMap::new());
         let logs = BTreeMap::from([(channel.clone(), log)]);
         for (unread, fine) in [(1, false), (2, true), (3, true), (4, false)] {
-            let heard = Heard {
+            let poll = Poll {
                 user: "ann".to_owned(),
                 device: "phone".to_owned(),
                 is_member: true,
                 is_let_in: true,
-                first: told(&channel, 1),
+                first: sample(&channel, 1),
                 total: Total {
                     asked: ASKED,
                     unread: Some((unread, 0)),
                 },
-                second: told(&channel, 2),
+                second: sample(&channel, 2),
                 lists: [None, None],
             };
-            assert_eq!(heard.judge_total(&logs, false).is_ok(), fine, "{unread}");
+            assert_eq!(poll.judge_total(&logs, false).is_ok(), fine, "{unread}");
         }
     }
 }

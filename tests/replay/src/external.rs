@@ -19,14 +19,14 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::audit::{Delivered, Watched};
-use super::observers::Seen;
+use super::audit::{Delivered, DeliveryLog};
+use super::context::Context;
+use super::observers::Observed;
 use super::record::hash;
-use super::stage::Stage;
 use crate::Error;
 
 /// How long a program may take to end after its stdin has.
-const END: Duration = Duration::from_secs(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a program stands still: longer than an edge keeps a silent connection.
 const FREEZE: Duration = Duration::from_secs(60);
@@ -39,17 +39,17 @@ const COUNT_MAX: usize = 100;
 
 /// A command, and how many observers it makes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Outsiders {
+pub struct ExternalSpec {
     command: String,
     count: usize,
 }
 
 /// Reads `COMMAND=COUNT`.
-pub fn parse(text: &str) -> Result<Outsiders, String> {
+pub fn parse(text: &str) -> Result<ExternalSpec, String> {
     let read = text.rsplit_once('=').and_then(|(command, count)| {
         let count = count.parse().ok()?;
         let is_sound = !command.trim().is_empty() && (1..=COUNT_MAX).contains(&count);
-        is_sound.then(|| Outsiders {
+        is_sound.then(|| ExternalSpec {
             command: command.to_owned(),
             count,
         })
@@ -59,33 +59,33 @@ pub fn parse(text: &str) -> Result<Outsiders, String> {
 
 /// One program.
 #[derive(Debug, Clone)]
-pub struct Outsider {
+pub struct ExternalObserver {
     /// The user that it is.
     pub name: String,
     command: String,
 }
 
 /// All programs, each a user of its own.
-pub fn all(asked: &[Outsiders]) -> Vec<Outsider> {
+pub fn all(asked: &[ExternalSpec]) -> Vec<ExternalObserver> {
     let commands = asked
         .iter()
         .flat_map(|one| std::iter::repeat_n(&one.command, one.count));
-    let outsider = |(place, command): (usize, &String)| Outsider {
-        name: format!("outsider-{:03}", place + 1),
+    let program = |(index, command): (usize, &String)| ExternalObserver {
+        name: format!("outsider-{:03}", index + 1),
         command: command.clone(),
     };
-    commands.enumerate().map(outsider).collect()
+    commands.enumerate().map(program).collect()
 }
 
 /// A line of a program: the same as in the record of a replay.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
-enum Said {
+enum OutputLine {
     Joined {
         ch: ChannelId,
         from_seq: u64,
     },
-    Given {
+    Delivery {
         ch: ChannelId,
         seq: u64,
         client_id_str: String,
@@ -105,20 +105,20 @@ pub enum Fault {
 
 /// The programs at work, for faults.
 #[derive(Debug, Default)]
-pub struct Programs(Mutex<Vec<mpsc::Sender<Fault>>>);
+pub struct ExternalObservers(Mutex<Vec<mpsc::Sender<Fault>>>);
 
-impl Programs {
+impl ExternalObservers {
     /// Strikes one of them; `false` if there is none.
-    pub fn strike(&self, fault: Fault, random: &mut StdRng) -> bool {
+    pub fn inject(&self, fault: Fault, random: &mut StdRng) -> bool {
         let programs = self.0.lock();
         let program = programs.choose(random);
         program.is_some_and(|program| program.try_send(fault).is_ok())
     }
 
     fn add(&self) -> mpsc::Receiver<Fault> {
-        let (strikes, struck) = mpsc::channel(FAULTS_MAX);
-        self.0.lock().push(strikes);
-        struck
+        let (sender, receiver) = mpsc::channel(FAULTS_MAX);
+        self.0.lock().push(sender);
+        receiver
     }
 }
 
@@ -141,20 +141,20 @@ impl Drop for Process {
 }
 
 /// A program at work.
-struct Watching {
-    outsider: Outsider,
-    stage: Arc<Stage>,
-    place_of: Arc<BTreeMap<u64, usize>>,
+struct Supervisor {
+    program: ExternalObserver,
+    context: Arc<Context>,
+    index_of: Arc<BTreeMap<u64, usize>>,
     /// Where it keeps what outlives it.
-    folder: TempDir,
-    seen: Seen,
+    store_dir: TempDir,
+    observed: Observed,
     /// Told once the program has joined all channels.
     joined: Option<oneshot::Sender<()>>,
     faults: mpsc::Receiver<Fault>,
     process: Process,
     lines: Lines<BufReader<ChildStdout>>,
     /// When it may go on.
-    thaws: Option<Instant>,
+    resume_at: Option<Instant>,
     /// It was killed, and has not been started again.
     is_killed: bool,
     /// Channels in which it has not said where it goes on since it was started again.
@@ -163,67 +163,68 @@ struct Watching {
 
 /// Runs a program until everything has come or patience ends.
 pub async fn watch(
-    stage: Arc<Stage>,
-    outsider: Outsider,
-    place_of: Arc<BTreeMap<u64, usize>>,
+    context: Arc<Context>,
+    program: ExternalObserver,
+    index_of: Arc<BTreeMap<u64, usize>>,
     joined: oneshot::Sender<()>,
-) -> Result<Seen, Error> {
-    let folder = tempfile::tempdir().map_err(|error| outsider.failed(&format!("has no folder: {error}")))?;
-    let (process, lines) = start(&outsider, &stage, folder.path())?;
-    let mut watching = Watching {
-        faults: stage.programs.add(),
-        outsider,
-        stage,
-        place_of,
-        folder,
-        seen: Seen::new(),
+) -> Result<Observed, Error> {
+    let store_dir =
+        tempfile::tempdir().map_err(|error| program.failed(&format!("has no folder: {error}")))?;
+    let (process, lines) = start(&program, &context, store_dir.path())?;
+    let mut supervisor = Supervisor {
+        faults: context.programs.add(),
+        program,
+        context,
+        index_of,
+        store_dir,
+        observed: Observed::new(),
         joined: Some(joined),
         process,
         lines,
-        thaws: None,
+        resume_at: None,
         is_killed: false,
         resumes: BTreeSet::new(),
     };
-    watching.listen().await?;
-    drop(watching.process.0.stdin.take());
+    supervisor.listen().await?;
+    drop(supervisor.process.0.stdin.take());
     // One that does not end has done what it was for.
-    let _ = timeout(END, watching.process.0.wait()).await;
-    Ok(watching.seen)
+    let _ = timeout(EXIT_TIMEOUT, supervisor.process.0.wait()).await;
+    Ok(supervisor.observed)
 }
 
 /// Starts it in a group of its own, so that a fault strikes all that it has started.
 fn start(
-    outsider: &Outsider,
-    stage: &Stage,
-    folder: &Path,
+    program: &ExternalObserver,
+    context: &Context,
+    store_dir: &Path,
 ) -> Result<(Process, Lines<BufReader<ChildStdout>>), Error> {
-    let login = stage.host.login(&outsider.name)?;
-    let channels: Vec<String> = stage.trace.channels().iter().map(ToString::to_string).collect();
+    let login = context.host.login(&program.name)?;
+    let channels: Vec<String> = context.trace.channels().iter().map(ToString::to_string).collect();
 
     let mut command = Command::new("sh");
     command
-        .args(["-c", &outsider.command])
+        .args(["-c", &program.command])
         .env("THRONG_EDGES", login.edges.join(","))
         .env("THRONG_CA", login.ca_cert)
         .env("THRONG_PAGE", login.page.unwrap_or_default())
-        .env("THRONG_USER", &outsider.name)
+        .env("THRONG_USER", &program.name)
         .env("THRONG_TOKEN", login.token)
-        .env("THRONG_GROUP", stage.group.as_str())
+        .env("THRONG_GROUP", context.group.as_str())
         .env("THRONG_CHANNELS", serde_json::json!(channels).to_string())
-        .env("THRONG_STORE", folder.join("store"))
+        .env("THRONG_STORE", store_dir.join("store"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .process_group(0);
     let mut child = command
         .spawn()
-        .map_err(|error| outsider.failed(&format!("cannot be started: {error}")))?;
+        .map_err(|error| program.failed(&format!("cannot be started: {error}")))?;
     match child.stdout.take() {
         Some(stdout) => Ok((Process(child), BufReader::new(stdout).lines())),
-        None => Err(outsider.failed("has no stdout")),
+        None => Err(program.failed("has no stdout")),
     }
 }
 
-impl Outsider {
+impl ExternalObserver {
     fn failed(&self, how: &str) -> Error {
         let what = format!("the program of {} {how}", self.name);
         Error::new(
@@ -242,21 +243,21 @@ async fn until(moment: Option<Instant>) {
     }
 }
 
-impl Watching {
+impl Supervisor {
     async fn listen(&mut self) -> Result<(), Error> {
-        let mut finished = self.stage.finished();
+        let mut finished = self.context.finished();
         // Once to join, and once more for what is missing at the end.
-        let mut deadline = Some(Instant::now() + self.stage.patience);
+        let mut deadline = Some(Instant::now() + self.context.patience);
         let mut is_ending = false;
         loop {
             let heads = finished.borrow().clone();
             if let Some(heads) = &heads {
                 if !is_ending {
                     is_ending = true;
-                    deadline = Some(self.thaws.unwrap_or_else(Instant::now) + self.stage.patience);
+                    deadline = Some(self.resume_at.unwrap_or_else(Instant::now) + self.context.patience);
                 }
-                self.seen.behind = self.behind(heads);
-                if self.seen.behind == 0 && !self.is_killed {
+                self.observed.behind = self.behind(heads);
+                if self.observed.behind == 0 && !self.is_killed {
                     return Ok(());
                 }
             } else if self.joined.is_none() {
@@ -265,48 +266,48 @@ impl Watching {
             tokio::select! {
                 line = self.lines.next_line() => match line {
                     Ok(Some(line)) => self.take(&line)?,
-                    _ if self.is_killed => self.start_again()?,
-                    _ => return Err(self.outsider.failed("has ended before the replay")),
+                    _ if self.is_killed => self.restart()?,
+                    _ => return Err(self.program.failed("has ended before the replay")),
                 },
                 _ = finished.changed(), if heads.is_none() => {}
-                Some(fault) = self.faults.recv() => self.suffer(fault),
-                () = until(self.thaws) => {
-                    self.thaws = None;
+                Some(fault) = self.faults.recv() => self.apply_fault(fault),
+                () = until(self.resume_at) => {
+                    self.resume_at = None;
                     self.process.signal(Signal::CONT);
                 }
                 () = until(deadline) => match self.joined {
                     None => return Ok(()),
-                    Some(_) => return Err(self.outsider.failed("has not joined all channels in time")),
+                    Some(_) => return Err(self.program.failed("has not joined all channels in time")),
                 },
             }
         }
     }
 
-    fn suffer(&mut self, fault: Fault) {
+    fn apply_fault(&mut self, fault: Fault) {
         match fault {
             Fault::Freeze => {
                 self.process.signal(Signal::STOP);
-                self.thaws = Some(Instant::now() + FREEZE);
+                self.resume_at = Some(Instant::now() + FREEZE);
             }
             Fault::Kill => {
                 self.process.signal(Signal::KILL);
-                (self.is_killed, self.thaws) = (true, None);
+                (self.is_killed, self.resume_at) = (true, None);
             }
         }
     }
 
     /// All that it wrote has been read.
-    fn start_again(&mut self) -> Result<(), Error> {
-        (self.process, self.lines) = start(&self.outsider, &self.stage, self.folder.path())?;
+    fn restart(&mut self) -> Result<(), Error> {
+        (self.process, self.lines) = start(&self.program, &self.context, self.store_dir.path())?;
         self.is_killed = false;
-        self.resumes = self.seen.channels.keys().cloned().collect();
-        self.seen.resumes += 1;
+        self.resumes = self.observed.channels.keys().cloned().collect();
+        self.observed.resumes += 1;
         Ok(())
     }
 
     /// How many channels lack something, or a word about where it goes on after it was killed.
     fn behind(&self, heads: &BTreeMap<ChannelId, u64>) -> u64 {
-        let last = |channel| self.seen.channels.get(channel).map_or(0, Watched::last);
+        let last = |channel| self.observed.channels.get(channel).map_or(0, DeliveryLog::last);
         heads
             .iter()
             .filter(|(channel, head)| last(channel) < **head || self.resumes.contains(channel))
@@ -316,31 +317,31 @@ impl Watching {
     fn take(&mut self, line: &str) -> Result<(), Error> {
         let wrong = || {
             let line: String = line.chars().take(200).collect();
-            self.outsider
+            self.program
                 .failed(&format!("has written what is no line of a record: {line}"))
         };
-        let said = match serde_json::from_str(line) {
-            Ok(said) => said,
+        let output = match serde_json::from_str(line) {
+            Ok(output) => output,
             // It was killed in the middle of it.
             Err(_) if self.is_killed => return Ok(()),
             Err(_) => return Err(wrong()),
         };
-        match said {
-            Said::Joined { ch, from_seq } => {
+        match output {
+            OutputLine::Joined { ch, from_seq } => {
                 let resumes = self.resumes.remove(&ch);
-                let watched = Watched {
+                let watched = DeliveryLog {
                     from_seq,
-                    ..Watched::default()
+                    ..DeliveryLog::default()
                 };
-                let watched = self.seen.channels.entry(ch).or_insert(watched);
+                let watched = self.observed.channels.entry(ch).or_insert(watched);
                 if resumes {
                     watched.go_on_after(from_seq);
                 }
-                if self.seen.channels.len() == self.stage.trace.channels().len() {
+                if self.observed.channels.len() == self.context.trace.channels().len() {
                     self.joined.take().map(|joined| joined.send(()));
                 }
             }
-            Said::Given {
+            OutputLine::Delivery {
                 ch,
                 seq,
                 client_id_str,
@@ -348,10 +349,10 @@ impl Watching {
                 hash: of_body,
             } => {
                 let client_id = client_id_str.parse().map_err(|_| wrong())?;
-                let place = self.place_of.get(&client_id).copied();
-                let line = place.map(|place| &self.stage.trace.lines[place]);
-                if let Some(took) = place.and_then(|place| self.stage.elapsed_us(place)) {
-                    self.seen.times.saturating_record(took.max(1));
+                let index = self.index_of.get(&client_id).copied();
+                let line = index.map(|index| &self.context.trace.lines[index]);
+                if let Some(took) = index.and_then(|index| self.context.elapsed_us(index)) {
+                    self.observed.times.saturating_record(took.max(1));
                 }
                 let delivered = Delivered {
                     seq,
@@ -360,7 +361,7 @@ impl Watching {
                         line.u == sender && line.ch == ch && hash(&line.body()) == of_body
                     }),
                 };
-                let watched = self.seen.channels.get_mut(&ch);
+                let watched = self.observed.channels.get_mut(&ch);
                 watched.ok_or_else(wrong)?.delivered.push(delivered);
             }
         }

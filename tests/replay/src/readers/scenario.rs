@@ -11,9 +11,9 @@ use throng_client::{ChannelId, Client, Draft, Mentions, Position, UserId};
 use throng_protocol::cluster::Retention;
 
 use super::READERS;
-use super::recount::{Audience, Mentioned, Said};
+use super::recount::{Audience, LogEntry, Mentioned};
 use crate::Error;
-use crate::stage::Stage;
+use crate::context::Context;
 
 /// The channel that everybody is in.
 const OPEN: &str = "unread-open";
@@ -44,11 +44,11 @@ const UNCOUNTED_ONE_IN: u32 = 20;
 
 /// The scene, if one is asked for.
 #[derive(Debug, Default)]
-pub struct Scene {
+pub struct Scenario {
     seed: Option<u64>,
 }
 
-impl Scene {
+impl Scenario {
     /// One whose chances come from a seed, or none; refused if the trace has a channel of the same name.
     pub fn new(seed: Option<u64>, channels: &[ChannelId]) -> Result<Self, Error> {
         let own = [OPEN, PRIVATE, SHORT];
@@ -70,8 +70,8 @@ impl Scene {
     }
 
     /// Whether the message at a place of the trace does not count as unread.
-    pub fn is_uncounted(&self, place: usize) -> bool {
-        let chance = |seed| random_at(seed, place).random_range(0..UNCOUNTED_ONE_IN);
+    pub fn is_uncounted(&self, index: usize) -> bool {
+        let chance = |seed| random_at(seed, index).random_range(0..UNCOUNTED_ONE_IN);
         self.seed.is_some_and(|seed| chance(seed) == 0)
     }
 }
@@ -110,15 +110,15 @@ pub fn public() -> [ChannelId; 2] {
 }
 
 /// Makes the channels.
-pub async fn set(stage: &Stage) -> Result<(), Error> {
+pub async fn set(context: &Context) -> Result<(), Error> {
     let (open, private, short) = (open(), private(), channel(SHORT));
     for channel in [&open, &private, &short] {
-        let made = stage.founder.create_channel(&stage.group, channel).await;
+        let made = context.owner.create_channel(&context.group, channel).await;
         made.map_err(|error| Error::refused("a channel cannot be made", channel.as_str(), &error))?;
     }
-    let (host, group) = (&stage.host, &stage.group);
+    let (host, group) = (&context.host, &context.group);
     host.make_private(group, &private).await?;
-    host.grant_access(group, &private, &founder(stage)).await?;
+    host.grant_access(group, &private, &owner(context)).await?;
     let retention = Retention {
         max_bytes: Some(SHORT_BYTES),
         ..Retention::default()
@@ -134,25 +134,28 @@ fn reader_id(name: &str) -> UserId {
     UserId::new(name).expect("invariant: `reader-N` is a valid name")
 }
 
-fn founder(stage: &Stage) -> String {
-    stage.trace.users().into_keys().next().unwrap_or_default()
+fn owner(context: &Context) -> String {
+    context.trace.users().into_keys().next().unwrap_or_default()
 }
 
 /// The founder talks while the trace is played.
-pub async fn talk(stage: Arc<Stage>) -> Result<(), Error> {
-    let (messages, seed) = (stage.trace.lines.len(), stage.scene.seed.unwrap_or_default());
+pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
+    let (messages, seed) = (
+        context.trace.lines.len(),
+        context.scenario.seed.unwrap_or_default(),
+    );
     let mut random = random_at(seed ^ 0x7a1c, messages);
-    let mut places: Vec<usize> = (0..TALKS).map(|_| random.random_range(0..messages)).collect();
-    places.sort_unstable();
+    let mut indices: Vec<usize> = (0..TALKS).map(|_| random.random_range(0..messages)).collect();
+    indices.sort_unstable();
     let (open, private, short) = (open(), private(), channel(SHORT));
-    let user = founder(&stage);
-    let mut said: Vec<(&ChannelId, Position)> = Vec::new();
+    let user = owner(&context);
+    let mut removable: Vec<(&ChannelId, Position)> = Vec::new();
     for _ in 0..SHORT_FIRST {
-        say(&stage, &stage.founder, &user, &short, SHORT_BODY, &mut random).await?;
+        say(&context, &context.owner, &user, &short, SHORT_BODY, &mut random).await?;
     }
-    for place in places {
-        stage.acked_at_least(place).await;
-        if stage.finished().borrow().is_some() {
+    for index in indices {
+        context.acked_at_least(index).await;
+        if context.finished().borrow().is_some() {
             break;
         }
         let (channel, bytes) = match random.random_range(0..10) {
@@ -160,13 +163,20 @@ pub async fn talk(stage: Arc<Stage>) -> Result<(), Error> {
             1..=5 => (&open, 1),
             _ => (&private, 1),
         };
-        let position = say(&stage, &stage.founder, &user, channel, bytes, &mut random).await?;
+        let position = say(&context, &context.owner, &user, channel, bytes, &mut random).await?;
         if bytes == 1 {
-            said.push((channel, position));
+            removable.push((channel, position));
         }
-        if random.random_range(0..5) == 0 && !said.is_empty() {
-            let (channel, position) = said.swap_remove(random.random_range(0..said.len()));
-            take_back(&stage, &stage.founder, channel, position, random.random_bool(0.5)).await?;
+        if random.random_range(0..5) == 0 && !removable.is_empty() {
+            let (channel, position) = removable.swap_remove(random.random_range(0..removable.len()));
+            remove(
+                &context,
+                &context.owner,
+                channel,
+                position,
+                random.random_bool(0.5),
+            )
+            .await?;
         }
     }
     Ok(())
@@ -174,7 +184,7 @@ pub async fn talk(stage: Arc<Stage>) -> Result<(), Error> {
 
 /// Says something to all, to some readers, or without being counted. What is for all may mention a reader.
 pub async fn say(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
     user: &str,
     channel: &ChannelId,
@@ -203,18 +213,18 @@ pub async fn say(
         }
         _ => (draft, Audience::Everybody),
     };
-    let asked_us = stage.now_us();
-    let sent = client.send(&stage.group, channel, draft).await;
+    let asked_us = context.now_us();
+    let sent = client.send(&context.group, channel, draft).await;
     let sent =
         sent.map_err(|error| Error::refused(&format!("{user} cannot talk"), channel.as_str(), &error))?;
-    let said = Said {
+    let entry = LogEntry {
         seq: sent.seq.0,
         sender: user.to_owned(),
         audience,
         mentioned,
-        stored: Some(stage.since(asked_us)),
+        stored: Some(context.since(asked_us)),
     };
-    stage.ledger.said(channel, said);
+    context.ledger.add(channel, entry);
     Ok(Position {
         epoch: sent.epoch,
         seq: sent.seq,
@@ -222,28 +232,30 @@ pub async fn say(
 }
 
 /// Recalls a message, or deletes it for all.
-pub async fn take_back(
-    stage: &Stage,
+pub async fn remove(
+    context: &Context,
     client: &Client,
     channel: &ChannelId,
     position: Position,
     deletes: bool,
 ) -> Result<(), Error> {
-    let asked_us = stage.now_us();
+    let asked_us = context.now_us();
     let taken = match deletes {
-        true => client.delete(&stage.group, channel, position).await,
-        false => client.recall(&stage.group, channel, position).await,
+        true => client.delete(&context.group, channel, position).await,
+        false => client.recall(&context.group, channel, position).await,
     };
     let taken =
         taken.map_err(|error| Error::refused("a message cannot be taken back", channel.as_str(), &error))?;
-    let span = stage.since(asked_us);
-    stage.ledger.removed(channel, position.seq.0, span);
-    stage.ledger.no_message(channel, taken.position.seq.0, Some(span));
+    let span = context.since(asked_us);
+    context.ledger.removed(channel, position.seq.0, span);
+    context
+        .ledger
+        .no_message(channel, taken.position.seq.0, Some(span));
     Ok(())
 }
 
-fn random_at(seed: u64, place: usize) -> StdRng {
-    StdRng::seed_from_u64(seed ^ 0x5ce4_e000 ^ (place as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+fn random_at(seed: u64, index: usize) -> StdRng {
+    StdRng::seed_from_u64(seed ^ 0x5ce4_e000 ^ (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
 #[cfg(test)]
@@ -253,11 +265,11 @@ mod tests {
     #[test]
     fn a_trace_with_a_channel_of_the_scene_is_refused() {
         let named = |name: &str| [ChannelId::new(name).expect("valid")];
-        assert!(Scene::new(Some(1), &named("unread-open")).is_err());
-        assert!(Scene::new(None, &named("unread-open")).is_ok());
-        let scene = Scene::new(Some(1), &named("general")).expect("free");
-        let uncounted = (0..2_000).filter(|place| scene.is_uncounted(*place)).count();
+        assert!(Scenario::new(Some(1), &named("unread-open")).is_err());
+        assert!(Scenario::new(None, &named("unread-open")).is_ok());
+        let scenario = Scenario::new(Some(1), &named("general")).expect("free");
+        let uncounted = (0..2_000).filter(|index| scenario.is_uncounted(*index)).count();
         assert!((50..200).contains(&uncounted), "{uncounted}");
-        assert!(!Scene::default().is_uncounted(1));
+        assert!(!Scenario::default().is_uncounted(1));
     }
 }

@@ -8,7 +8,7 @@ use throng_client::{ChannelId, Client, Epoch, RequestError, Seq};
 
 use super::reader::Reader;
 use super::recount::{Entrance, Span};
-use super::scene;
+use super::scenario;
 use crate::Error;
 
 /// Readers from this one on join late, leave and come back. The others stay: retention removes something every half a minute or so, and who
@@ -21,7 +21,7 @@ const HIDDEN_AT_ONCE: u64 = 3;
 impl Reader {
     /// Makes the user a member before the first message, unless this is one who comes late.
     pub(super) async fn enter(&mut self) -> Result<(), Error> {
-        let is_late = self.stage.scene.is_set() && self.number >= FIRST_TO_LEAVE;
+        let is_late = self.context.scenario.is_set() && self.number >= FIRST_TO_LEAVE;
         match is_late {
             // In a group that was there before, the user may be a member from then.
             true => self.leave().await,
@@ -63,17 +63,17 @@ impl Reader {
     fn refused(&self, what: &str, error: &RequestError) -> Error {
         Error::refused(
             &format!("{} cannot {what}", self.name),
-            self.stage.group.as_str(),
+            self.context.group.as_str(),
             error,
         )
     }
 
     async fn join(&mut self) -> Result<(), Error> {
-        let (client, asked_us) = (self.client()?, self.stage.now_us());
-        let joined = client.join(&self.stage.group).await;
+        let (client, asked_us) = (self.client()?, self.context.now_us());
+        let joined = client.join(&self.context.group).await;
         joined.map_err(|error| self.refused("join", &error))?;
         self.standing.joined = Some(Entrance {
-            span: self.stage.since(asked_us),
+            span: self.context.since(asked_us),
             is_return: std::mem::replace(&mut self.was_member, true),
         });
         self.standing.is_member = true;
@@ -81,7 +81,7 @@ impl Reader {
     }
 
     async fn leave(&mut self) -> Result<(), Error> {
-        let left = self.client()?.leave(&self.stage.group).await;
+        let left = self.client()?.leave(&self.context.group).await;
         left.map_err(|error| self.refused("leave", &error))?;
         self.standing.is_member = false;
         // Places on access lists end with the membership.
@@ -90,14 +90,14 @@ impl Reader {
     }
 
     async fn get_access(&mut self) -> Result<(), Error> {
-        let (private, asked_us) = (scene::private(), self.stage.now_us());
+        let (private, asked_us) = (scenario::private(), self.context.now_us());
 
-        self.stage
+        self.context
             .host
-            .grant_access(&self.stage.group, &private, &self.name)
+            .grant_access(&self.context.group, &private, &self.name)
             .await?;
         let entrance = Entrance {
-            span: self.stage.since(asked_us),
+            span: self.context.since(asked_us),
             is_return: std::mem::replace(&mut self.was_let_in, true),
         };
         self.standing.let_in = Some((private, entrance));
@@ -107,21 +107,21 @@ impl Reader {
     /// Takes the private channel from the reader. Where its shard has no quorum for a while, that holds once it has heard of it: asked again,
     /// the cluster answers when it has, or after two seconds.
     async fn lose_access(&mut self) -> Result<(), Error> {
-        let private = scene::private();
+        let private = scenario::private();
 
         let lost = async {
             loop {
                 let fenced = self
-                    .stage
+                    .context
                     .host
-                    .revoke_access(&self.stage.group, &private, &self.name)
+                    .revoke_access(&self.context.group, &private, &self.name)
                     .await?;
                 if fenced.is_complete {
                     return Ok::<_, Error>(());
                 }
             }
         };
-        match tokio::time::timeout(self.stage.patience, lost).await {
+        match tokio::time::timeout(self.context.patience, lost).await {
             Ok(lost) => lost?,
             Err(_) => {
                 let what = format!("{} could not be put out of a channel in time", self.name);
@@ -138,37 +138,39 @@ impl Reader {
 
     /// Hides some messages of a channel that are there.
     async fn hide(&mut self, random: &mut StdRng) -> Result<(), Error> {
-        let told = self.devices.iter().flat_map(|device| &device.told);
+        let sample = self.devices.iter().flat_map(|device| &device.latest);
         let may_hide = |(channel, (head, _)): &(&ChannelId, &(u64, _))| *head > 0 && self.may_read(channel);
-        let Some((channel, (head, place))) = told.filter(may_hide).choose(random) else {
+        let Some((channel, (head, position))) = sample.filter(may_hide).choose(random) else {
             return Ok(());
         };
         let last = random.random_range(1..=*head);
         let first = last.saturating_sub(random.random_range(0..HIDDEN_AT_ONCE)).max(1);
-        let asked_us = self.stage.now_us();
+        let asked_us = self.context.now_us();
         let seqs = (first..=last).map(Seq).collect();
         let hidden = self
             .client()?
-            .hide(&self.stage.group, channel, Epoch(place.epoch), seqs)
+            .hide(&self.context.group, channel, Epoch(position.epoch), seqs)
             .await;
         hidden.map_err(|error| self.refused("hide messages", &error))?;
-        let span: Span = self.stage.since(asked_us);
-        self.stage.ledger.hidden(channel, &self.name, first..=last, span);
+        let span: Span = self.context.since(asked_us);
+        self.context
+            .ledger
+            .hidden(channel, &self.name, first..=last, span);
         Ok(())
     }
 
     /// Says something, and takes some of it back.
     async fn talk(&mut self, random: &mut StdRng) -> Result<(), Error> {
-        let (client, open) = (self.client()?, scene::open());
-        let position = scene::say(&self.stage, &client, &self.name, &open, 1, random).await?;
+        let (client, open) = (self.client()?, scenario::open());
+        let position = scenario::say(&self.context, &client, &self.name, &open, 1, random).await?;
         match random.random_range(0..5) == 0 {
-            true => scene::take_back(&self.stage, &client, &open, position, false).await,
+            true => scenario::remove(&self.context, &client, &open, position, false).await,
             false => Ok(()),
         }
     }
 
     /// Whether the reader reads a channel.
     pub(super) fn may_read(&self, channel: &ChannelId) -> bool {
-        !scene::is_short(channel) && (!scene::is_private(channel) || self.standing.let_in.is_some())
+        !scenario::is_short(channel) && (!scenario::is_private(channel) || self.standing.let_in.is_some())
     }
 }

@@ -15,41 +15,41 @@ use tokio::time::Instant;
 
 use super::audit::Acked;
 use super::changes::Changes;
+use super::external::ExternalObservers;
 use super::gate::Gate;
 use super::members::Member;
-use super::outsiders::Programs;
 use super::readers::ledger::Ledger;
 use super::readers::recount::Span;
-use super::readers::scene::Scene;
+use super::readers::scenario::Scenario;
 use super::trace::Trace;
 use crate::Host;
 
 /// What a stage is set with.
 #[derive(Debug)]
-pub struct Setting {
-    /// See [`Stage`].
+pub struct Setup {
+    /// See [`Context`].
     pub host: Arc<dyn Host>,
-    /// See [`Stage`].
+    /// See [`Context`].
     pub trace: Trace,
-    /// See [`Stage`].
+    /// See [`Context`].
     pub group: GroupId,
-    /// See [`Stage`].
+    /// See [`Context`].
     pub patience: Duration,
-    /// See [`Stage`].
+    /// See [`Context`].
     pub senders: BTreeMap<String, Client>,
-    /// See [`Stage`].
+    /// See [`Context`].
     pub members: BTreeMap<String, Arc<Member>>,
-    /// See [`Stage`].
-    pub founder: Client,
-    /// See [`Stage`].
+    /// See [`Context`].
+    pub owner: Client,
+    /// See [`Context`].
     pub changes: Changes,
-    /// See [`Stage`].
-    pub scene: Scene,
+    /// See [`Context`].
+    pub scenario: Scenario,
 }
 
 /// The shared state of one replay.
 #[derive(Debug)]
-pub struct Stage {
+pub struct Context {
     /// Access to the cluster.
     pub host: Arc<dyn Host>,
     /// The trace.
@@ -68,15 +68,15 @@ pub struct Stage {
     /// The members who are kicked, by user.
     pub members: BTreeMap<String, Arc<Member>>,
     /// Who has made the group, and may do everything in it.
-    pub founder: Client,
+    pub owner: Client,
     /// Changes to messages.
     pub changes: Changes,
     /// What is played for the cases in which messages do not count as unread.
-    pub scene: Scene,
+    pub scenario: Scenario,
     /// What is stored beside the messages of the trace, for what must be unread.
     pub ledger: Ledger,
     /// Observers that are programs of their own.
-    pub programs: Programs,
+    pub programs: ExternalObservers,
     /// When the replay began to send; times below count from it.
     pub began: Instant,
     /// Per message: its ack, `None` inside for one that was given up.
@@ -92,20 +92,20 @@ pub struct Stage {
     finish: watch::Sender<Option<Arc<BTreeMap<ChannelId, u64>>>>,
 }
 
-impl Stage {
+impl Context {
     /// A stage before the first message.
-    pub fn new(setting: Setting, gate: Gate, kick_gate: Gate) -> Self {
-        let Setting {
+    pub fn new(setup: Setup, gate: Gate, kick_gate: Gate) -> Self {
+        let Setup {
             host,
             trace,
             group,
             patience,
             senders,
             members,
-            founder,
+            owner,
             changes,
-            scene,
-        } = setting;
+            scenario,
+        } = setup;
         let count = trace.lines.len();
         Self {
             host,
@@ -116,11 +116,11 @@ impl Stage {
             kick_gate,
             senders,
             members,
-            founder,
+            owner,
             changes,
-            scene,
+            scenario,
             ledger: Ledger::default(),
-            programs: Programs::default(),
+            programs: ExternalObservers::default(),
             began: Instant::now(),
             acks: (0..count).map(|_| SetOnce::new()).collect(),
             acked_us: (0..count).map(|_| AtomicU64::new(0)).collect(),
@@ -133,26 +133,26 @@ impl Stage {
     }
 
     /// The message at a place is sent now.
-    pub fn start(&self, place: usize) {
-        self.started_us[place].store(self.began.elapsed().as_micros() as u64 + 1, Ordering::Relaxed);
-        self.inflight.lock().insert(place);
+    pub fn start(&self, index: usize) {
+        self.started_us[index].store(self.began.elapsed().as_micros() as u64 + 1, Ordering::Relaxed);
+        self.inflight.lock().insert(index);
         self.started.send_modify(|started| *started += 1);
     }
 
     /// The message at a place was answered, or given up; gives the microseconds it took.
-    pub fn answer(&self, place: usize, ack: Option<Acked>) -> u64 {
-        self.inflight.lock().remove(&place);
+    pub fn answer(&self, index: usize, ack: Option<Acked>) -> u64 {
+        self.inflight.lock().remove(&index);
         if ack.is_some() {
-            self.acked_us[place].store(self.now_us(), Ordering::Relaxed);
+            self.acked_us[index].store(self.now_us(), Ordering::Relaxed);
         }
-        let _ = self.acks[place].set(ack);
+        let _ = self.acks[index].set(ack);
         self.answered.send_modify(|answered| *answered += 1);
-        self.elapsed_us(place).unwrap_or_default()
+        self.elapsed_us(index).unwrap_or_default()
     }
 
     /// Microseconds since the first attempt of the message at a place.
-    pub fn elapsed_us(&self, place: usize) -> Option<u64> {
-        let started = self.started_us[place].load(Ordering::Relaxed).checked_sub(1)?;
+    pub fn elapsed_us(&self, index: usize) -> Option<u64> {
+        let started = self.started_us[index].load(Ordering::Relaxed).checked_sub(1)?;
         (self.began.elapsed().as_micros() as u64).checked_sub(started)
     }
 
@@ -170,26 +170,26 @@ impl Stage {
     }
 
     /// When the ack of the message at a place came.
-    pub fn acked_us(&self, place: usize) -> u64 {
-        self.acked_us[place].load(Ordering::Relaxed)
+    pub fn acked_us(&self, index: usize) -> u64 {
+        self.acked_us[index].load(Ordering::Relaxed)
     }
 
     /// From the first attempt of the message at a place to its ack.
-    pub fn span(&self, place: usize) -> Span {
+    pub fn span(&self, index: usize) -> Span {
         Span {
-            asked_us: self.started_us[place].load(Ordering::Relaxed).saturating_sub(1),
-            answered_us: self.acked_us(place),
+            asked_us: self.started_us[index].load(Ordering::Relaxed).saturating_sub(1),
+            answered_us: self.acked_us(index),
         }
     }
 
     /// Waits for the answer of the message at a place.
-    pub async fn acked(&self, place: usize) -> Option<Acked> {
-        *self.acks[place].wait().await
+    pub async fn acked(&self, index: usize) -> Option<Acked> {
+        *self.acks[index].wait().await
     }
 
     /// The ack of the message at a place, if there is one.
-    pub fn ack(&self, place: usize) -> Option<Acked> {
-        self.acks[place].get().copied().flatten()
+    pub fn ack(&self, index: usize) -> Option<Acked> {
+        self.acks[index].get().copied().flatten()
     }
 
     /// How many messages were sent.
@@ -217,15 +217,15 @@ impl Stage {
     /// The places of one user's messages in flight.
     pub fn inflight_of(&self, user: &str) -> Vec<usize> {
         let inflight = self.inflight.lock();
-        let of = |place: &&usize| self.trace.lines[**place].u == user;
+        let of = |index: &&usize| self.trace.lines[**index].u == user;
         inflight.iter().filter(of).copied().collect()
     }
 
     /// The last position acked in every channel.
     pub fn heads(&self) -> BTreeMap<ChannelId, u64> {
         let mut heads = self.changes.heads();
-        for (place, line) in self.trace.lines.iter().enumerate() {
-            if let Some(ack) = self.ack(place) {
+        for (index, line) in self.trace.lines.iter().enumerate() {
+            if let Some(ack) = self.ack(index) {
                 let head = heads.entry(line.ch.clone()).or_default();
                 *head = ack.seq.max(*head);
             }
@@ -240,8 +240,8 @@ impl Stage {
     }
 
     /// Who sends the message at a place, and the member if it is one.
-    pub fn sender(&self, place: usize) -> Option<(&Client, Option<&Arc<Member>>)> {
-        let line = &self.trace.lines[place];
+    pub fn sender(&self, index: usize) -> Option<(&Client, Option<&Arc<Member>>)> {
+        let line = &self.trace.lines[index];
         match self.members.get(&line.u) {
             Some(member) => Some((member.device(line.n), Some(member))),
             None => Some((self.senders.get(&line.u)?, None)),
@@ -249,16 +249,16 @@ impl Stage {
     }
 
     /// Waits until all these messages are answered.
-    pub async fn all_acked(&self, places: &[usize]) {
-        for place in places {
-            self.acked(*place).await;
+    pub async fn all_acked(&self, indices: &[usize]) {
+        for index in indices {
+            self.acked(*index).await;
         }
     }
 
     /// A client with a send in flight.
     pub fn sender_in_flight(&self, random: &mut StdRng) -> Option<&Client> {
-        let place = self.inflight.lock().iter().copied().choose(random)?;
-        self.sender(place).map(|(client, _)| client)
+        let index = self.inflight.lock().iter().copied().choose(random)?;
+        self.sender(index).map(|(client, _)| client)
     }
 
     /// Everything is acked: observers wait for what is missing up to these positions, and end.

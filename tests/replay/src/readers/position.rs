@@ -4,7 +4,7 @@ use std::fmt;
 
 /// A place in a channel, up to which a user has read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Place {
+pub struct ReadPosition {
     /// The incarnation of the log; 0 for a channel that was not read yet.
     pub epoch: u32,
     /// The last position that was read.
@@ -13,7 +13,7 @@ pub struct Place {
     pub generation: u32,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ReadPosition {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.epoch {
             0 => write!(out, "nowhere"),
@@ -26,30 +26,30 @@ impl fmt::Display for Place {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark {
     /// The place, with the last generation that the device has heard of.
-    pub place: Place,
+    pub position: ReadPosition,
     /// Whether what comes after the place is to be unread again.
     pub back: bool,
 }
 
-impl Place {
+impl ReadPosition {
     /// What holds after reports that were made at once, of which one at most goes back. They may arrive in any order, and the outcome is
     /// the same: what goes back begins a generation of which the others have not heard.
     pub fn after(self, marks: &[Mark]) -> Self {
         let (back, forward): (Vec<Mark>, Vec<Mark>) = marks.iter().partition(|mark| mark.back);
-        let counts = |mark: &&Mark| mark.place.generation >= self.generation;
+        let counts = |mark: &&Mark| mark.position.generation >= self.generation;
         if let Some(mark) = back.iter().find(counts) {
             return Self {
                 generation: self.generation + 1,
-                ..mark.place
+                ..mark.position
             };
         }
         let forward = forward.iter().filter(counts).map(|mark| Self {
             generation: self.generation,
-            ..mark.place
+            ..mark.position
         });
-        forward.fold(self, |held, place| {
-            match place.seq > held.seq || held.epoch == 0 {
-                true => place,
+        forward.fold(self, |held, position| {
+            match position.seq > held.seq || held.epoch == 0 {
+                true => position,
                 false => held,
             }
         })
@@ -60,8 +60,8 @@ impl Place {
 mod tests {
     use super::*;
 
-    fn place(seq: u64, generation: u32) -> Place {
-        Place {
+    fn position(seq: u64, generation: u32) -> ReadPosition {
+        ReadPosition {
             epoch: 1,
             seq,
             generation,
@@ -70,25 +70,28 @@ mod tests {
 
     fn mark(seq: u64, generation: u32, back: bool) -> Mark {
         Mark {
-            place: place(seq, generation),
+            position: position(seq, generation),
             back,
         }
     }
 
     #[test]
     fn of_two_places_the_later_one_holds() {
-        let held = Place::default().after(&[mark(0, 0, false)]);
-        assert_eq!(held, place(0, 0));
-        assert_eq!(held.after(&[mark(7, 0, false), mark(4, 0, false)]), place(7, 0));
-        assert_eq!(place(9, 0).after(&[mark(7, 0, false)]), place(9, 0));
+        let held = ReadPosition::default().after(&[mark(0, 0, false)]);
+        assert_eq!(held, position(0, 0));
+        assert_eq!(
+            held.after(&[mark(7, 0, false), mark(4, 0, false)]),
+            position(7, 0)
+        );
+        assert_eq!(position(9, 0).after(&[mark(7, 0, false)]), position(9, 0));
     }
 
     #[test]
     fn who_goes_back_wins_over_devices_that_have_not_heard_of_it() {
-        let back = place(9, 0).after(&[mark(12, 0, false), mark(3, 0, true)]);
-        assert_eq!(back, place(3, 1));
+        let back = position(9, 0).after(&[mark(12, 0, false), mark(3, 0, true)]);
+        assert_eq!(back, position(3, 1));
         assert_eq!(back.after(&[mark(12, 0, false)]), back);
         assert_eq!(back.after(&[mark(1, 0, true)]), back);
-        assert_eq!(back.after(&[mark(12, 1, false)]), place(12, 1));
+        assert_eq!(back.after(&[mark(12, 1, false)]), position(12, 1));
     }
 }

@@ -7,13 +7,13 @@ use throng_client::{
     UnreadChannel,
 };
 
-use super::place::Place;
+use super::position::ReadPosition;
 use super::recount::{Entrance, Span};
-use crate::stage::Stage;
+use crate::context::Context;
 
 /// What is known of a reader when its devices ask.
 #[derive(Debug, Clone, Default)]
-pub struct Standing {
+pub struct ReaderState {
     /// Whether the user is a member.
     pub is_member: bool,
     /// When the user became one; `None` if that was before anything was said.
@@ -21,12 +21,12 @@ pub struct Standing {
     /// The private channel of the replay, and when the user was let in; `None` while the user is out.
     pub let_in: Option<(ChannelId, Entrance)>,
     /// Up to where each channel is read, as far as the devices have reported it.
-    pub places: BTreeMap<ChannelId, Place>,
+    pub positions: BTreeMap<ChannelId, ReadPosition>,
 }
 
 /// What one device was told in one turn: twice by channel and by its list of all channels, and in between by group.
 #[derive(Debug)]
-pub struct Heard {
+pub struct Poll {
     /// The user.
     pub user: String,
     /// The device.
@@ -36,24 +36,24 @@ pub struct Heard {
     /// Whether the user was in the private channel of the replay.
     pub is_let_in: bool,
     /// By channel; `None` if the user was taken for no member.
-    pub first: Option<Vec<Told>>,
+    pub first: Option<Vec<Sample>>,
     /// By group.
     pub total: Total,
     /// By channel again.
-    pub second: Option<Vec<Told>>,
+    pub second: Option<Vec<Sample>>,
     /// In the list that the device keeps, also while it is away; `None` if the group was not in it.
-    pub lists: [Option<Vec<Told>>; 2],
+    pub lists: [Option<Vec<Sample>>; 2],
 }
 
 /// What was told of a channel.
 #[derive(Debug, Clone)]
-pub struct Told {
+pub struct Sample {
     /// When.
     pub asked: Span,
     /// What.
     pub answer: Answer,
     /// Up to where the user has read it, by what the devices have reported.
-    pub read: Place,
+    pub read: ReadPosition,
     /// When the user got in.
     pub entrance: Option<Entrance>,
 }
@@ -78,15 +78,15 @@ pub struct Answer {
 }
 
 impl From<UnreadChannel> for Answer {
-    fn from(told: UnreadChannel) -> Self {
+    fn from(sample: UnreadChannel) -> Self {
         Self {
-            channel: told.channel,
-            epoch: told.epoch,
-            head: told.head,
-            oldest: told.oldest,
-            unread: told.unread,
-            mentions: told.mentions,
-            read: told.read,
+            channel: sample.channel,
+            epoch: sample.epoch,
+            head: sample.head,
+            oldest: sample.oldest,
+            unread: sample.unread,
+            mentions: sample.mentions,
+            read: sample.read,
         }
     }
 }
@@ -117,78 +117,78 @@ pub struct Total {
 /// Brings the list up to date. Then asks for all channels, for the group, and for all channels again: the group's total lies between the two
 /// sums. What has changed meanwhile, the list must know in the end.
 pub async fn ask(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
     user: &str,
     device: &str,
-    standing: &Standing,
+    standing: &ReaderState,
     list: &mut ChannelList,
-) -> Result<Heard, RequestError> {
-    let before = by_list(stage, client, standing, list).await?;
-    Ok(Heard {
+) -> Result<Poll, RequestError> {
+    let before = by_list(context, client, standing, list).await?;
+    Ok(Poll {
         user: user.to_owned(),
         device: device.to_owned(),
         is_member: standing.is_member,
         is_let_in: standing.let_in.is_some(),
-        first: by_channel(stage, client, standing).await?,
-        total: of_group(stage, client).await?,
-        second: by_channel(stage, client, standing).await?,
-        lists: [before, by_list(stage, client, standing, list).await?],
+        first: by_channel(context, client, standing).await?,
+        total: of_group(context, client).await?,
+        second: by_channel(context, client, standing).await?,
+        lists: [before, by_list(context, client, standing, list).await?],
     })
 }
 
 async fn by_list(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
-    standing: &Standing,
+    standing: &ReaderState,
     list: &mut ChannelList,
-) -> Result<Option<Vec<Told>>, RequestError> {
-    let asked_us = stage.now_us();
+) -> Result<Option<Vec<Sample>>, RequestError> {
+    let asked_us = context.now_us();
     client.refresh_list(list).await?;
-    let asked = stage.since(asked_us);
-    let rows = list.rows().filter(|(group, _)| **group == stage.group);
-    let told: Vec<Told> = rows
+    let asked = context.since(asked_us);
+    let rows = list.rows().filter(|(group, _)| **group == context.group);
+    let sample: Vec<Sample> = rows
         .map(|(_, row)| {
-            let mut told = Told::new(asked, row.into(), standing);
+            let mut sample = Sample::new(asked, row.into(), standing);
             // A list does not tell of which log it is that nothing has been read.
-            if told.answer.read.position.seq == Seq(0) && told.read.seq == 0 {
-                told.answer.read.position.epoch = Epoch(told.read.epoch);
+            if sample.answer.read.position.seq == Seq(0) && sample.read.seq == 0 {
+                sample.answer.read.position.epoch = Epoch(sample.read.epoch);
             }
-            told
+            sample
         })
         .collect();
-    Ok((!told.is_empty()).then_some(told))
+    Ok((!sample.is_empty()).then_some(sample))
 }
 
 async fn by_channel(
-    stage: &Stage,
+    context: &Context,
     client: &Client,
-    standing: &Standing,
-) -> Result<Option<Vec<Told>>, RequestError> {
-    let mut told: Vec<Told> = Vec::new();
+    standing: &ReaderState,
+) -> Result<Option<Vec<Sample>>, RequestError> {
+    let mut sample: Vec<Sample> = Vec::new();
     loop {
-        let after = told.last().map(|told| told.answer.channel.clone());
-        let asked_us = stage.now_us();
-        let Unread { channels, more, .. } = match client.unread(&stage.group, after.as_ref()).await {
+        let after = sample.last().map(|sample| sample.answer.channel.clone());
+        let asked_us = context.now_us();
+        let Unread { channels, more, .. } = match client.unread(&context.group, after.as_ref()).await {
             Err(error) if error.code == Some(Code::NotMember) => return Ok(None),
             unread => unread?,
         };
-        let asked = stage.since(asked_us);
+        let asked = context.since(asked_us);
         let channels = channels.into_iter();
-        told.extend(channels.map(|answer| Told::new(asked, answer.into(), standing)));
+        sample.extend(channels.map(|answer| Sample::new(asked, answer.into(), standing)));
         if !more {
-            return Ok(Some(told));
+            return Ok(Some(sample));
         }
     }
 }
 
-async fn of_group(stage: &Stage, client: &Client) -> Result<Total, RequestError> {
+async fn of_group(context: &Context, client: &Client) -> Result<Total, RequestError> {
     let mut after = None;
     loop {
-        let asked_us = stage.now_us();
+        let asked_us = context.now_us();
         let Totals { groups, more, .. } = client.unread_groups(after.as_ref()).await?;
-        let asked = stage.since(asked_us);
-        let found = groups.iter().find(|total| total.group == stage.group);
+        let asked = context.since(asked_us);
+        let found = groups.iter().find(|total| total.group == context.group);
         if found.is_some() || !more {
             let unread = found.map(|total| (total.unread, total.mentions));
             return Ok(Total { asked, unread });
@@ -197,21 +197,21 @@ async fn of_group(stage: &Stage, client: &Client) -> Result<Total, RequestError>
     }
 }
 
-impl Told {
+impl Sample {
     /// What was told, and what is known to compare it with.
-    pub fn new(asked: Span, answer: Answer, standing: &Standing) -> Self {
-        let read = standing.places.get(&answer.channel).copied();
+    pub fn new(asked: Span, answer: Answer, standing: &ReaderState) -> Self {
+        let read = standing.positions.get(&answer.channel).copied();
         Self {
             asked,
             // A group that was there before may know of a place from then.
-            read: read.unwrap_or_else(|| place(answer.read)),
+            read: read.unwrap_or_else(|| read_position(answer.read)),
             entrance: standing.entrance(&answer.channel),
             answer,
         }
     }
 }
 
-impl Standing {
+impl ReaderState {
     /// When the user got into a channel.
     fn entrance(&self, channel: &ChannelId) -> Option<Entrance> {
         match &self.let_in {
@@ -222,8 +222,8 @@ impl Standing {
 }
 
 /// A place as the SDK tells it.
-pub fn place(read: ReadUpTo) -> Place {
-    Place {
+pub fn read_position(read: ReadUpTo) -> ReadPosition {
+    ReadPosition {
         epoch: read.position.epoch.0,
         seq: read.position.seq.0,
         generation: read.generation,
