@@ -1,9 +1,10 @@
-//! A copy of a node's store, made while it serves: a stream of bytes from the node, and the folder that is written from
-//! it, which opens as a store.
+//! Online backup: streams a consistent copy of a running node's store, and writes such a stream into a directory that opens as a store.
 //!
-//! The stream is the copied file of LMDB, and after it the level that the store held (u16) and a checksum of everything before
-//! it (u32). It is read as LMDB makes it: neither is a second file of that size on the node's disk, nor the whole in memory.
-//! Who carries the bytes is not known here.
+//! The stream is a compacted copy of the LMDB file, followed by the store's format (level, u16) and a CRC-32 of all preceding bytes
+//! (u32). It is sent while LMDB produces it, so the node needs neither disk space nor memory for a second copy. The caller provides the
+//! transport.
+//!
+//! [`verify`](mod@verify) checks a backup, and [`rebuild`](crate::node::rebuild) restores a cluster from one.
 
 pub mod inspect;
 pub mod verify;
@@ -91,7 +92,7 @@ fn copy(store: &dyn Store, to: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<(
         let forwarded = forward(from, &mut crc, to);
         (forwarded, copying.join())
     });
-    copied.map_err(|_| io::Error::other("the copying thread has panicked"))??;
+    copied.map_err(|_| io::Error::other("the backup thread panicked"))??;
     forwarded?;
     // Not before everything is read: the store has raised it before it wrote what needs it.
     send(to, Bytes::from(trailer(&mut crc, store.level())))
@@ -116,8 +117,12 @@ fn forward(
 }
 
 fn send(to: &mpsc::Sender<io::Result<Bytes>>, chunk: Bytes) -> io::Result<()> {
-    to.blocking_send(Ok(chunk))
-        .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "nobody takes the copy any more"))
+    to.blocking_send(Ok(chunk)).map_err(|_| {
+        io::Error::new(
+            io::ErrorKind::BrokenPipe,
+            "the receiver of the backup has gone away",
+        )
+    })
 }
 
 /// A finished copy, read as the stream that it came in.
@@ -237,12 +242,12 @@ impl BackupFolder {
     pub fn finish(self) -> io::Result<Level> {
         let damaged = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
         let Ok([a, b, crc @ ..]) = <[u8; TRAILER]>::try_from(&self.held[..]) else {
-            return Err(damaged("the copy ends too early"));
+            return Err(damaged("the backup is truncated"));
         };
         let mut found = self.crc;
         found.update(&[a, b]);
         if found.finalize() != u32::from_be_bytes(crc) {
-            return Err(damaged("the copy ends too early, or is damaged"));
+            return Err(damaged("the backup is truncated or damaged"));
         }
         let number = u16::from_be_bytes([a, b]);
         let level = Level::new(number).ok_or_else(|| {

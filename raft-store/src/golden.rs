@@ -1,4 +1,4 @@
-//! The exact bytes of what replicas keep on disk and tell each other. Folders and nodes that are in use hold them.
+//! Golden bytes of the Raft records on disk. Existing data directories and running nodes depend on them.
 
 mod wire;
 

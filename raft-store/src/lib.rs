@@ -1,13 +1,53 @@
-//! Raft's log and state on disk.
+//! Durable storage for Raft: openraft's log and state machine on a write-ahead log (WAL) and LMDB.
+//!
+//! All shards of a node share one store and one writer thread, so that concurrent writes share an fsync (group commit). The crate does
+//! not interpret commands, and knows neither the network nor which node leads.
+//!
+//! # Layers
+//!
+//! Each module imports only those above it in this table.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`store`] | the [`Store`] trait, [group commit](store::group_commit), record framing, keys, the store's directory |
+//! | `wal` | the WAL's files and records, crash recovery, the memtable |
+//! | [`lmdb`] | [`HeedStore`]: the WAL in front of LMDB, checkpoints, the offline integrity check |
+//! | [`sim_disk`] | [`SimDisk`]: an in-memory [`Store`] with fault injection |
+//! | `raft` | openraft's [`types`] and [`config`], member ids, the encodings of log entries and RPCs ([`wire`]) |
+//! | `log` | [`LogStore`]: the Raft log |
+//! | `state` | a shard's applied state: write buffer, read cache, flushes |
+//! | [`snapshot`] | snapshot streams |
+//! | `replica` | [`StateMachine`] for openraft and [`StateReader`] for queries |
+//! | [`backup`] | online backup, verification, inspection |
+//! | [`node`] | [`NodeStore`], which opens the shards; [disaster recovery](node::rebuild) |
+//!
+//! # Write path
 //!
 //! ```text
-//! openraft ── LogStore ──────┐                       ┌─ apply: throng-state, pure
-//!          └─ StateMachine ──┤── Store (one writer) ─┤
-//! core ────── StateReader ───┘        │              └─ snapshot streams
-//!                        HeedStore, or SimDisk
+//! append, vote ─► group commit ─► WAL (fsync) ─► memtable ─► checkpoint (1 s) ─► LMDB (fsync)
+//! apply ─► write buffer ─► flush (1 s) ─► late changes ───────────┘
 //! ```
 //!
-//! A node opens one [`NodeStore`] and on it one [`Shard`] per replica:
+//! | data | durable | after a crash |
+//! |---|---|---|
+//! | log entry, vote | at the fsync of its WAL record, before openraft is notified | replayed from the WAL into LMDB |
+//! | applied state | with the first checkpoint after its flush, about 2 s after `apply`; it bypasses the WAL | reapplied from the Raft log |
+//! | log purge | with a checkpoint, after the state that it relies on | the log is longer than necessary |
+//! | installed snapshot | when one metadata record switches to its generation | the whole old state or the whole new one |
+//!
+//! A group commit above 1 MiB goes straight to LMDB. So does every write to a store of format 1, which has no WAL.
+//!
+//! # Invariants
+//!
+//! * A callback reports a batch durable only after its fsync. After one failed commit, none ever does again.
+//! * Batches reach the disk atomically and in submission order; [late](Store::submit_late) ones may be overtaken, but never overtake.
+//!   So durable state is never ahead of the durable log, and a purge is never ahead of durable state.
+//! * A record with a wrong checksum stops the replica, and its bytes are never returned.
+//! * A shard's state on disk is always the complete state as of one applied entry, even during a snapshot install.
+//!
+//! # Example
+//!
+//! A node opens one [`NodeStore`], and on it one [`Shard`] per replica:
 //!
 //! ```no_run
 //! # use std::{path::Path, sync::Arc};
@@ -26,16 +66,6 @@
 //! // Reads: shard.reader (a throng_state::View). RPCs: the `wire` module.
 //! # Ok(()) }
 //! ```
-//!
-//! Invariants:
-//! * A callback says durable only after a full sync; after one failed commit nothing ever does.
-//! * Batches of a node reach the disk in the order they were submitted, each as a whole. So durable
-//!   state is never ahead of the durable log, and a purge is never ahead of durable state.
-//! * A record that fails its checksum stops the replica; its bytes are handed to nobody.
-//! * A shard's state on disk is the whole state of one applied entry, also in the middle of an
-//!   install.
-//!
-//! This crate refuses to know commands, networks and who leads.
 
 pub mod backup;
 #[cfg(test)]

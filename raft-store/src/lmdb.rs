@@ -1,8 +1,7 @@
-//! The [`Store`] on LMDB: one environment per node, one table each for log, meta and state. Changes come there by
-//! a journal.
+//! The production [`Store`]: a WAL in front of LMDB, with one environment per node and one table each for log, meta and state.
 //!
-//! Full sync on every commit: neither `NO_SYNC` nor `NO_META_SYNC` (which may roll the last commit
-//! back), and no `WRITE_MAP`. This file holds the only `unsafe` of the workspace.
+//! Every LMDB commit is fully synced: no `NO_SYNC`, no `NO_META_SYNC` (which may roll back the last commit) and no `WRITE_MAP`. Opening
+//! a store replays its WAL. This file holds the only `unsafe` code of the workspace.
 
 mod checkpoint;
 pub mod closed;
@@ -155,7 +154,7 @@ fn replay_wal(dir: &Path, env: &Env<WithoutTls>, tables: &Tables) -> Result<(), 
         txn.commit().map_err(heed_error)?;
     }
     if let Some(damage) = recovered.damage {
-        tracing::error!(%damage, "the store goes on without some of what was written last");
+        tracing::error!(%damage, "the WAL is damaged; the store continues without its most recent writes");
         wal::remove(dir).map_err(|error| OpenError::io(dir, error))?;
     }
     Ok(())

@@ -1,9 +1,9 @@
-//! openraft's log on the [`Store`].
+//! The Raft log: openraft's `RaftLogStorage` on a [`Store`].
 //!
-//! Vote, committed, purged and the last log id are kept in memory; so is the tail of the log: what
-//! is not durable yet must be, and a bounded part after it, which serves replication and `apply`
-//! without a read. Writes go to the node's one writer; the order of submission is the order on the
-//! disk. Purges come later, after the state that they rely on.
+//! The vote and the committed, purged and last log ids are cached in memory. So is the tail of the log: all entries that are not
+//! durable yet, and up to [`TAIL_BYTES_MAX`] in total of recent ones, which serve replication and `apply` without a disk read. Writes
+//! go through the node's group commit and reach the disk in submission order. A purge is deferred until after the state that it relies
+//! on.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -462,7 +462,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     && tail.entry.log_id.index + 1 != entry.log_id.index
                 {
                     let reason = format!(
-                        "entry {} was appended behind {}",
+                        "non-contiguous append: entry {} after entry {}",
                         entry.log_id.index, tail.entry.log_id.index
                     );
                     return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));

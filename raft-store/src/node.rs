@@ -1,4 +1,4 @@
-//! A node's store: the folder, the one writer, and the shards opened on it.
+//! The crate's entry point: a node's store, with its directory, its single writer and the shards opened on it.
 
 pub mod rebuild;
 
@@ -191,7 +191,7 @@ impl NodeStore {
         let permit = permit.map_err(|_| {
             io::Error::new(
                 io::ErrorKind::WouldBlock,
-                "another copy of this store is being made",
+                "another backup of this store is in progress",
             )
         })?;
         let states: Vec<_> = self.states.lock().values().filter_map(Weak::upgrade).collect();
@@ -217,7 +217,7 @@ impl NodeStore {
         if let Some(folder) = &self.folder
             && let Err(error) = folder::note_damage(folder, &reason)
         {
-            tracing::error!(%error, "the damage of the store cannot be written down");
+            tracing::error!(%error, "cannot write the store's DAMAGED marker");
         }
         reason
     }

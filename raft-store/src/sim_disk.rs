@@ -1,20 +1,19 @@
-//! A disk that can be crashed, filled, slowed and broken at will, for deterministic tests: a
-//! [`Store`] whose bytes are in memory and whose time is that of the tokio runtime it runs on.
+//! A simulated disk with fault injection (crashes, a full disk, slow and failing fsync) for deterministic tests: an in-memory [`Store`]
+//! on the clock of its tokio runtime.
 //!
 //! ```text
 //! submit ─► WriteQueue ─► commit being synced ─► image ─► reads
-//!           (production)   (fate open in a crash)  (durable)
+//!           (production)   (at risk in a crash)  (durable)
 //! ```
 //!
-//! The queue, its rounds and its failure are those of production; the driver is a task instead of
-//! a thread, and the medium is an [`Image`] instead of LMDB. A commit takes a seeded latency, and is
-//! visible when it is durable. A crash cuts the opened store off and decides by the seed what has
-//! survived of the commit being synced: nothing, whole batches of it from its beginning, or all.
-//! LMDB keeps all or nothing; the contract of [`Store`] promises no more than whole batches in their
-//! order, so that is what is simulated. Bytes that are torn inside a record, which no store may
-//! show, come only from [`SimDisk::crash_torn`] and [`SimDisk::flip_bit`].
+//! The group commit queue and its failure handling are the production code. A task drives it instead of a thread, and commits go to an
+//! [`Image`] instead of LMDB. A commit has a seeded latency and becomes visible when it is durable.
 //!
-//! The module refuses to start threads, to touch files, and to read any clock but the runtime's.
+//! A crash disconnects the open store, and the seed decides how much of the commit in flight survives: nothing, a prefix of its
+//! batches, or all of it. LMDB keeps all or nothing, but [`Store`] promises only whole batches in order, so that is what is simulated.
+//! Torn or corrupt records, which no store may expose, come only from [`SimDisk::crash_torn`] and [`SimDisk::flip_bit`].
+//!
+//! The module starts no threads, touches no files and reads only the runtime's clock.
 
 mod store;
 

@@ -1,15 +1,17 @@
-//! Snapshots: the records of a shard as of one applied entry, as a stream of bytes with a checksum.
+//! Raft snapshots: a shard's records as of one applied entry, as a checksummed byte stream.
 //!
-//! The state is on disk anyway, so building a snapshot only waits until it is durable. The records
-//! are spooled (into an unlinked temporary file) when one must travel: in one consistent view, in one
-//! blocking call, so that no read transaction is held across an await or for the length of a
-//! network transfer. The stream says itself what it is of, which may be newer than what openraft
-//! asked for: the receiver takes the meta from the stream.
+//! The state is on disk anyway, so building a snapshot only waits for a flush. The records are read when a snapshot has to be sent: one
+//! blocking call spools a consistent view into an unlinked temporary file, so no read transaction is held across an await or a network
+//! transfer. The stream carries its own metadata, which may be newer than the snapshot that openraft requested; the receiver uses the
+//! stream's.
 //!
-//! The version of the stream is the number of the level that the state has: which records there are, and in which form, goes by that.
+//! The stream's version is the cluster version (level) of the state, which determines the kinds of records and their encodings.
 //!
-//! Layout: `"TRSN" · version u8 · shard u32 · meta length u32 · meta · (key length u32 · value
-//! length u32 · key · value)* · u32::MAX · records u64 · crc32 of everything before u32`.
+//! ```text
+//! "TRSN" · version u8 · shard u32 · meta length u32 · meta
+//! (key length u32 · value length u32 · key · value)*
+//! u32::MAX · record count u64 · CRC-32 of all preceding bytes u32
+//! ```
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
@@ -225,7 +227,7 @@ impl RecordReader {
         };
         let begin = reader.take(5)?;
         if begin[..4] != MAGIC[..] {
-            return Err(invalid("it does not begin like one".to_owned()));
+            return Err(invalid("wrong magic number".to_owned()));
         }
         let version = begin[4];
         let level = Level::new(version.into()).ok_or_else(|| {
@@ -266,7 +268,7 @@ impl RecordReader {
     fn expect_end(&mut self) -> io::Result<()> {
         match self.from.read(&mut [0])? {
             0 => Ok(()),
-            _ => Err(invalid("bytes are left over".to_owned())),
+            _ => Err(invalid("it has trailing bytes".to_owned())),
         }
     }
 
@@ -287,7 +289,7 @@ fn bounded(len: u32, max: usize) -> io::Result<usize> {
     let len = usize::try_from(len).unwrap_or(usize::MAX);
     if len > max {
         return Err(invalid(format!(
-            "a part of it has {len} bytes, at most {max} are allowed"
+            "a field has {len} bytes, at most {max} are allowed"
         )));
     }
     Ok(len)

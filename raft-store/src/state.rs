@@ -1,14 +1,12 @@
-//! The records of one shard as of the last applied entry: what the store holds, overlaid with what
-//! was applied and is not durable yet.
+//! A shard's applied state: the stored records, overlaid with a write buffer of changes that are not durable yet.
 //!
-//! Records live under a *generation*. Which generation counts, and up to which entry, is said by one
-//! record, written in the same transaction as the state it describes. A snapshot is installed by
-//! writing the next generation beside the current one and then that one record: a crash at any
-//! moment leaves the whole old state or the whole new one. Leftovers of other generations are
-//! deleted when the shard is opened.
+//! Records are keyed by a *generation*. One metadata record names the current generation and the last applied entry, and is written in
+//! the same transaction as the state that it describes. A snapshot is installed by writing the next generation beside the current one
+//! and then switching that record, so a crash leaves the whole old state or the whole new one. Records of other generations are deleted
+//! when the shard is opened.
 //!
-//! While the overlay's lock is held for reading, the merged view stands still: an entry reaches the
-//! store only after it is in the overlay, and leaves the overlay only under the lock for writing.
+//! The merged view is stable under the overlay's read lock: a change reaches the store only after it is in the overlay, and leaves the
+//! overlay only under the write lock.
 
 pub(crate) mod cache;
 mod overlay;

@@ -1,9 +1,9 @@
-//! The narrow interface between Raft storage and a disk: ordered keys and values in three tables,
-//! consistent reads, and batches that become durable in the order they were submitted.
+//! The [`Store`] trait: an ordered key-value store with three tables, snapshot reads, and atomic batches that become durable in
+//! submission order.
 //!
-//! [`HeedStore`](crate::HeedStore) implements it over LMDB; a simulated disk implements it for the
-//! deterministic tests; [`suite`] is what both must pass. The trait refuses to know shards, Raft,
-//! checksums and what the bytes mean.
+//! [`HeedStore`](crate::HeedStore) implements it with a WAL and LMDB, and [`SimDisk`](crate::SimDisk) in memory; both must pass the
+//! conformance [`suite`]. The trait treats keys and values as opaque bytes. The submodules hold the parts that implementations and
+//! callers share, such as [group commit](group_commit) and [record framing](record).
 
 pub mod folder;
 pub mod group_commit;
@@ -367,7 +367,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         drop(file);
         Err(io::Error::new(
             io::ErrorKind::Unsupported,
-            "this store has no file",
+            "this store does not support backups",
         ))
     }
 

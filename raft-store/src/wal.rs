@@ -1,13 +1,15 @@
-//! Rounds of changes that LMDB does not have yet, in files beside it.
+//! The write-ahead log (WAL): makes each group commit durable with one write and one fsync, ahead of LMDB.
 //!
-//! A commit of LMDB writes whole pages and waits for the disk twice. A round is written here with one write and one sync, over
-//! bytes that the file has already: a sync after such a write takes half of one after an append. LMDB gets the changes later, many
-//! rounds in one commit, which says up to which round it has everything. The two files take turns: one is written while LMDB gets
-//! what is in the other.
+//! An LMDB commit writes whole pages and syncs twice. A WAL record overwrites preallocated space, and an fsync after an overwrite takes
+//! half as long as one after an append. A later checkpoint writes many records to LMDB in one transaction, together with the log
+//! sequence number (LSN) of the last one. The files `journal-0` and `journal-1` alternate: one is written while the other is
+//! checkpointed.
 //!
-//! A power cut may leave a part of the last round, which nobody was told of. Anything else that is missing is damage: rounds have
-//! ascending numbers, and each is synced before the next is written. The last one that was synced is named in a third file, which
-//! is not synced itself: it tells whether a process that was killed has left more.
+//! # Recovery
+//!
+//! A power cut may tear the last record, which was never acknowledged. Any other missing record is corruption, because LSNs are
+//! consecutive and each record is synced before the next is written. A third file, `journal-last`, holds the LSN of the last synced
+//! record. It is not synced itself; after a process kill it reveals a lost record at the end of the WAL.
 
 mod file;
 pub(crate) mod memtable;
@@ -141,7 +143,7 @@ pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Reco
     recovered.records.truncate(whole);
     let next = checkpointed + 1 + whole as u64;
     if last >= next {
-        let what = format!("round {next} of the journal is missing, and round {last} was written");
+        let what = format!("WAL record {next} is missing, although record {last} was written");
         recovered.damage.get_or_insert(what);
     }
     Ok(recovered)

@@ -1,9 +1,8 @@
-//! What a store holds of its shards, for whoever compares replicas from outside: the log entry by
-//! entry, the vote, how far was purged and applied, and the records of the state.
+//! A read-only dump of a store's shards, for comparing replicas: log entries, vote, purged and applied positions, and state records.
 //!
-//! Reads any [`Store`]: a folder that no node has open ([`HeedStore::open`](crate::HeedStore)), or
-//! the [`Image`](crate::sim_disk::Image) of a simulated disk. Every checksum is verified. The module
-//! refuses to repair, and to name openraft's types: its readers know Raft, not openraft.
+//! Works on any [`Store`]: a directory that no node has open ([`HeedStore::open`](crate::HeedStore)), or the
+//! [`Image`](crate::sim_disk::Image) of a simulated disk. Every checksum is verified and nothing is repaired. The results use no
+//! openraft types, so callers need not depend on it.
 
 use std::fmt;
 
@@ -129,7 +128,7 @@ pub fn shards(reads: &dyn Reads) -> Result<Vec<ShardId>, InspectError> {
             return Ok(shards);
         };
         let Some(number) = key.first_chunk() else {
-            return Err(RecordError::new(Table::Meta, key, "its key names no shard").into());
+            return Err(RecordError::new(Table::Meta, key, "its key has no shard id").into());
         };
         let shard = ShardId(u32::from_be_bytes(*number));
         shards.push(shard);
@@ -205,7 +204,9 @@ impl Replica {
         for entry in &self.log {
             if let Some(before) = before {
                 if entry.at.index != before.index + 1 {
-                    return Err(format!("shard {shard}: {entry:?} stands behind {before}"));
+                    return Err(format!(
+                        "shard {shard}: gap in the log: {entry:?} follows {before}"
+                    ));
                 }
                 if entry.at.term < before.term {
                     return Err(format!(
@@ -231,7 +232,7 @@ impl Replica {
         let (term, voted) = (self.last().map(|last| last.term), self.vote.map(|vote| vote.term));
         if term > voted {
             return Err(format!(
-                "shard {shard}: the log is of term {term:?}, the vote of {voted:?}"
+                "shard {shard}: the log has term {term:?}, but the vote has term {voted:?}"
             ));
         }
         Ok(())

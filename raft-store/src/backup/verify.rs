@@ -1,7 +1,7 @@
-//! Whether the store of a node that does not run, or a copy of one, is whole.
+//! Verifies a backup or the store of a stopped node.
 //!
-//! Every page is looked at (`pages.rs`), and then every record read, a page at a time, so that memory does not grow with the store. What a journal
-//! has is written to LMDB, as at each start; nothing is repaired: the other nodes have what a damaged one has lost.
+//! Checks every LMDB page, then reads every record in bounded batches instead of loading the store into memory. The WAL is replayed
+//! into LMDB, as at every start. Nothing is repaired: a damaged node gets its data back from the other replicas.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ pub struct Holding {
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     /// There is no store.
-    #[error("{0} has no store in it")]
+    #[error("{0} contains no store")]
     NoStore(PathBuf),
     /// It cannot be opened.
     #[error(transparent)]
@@ -133,7 +133,7 @@ fn check_shards(reads: &dyn Reads) -> Result<Holding, VerifyError> {
             .collect();
         if !missing.is_empty() {
             return Err(VerifyError::Incomplete(format!(
-                "nothing is there of the shards {missing:?}"
+                "the shards {missing:?} are missing"
             )));
         }
     }

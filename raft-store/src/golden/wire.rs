@@ -1,4 +1,4 @@
-//! The bytes of what nodes tell each other for Raft, on every version of the wire between them.
+//! Golden bytes of the Raft RPCs, for every wire version.
 
 use bytes::Bytes;
 use openraft::EntryPayload;

@@ -1,12 +1,12 @@
-//! What the writer writes to: the journal, and after it LMDB.
+//! Checkpointing: group commits go to the WAL, and a background thread writes them to LMDB every second.
 //!
 //! ```text
-//! round ─► journal, synced ─► readers see it ─► after a second: LMDB, all changed keys in one commit
-//!    └───► LMDB at once, after all that is in the journal: rounds that are large, and stores of the first level
-//! late changes ─► when the rounds before them are synced: memory ─► LMDB, after these rounds
+//! group commit ─► WAL, fsync ─► memtable (readable) ─► checkpoint: the last value of each key, in one LMDB transaction
+//!       └───────► checkpoint, then straight to LMDB: large groups, and stores of format 1
+//! late changes ─► queued once all earlier groups are synced ─► LMDB, after the checkpoint of those groups
 //! ```
 //!
-//! Releases that know only the first [level](Level) know no journal. They refuse a folder of a later one.
+//! Releases that know only the first [cluster version](Level) have no WAL, and refuse a directory of a later format.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -235,7 +235,7 @@ impl Disk {
         let written = wal.write(last.lsn + 1, ops);
         written.map_err(|error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => full::failure(&error),
-            _ => StoreFailure::new(FailureKind::Io, format!("writing the journal: {error}")),
+            _ => StoreFailure::new(FailureKind::Io, format!("writing the WAL: {error}")),
         })?;
         last.lsn += 1;
         self.memtable.add(last.lsn, changes(ops, removed));
@@ -437,7 +437,7 @@ struct FailsOnPanic<'a>(&'a Disk);
 impl Drop for FailsOnPanic<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            let reason = "the thread that writes to LMDB has panicked";
+            let reason = "the checkpoint thread panicked";
             self.0.fail(StoreFailure::new(FailureKind::Io, reason));
         }
     }
@@ -501,9 +501,7 @@ impl Drop for DiskWriter {
             .take()
             .is_some_and(|checkpointer| checkpointer.join().is_err())
         {
-            tracing::error!(
-                "the thread that writes to LMDB has panicked: the journal keeps what is missing there"
-            );
+            tracing::error!("the checkpoint thread panicked; the WAL will be replayed at the next start");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A store that nobody has open, looked through as a whole before it is opened.
+//! The offline integrity check of a store, which runs under its lock before it is opened: format file, LMDB pages, record checksums and
+//! WAL.
 
 use std::fmt;
 use std::fs::File;

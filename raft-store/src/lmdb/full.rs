@@ -1,9 +1,8 @@
-//! Tells a disk that is full from one that is broken.
+//! Distinguishes a full disk from a failing one.
 //!
-//! The last write on a full disk ends early, and LMDB makes an input/output error of that. So after such
-//! an error the disk is asked by another write, which says why it fails. Free bytes are not counted: they
-//! say nothing of quotas. A broken disk may hold that write for ever, and the node must give its shards up
-//! meanwhile, so nobody waits long for the answer.
+//! On a full disk the last write is short, which LMDB reports as `EIO`. After that error a probe write obtains the real cause; counting
+//! free bytes would miss quotas. The probe has a short timeout, because a failing disk may block it for ever and the node has to give
+//! up its shards meanwhile.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

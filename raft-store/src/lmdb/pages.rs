@@ -1,11 +1,10 @@
-//! Whether the pages of LMDB's file fit together, and lead to every record.
+//! A structural check of LMDB's B+trees, like `fsck`: the pages must be consistent and reach every record.
 //!
-//! Each record has a checksum, but the pages that lead to records have none. A flipped bit there hides records, ends the process
-//! that follows it, or has LMDB write over pages that are in use. So a file is looked through before LMDB gets it: every page has its
-//! own number and kind, keys ascend within the bounds of the page above, counts are right, and no page is used twice. What a
-//! flipped bit can change without being noticed is read by nobody.
+//! Records have checksums, but LMDB's pages do not. A flipped bit in a page can hide records, crash the process or make LMDB overwrite
+//! live pages. So the file is checked before LMDB opens it: every page has the right number and kind, keys ascend within the bounds of
+//! the parent page, the counts match, and no page is referenced twice. The bits that this leaves unchecked are never read.
 //!
-//! This module reads a file and changes nothing. It refuses to know what the records mean.
+//! The check is read-only and does not interpret records.
 
 mod layout;
 
@@ -74,7 +73,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
     let mut tables = Vec::new();
     walk.tree(&newest.main, Order::Bytes, &mut |_, page, node| {
         let Value::Tree(tree) = node.value else {
-            return Err(Corruption::new(page, "it has a value in place of a table"));
+            return Err(Corruption::new(page, "expected a table, found a value"));
         };
         tables.push((page, node.key.to_vec(), tree));
         Ok(())
@@ -93,10 +92,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
             match written {
                 Some(_) => wal = written,
                 None => {
-                    return Err(Corruption::new(
-                        page,
-                        "it does not say how far the journal is in it",
-                    ));
+                    return Err(Corruption::new(page, "the checkpoint position is corrupt"));
                 }
             }
             Ok(())
@@ -115,7 +111,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
                 Value::Overflow { first, bytes } => {
                     record::check(table, node.key, &walk.overflow(first, bytes)?)
                 }
-                Value::Tree(_) => return Err(Corruption::new(page, "it has a table in place of a value")),
+                Value::Tree(_) => return Err(Corruption::new(page, "expected a value, found a table")),
             };
             if let Err(error) = checked {
                 damaged.get_or_insert(Corruption::Record { page, error });
@@ -125,7 +121,7 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
     }
     // What was written last is used or free. With another last page, the file would grow for nothing.
     if !walk.is_taken(newest.last) {
-        return Err(Corruption::new(newest.last, "nothing leads to the last page"));
+        return Err(Corruption::new(newest.last, "the last page is unreachable"));
     }
     walk.check_no_rollback(&previous.free, newest.txn)?;
     Ok(Checked { wal, damaged })
@@ -135,20 +131,23 @@ pub(crate) fn check(data: &Path) -> Result<Checked, Corruption> {
 fn metas(file: &File) -> Result<(Meta, Meta), Corruption> {
     // The size of pages is written in the first.
     let first = read(file, 0, 0, META_BYTES)?;
-    let size = Meta::page_bytes(&first).ok_or_else(|| Corruption::new(0, "it names no size of pages"))?;
+    let size = Meta::page_bytes(&first).ok_or_else(|| Corruption::new(0, "invalid page size"))?;
     let meta = |number: u64| {
         let bytes = read(file, number, number * size as u64, META_BYTES)?;
         let meta = Meta::read(&bytes, number).map_err(|what| Corruption::new(number, what))?;
         match meta.page_bytes == size {
             true => Ok(meta),
-            false => Err(Corruption::new(number, "it names another size of pages")),
+            false => Err(Corruption::new(
+                number,
+                "the meta pages disagree on the page size",
+            )),
         }
     };
     let (even, odd) = (meta(0)?, meta(1)?);
     // Each commit has the next number, and writes the page of its parity.
     if even.txn.abs_diff(odd.txn) > 1 || even.txn % 2 == 1 || odd.txn % 2 == 0 && odd.txn > 0 {
         let what = format!(
-            "the last two commits have the numbers {} and {}",
+            "inconsistent transaction ids {} and {} in the meta pages",
             even.txn, odd.txn
         );
         return Err(Corruption::new(1, what));
@@ -207,7 +206,10 @@ impl<'a> Walk<'a> {
         let (size, last) = (meta.page_bytes, meta.last);
         // No store can grow further, and the bits are to fit into memory.
         if last >= (MAP_BYTES / size) as u64 {
-            return Err(Corruption::new(0, format!("it names {last} as the last page")));
+            return Err(Corruption::new(
+                0,
+                format!("the last page, {last}, is beyond the map size"),
+            ));
         }
         Ok(Self {
             file,
@@ -233,7 +235,7 @@ impl<'a> Walk<'a> {
             let (word, bit) = ((page / 64) as usize, 1 << (page % 64));
             match self.taken.get_mut(word) {
                 Some(bits) if *bits & bit == 0 => *bits |= bit,
-                _ => return Err(Corruption::new(page, "two places lead to it")),
+                _ => return Err(Corruption::new(page, "it is referenced twice")),
             }
         }
         Ok(())
@@ -244,7 +246,7 @@ impl<'a> Walk<'a> {
         if layout::number(node.key).is_none_or(|txn| txn > newest) {
             return Err(Corruption::new(
                 page,
-                "it has free pages of a commit that is yet to come",
+                "its free list has an invalid or future transaction id",
             ));
         }
         let overflow;
@@ -254,16 +256,13 @@ impl<'a> Walk<'a> {
                 overflow = self.overflow(first, bytes)?;
                 &overflow
             }
-            Value::Tree(_) => return Err(Corruption::new(page, "it has a table in place of free pages")),
+            Value::Tree(_) => return Err(Corruption::new(page, "expected a free list, found a table")),
         };
         let mut numbers = value.chunks_exact(size_of::<u64>());
         let count = numbers.next().and_then(layout::number);
         let count = count.and_then(|count| usize::try_from(count).ok());
         let Some(count) = count.filter(|count| *count <= numbers.len()) else {
-            return Err(Corruption::new(
-                page,
-                "its free pages are more than it has room for",
-            ));
+            return Err(Corruption::new(page, "its free list is truncated"));
         };
         let mut free = numbers.take(count).filter_map(layout::number);
         free.try_for_each(|free| self.take(free, 1))
@@ -282,7 +281,7 @@ impl<'a> Walk<'a> {
         page.check(first, Kind::Overflow).map_err(corruption)?;
         let pages = page.pages().unwrap_or_default();
         if pages < Page::overflow_pages(bytes, self.size) {
-            return Err(corruption("its value is longer than its pages"));
+            return Err(corruption("the value is longer than its overflow pages"));
         }
         self.take(first, pages)?;
         self.overflow_pages += pages;
@@ -310,7 +309,7 @@ impl<'a> Walk<'a> {
             true => Ok(()),
             false => Err(Corruption::new(
                 tree.root,
-                "its tree has other counts than were written down",
+                "the tree does not match its recorded page and entry counts",
             )),
         }
     }
@@ -345,7 +344,7 @@ impl<'a> Walk<'a> {
                 let node = page.leaf(index).map_err(corruption)?;
                 let ascends = previous.is_none_or(|previous| order.compare(previous, node.key).is_lt());
                 if !ascends || !fits(node.key, low) {
-                    return Err(corruption("its keys are not in order"));
+                    return Err(corruption("its keys are out of order"));
                 }
                 previous = Some(node.key);
                 visit(self, number, &node)?;
@@ -362,7 +361,7 @@ impl<'a> Walk<'a> {
             // The first key of such a page is never looked at.
             let next = children.get(index + 1).map(|(_, key)| *key);
             if next.is_some_and(|next| !fits(next, low)) {
-                return Err(corruption("its keys are not in order"));
+                return Err(corruption("its keys are out of order"));
             }
             let below = self.page(*child, depth - 1, (low, next.or(bounds.1)), order, visit)?;
             (branches, leaves) = (branches + below.0, leaves + below.1);
@@ -402,7 +401,7 @@ impl<'a> Walk<'a> {
                 return match freed.is_some_and(|txn| txn > newest) {
                     true => Err(Corruption::new(
                         number,
-                        "it is of a newer commit than the last one",
+                        "it belongs to a transaction after the last committed one",
                     )),
                     false => Ok(()),
                 };

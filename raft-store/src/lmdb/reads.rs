@@ -1,4 +1,4 @@
-//! Reads of LMDB together with what only the journal has yet.
+//! Snapshot reads that merge the memtable over an LMDB read transaction.
 
 use std::cmp::Ordering;
 use std::ops::Bound;

@@ -1,6 +1,6 @@
-//! How far LMDB is in the journal: the number of the last round that it has, in a table of its own.
+//! The checkpoint position: the LSN of the last WAL record that is in LMDB, stored in a table of its own.
 //!
-//! It is written in each commit, so a commit and its number are there together or not at all.
+//! It is written in the same transaction as the records' changes, so the two always agree.
 
 use heed::{CommitOrAbort, Env, RwTxn, WithoutTls};
 

@@ -1,9 +1,10 @@
-//! Making a cluster of one node from the store of the only one that is left, or from a copy.
+//! Disaster recovery: turns a backup, or the store of the last surviving node, into a single-node cluster.
 //!
-//! Everything in the logs is carried out, as some of it was acknowledged most likely. Then all records are looked through, and what
-//! others may remember is moved out of the way (`throng_state::rebuild`). At last the logs begin anew far after all that was in them,
-//! with this node as the only member of each group. Until that last step, which is one transaction, the groups still have their old
-//! members, so whoever is interrupted begins again.
+//! 1. Apply every entry in the logs, since some were probably acknowledged.
+//! 2. Scan all records and advance the counters whose old values clients or nodes may remember (`throng_state::rebuild`).
+//! 3. Restart each log far above its old index and term, with this node as the only member of each Raft group.
+//!
+//! Step 3 is one transaction. Until it commits the groups keep their old members, so an interrupted recovery is simply run again.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -98,7 +99,8 @@ pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap
         change_all(store, end, &mut rebuild).await?;
     }
     let member = Member::added(id, rebuild.map().version);
-    let member = member.ok_or_else(|| invalid("the nodes of this cluster were changed too often"))?;
+    let member =
+        member.ok_or_else(|| invalid("no member ids are left: the cluster map has changed too often"))?;
     let mut batch = Batch::new();
     // Older releases know a replica by its node alone.
     batch.needs(Level::SECOND);
@@ -108,7 +110,7 @@ pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap
 }
 
 fn no_map() -> io::Error {
-    invalid("it does not know the cluster's map: its node has never taken part")
+    invalid("it holds no cluster map: its node never joined a cluster")
 }
 
 fn shards_of(map: Option<&ClusterMap>) -> io::Result<Vec<(ShardId, Plane)>> {

@@ -1,4 +1,4 @@
-//! How openraft is configured, and why each figure is what it is.
+//! Raft timing (heartbeats, election timeouts, snapshot intervals) and the openraft configuration, with the reason for each value.
 
 use std::sync::Arc;
 use std::time::Duration;

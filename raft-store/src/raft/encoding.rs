@@ -1,7 +1,7 @@
-//! The shapes in which what Raft keeps on disk and tells other nodes is written, in postcard.
+//! Stable postcard encodings of Raft's votes, log ids, memberships and snapshot metadata, for the disk and the wire.
 //!
-//! They are ours: openraft's types may gain fields with any of its releases, and postcard knows fields by their order alone. What
-//! is here is on disks and on the wire for good. `tests/golden` holds its bytes; another form is another version beside it.
+//! openraft's types may gain fields in any release, and postcard identifies fields by position alone, so the encodings are separate
+//! structs. They are frozen, and `tests/golden` pins their bytes. A change needs a new version beside the old one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,7 +52,7 @@ pub(crate) fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let (encoded, rest) = postcard::take_from_bytes(bytes)?;
     if !rest.is_empty() {
-        return Err(DecodeError(format!("{} bytes are left over", rest.len())));
+        return Err(DecodeError(format!("{} trailing bytes", rest.len())));
     }
     Ok(encoded)
 }
@@ -103,7 +103,7 @@ impl TryFrom<Ballot> for Vote {
     fn try_from(ballot: Ballot) -> Result<Self, DecodeError> {
         let node = ballot
             .node
-            .ok_or_else(|| DecodeError("a vote is for nobody".to_owned()))?;
+            .ok_or_else(|| DecodeError("a vote has no node id".to_owned()))?;
         Ok(if ballot.committed {
             Self::new_committed(ballot.term, node)
         } else {

@@ -1,5 +1,5 @@
-//! How log entries are written, on disk and on the wire: term and index, a kind, and the payload;
-//! a command is its raw bytes, never encoded a second time.
+//! The encoding of a Raft log entry, on disk and on the wire: term, index, kind and payload. A command's bytes are stored as they are,
+//! without a second encoding.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
@@ -58,7 +58,7 @@ pub fn decode(mut bytes: Bytes) -> Result<Entry, EntryError> {
             let membership = encoding::decode(&bytes).map_err(|error| EntryError(error.0))?;
             EntryPayload::Membership(membership)
         }
-        other => return Err(EntryError(format!("its kind is {other}"))),
+        other => return Err(EntryError(format!("unknown entry kind {other}"))),
     };
     Ok(Entry {
         log_id: log_id(term, index),

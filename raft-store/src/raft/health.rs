@@ -1,5 +1,4 @@
-//! Whether a shard's records can be trusted. One damaged record stops the whole replica: every
-//! handle of the shard refuses from then on, with the first reason.
+//! Fail-stop state of a replica. One corrupt record stops the whole replica: from then on all its handles return the first error.
 
 use std::io;
 use std::sync::OnceLock;
@@ -61,7 +60,7 @@ impl Health {
     /// Stops the shard; the first reason stays.
     pub fn stop(&self, reason: &str) -> String {
         let first = self.reason.get_or_init(|| {
-            tracing::error!(reason, "the replica stops");
+            tracing::error!(reason, "stopping the replica");
             reason.to_owned()
         });
         first.clone()

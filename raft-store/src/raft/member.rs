@@ -1,8 +1,7 @@
-//! Who a replica is in its Raft group: its node, and which life of the node's disk it belongs to.
+//! Raft member ids: a node id plus the incarnation (`life`) of the node's disk.
 //!
-//! A disk that was emptied has forgotten what it promised: a vote it gave, or an entry it acknowledged. Under its old id it could
-//! promise the opposite, and a group would lose what a quorum had stored. So the replica of an emptied disk is another member,
-//! whose id has the number of the disk's life above that of the node.
+//! A wiped disk has lost the votes it cast and the entries it acknowledged. Under its old id the replica could contradict them, and the
+//! group could lose committed entries. So it rejoins as a new member, whose id has the next incarnation in the bits above the node id.
 
 use throng_protocol::ids::NodeId;
 

@@ -1,9 +1,8 @@
-//! The runtime openraft runs on: tokio's, with the ticks of a process on one grid.
+//! openraft's async runtime: tokio with timer coalescing for the ticks of all shards.
 //!
-//! Every shard of a node ticks by itself, and openraft spreads the ticks by chance: a node with
-//! thirteen shards wakes two hundred times a second for nothing but ticks. On a grid they come together
-//! and wake the node once. A tick is late by less than a period, always by the same; what is random
-//! about elections is their timeouts, which this leaves alone. Everything else is tokio's own.
+//! Each shard has its own tick, at a random phase, so a node with thirteen shards would wake two hundred times a second for ticks
+//! alone. Rounding the deadlines up to a common grid wakes it once per period. A tick is delayed by a constant of less than one period.
+//! Election timeouts stay randomised, and everything else is delegated to tokio.
 
 use std::future::Future;
 use std::sync::OnceLock;

@@ -1,5 +1,4 @@
-//! The types openraft is configured with. Commands and replies are opaque bytes here: what they
-//! mean is `throng-state`'s business.
+//! openraft's type configuration. Commands and replies are opaque bytes here; `throng-state` interprets them.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
-//! What the Raft groups of two nodes say to each other, as bytes.
+//! Raft RPCs between nodes, and their encoding.
 //!
-//! Entries travel as the log stores them. The version is the connection's. How the bytes travel, and the stream of a
-//! snapshot whose chunks are in them ([`SpooledSnapshot::chunks`](crate::SpooledSnapshot::chunks)), are the caller's business.
+//! Entries are sent in the encoding of the log. The wire version is the one that the connection negotiated. The caller provides the
+//! transport, and splits a snapshot into messages ([`SpooledSnapshot::chunks`](crate::SpooledSnapshot::chunks)).
 
 mod encoding;
 

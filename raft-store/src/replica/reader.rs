@@ -1,4 +1,4 @@
-//! Reads of a shard's applied state from outside Raft.
+//! Local reads of a shard's applied state, outside Raft.
 
 use std::sync::Arc;
 

@@ -1,9 +1,8 @@
-//! openraft's state machine on the [`Store`](crate::store::Store): applies in memory, and writes later.
+//! openraft's `RaftStateMachine` on a [`Store`](crate::store::Store): applies entries in memory and persists them by write-behind.
 //!
-//! `apply` runs the pure function of `throng-state`, puts its records into the overlay, and answers. The
-//! records and the applied position go to the store a moment later, those of many entries as one
-//! [late](crate::store::Store::submit_late) batch. Nobody waits for that batch. What is lost in a crash
-//! is applied again from the log, which keeps it until it is durable.
+//! `apply` runs the pure function of `throng-state`, puts the changed records into the overlay and replies. The records of many entries
+//! are flushed later, with the applied position, as one [late](crate::store::Store::submit_late) batch that no reply waits for. State
+//! lost in a crash is reapplied from the log, which is not purged until that state is durable.
 
 use std::cell::RefCell;
 use std::io;

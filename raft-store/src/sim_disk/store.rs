@@ -1,5 +1,4 @@
-//! A simulated disk as a process has opened it: the queue of production and the task that drains
-//! it onto the disk.
+//! The [`Store`] of one simulated process: the production group commit queue, and the task that drains it onto the simulated disk.
 
 use std::fmt;
 use std::sync::Arc;

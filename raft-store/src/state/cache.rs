@@ -1,5 +1,7 @@
-//! Records that `apply` has read lately. Each message reads what its channel, its group and its shard are, which seldom change: it
-//! need not search the store for them, nor for what is not there.
+//! The read cache of `apply`: a two-generation approximation of LRU, with negative entries.
+//!
+//! Every message reads the records of its channel, group and shard, which rarely change. The cache saves those store lookups, including
+//! the ones for absent keys.
 
 use std::collections::HashMap;
 use std::mem;

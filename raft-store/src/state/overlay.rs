@@ -1,6 +1,6 @@
-//! What was applied and is not durable yet: the batch that grows, and those that are on their way to the disk.
+//! The write buffer of applied changes: one active batch, and the frozen batches that are being flushed.
 //!
-//! A batch leaves as a whole, so nothing is looked for in it when it is handed over, or when it is durable.
+//! A batch is frozen and dropped as a whole, so neither step touches individual keys.
 
 mod records;
 

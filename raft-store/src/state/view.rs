@@ -1,4 +1,4 @@
-//! A shard's records as of the last applied entry, for whoever holds the lock of the overlay.
+//! Read views of a shard's applied state, which merge the overlay over the store. The caller holds the overlay's lock.
 
 use std::cell::RefCell;
 use std::cmp::Ordering;

@@ -1,8 +1,11 @@
-//! The folder of a store: who may use it, and whether this build can read it.
+//! The store's directory: its lock, format version and damage marker.
 //!
-//! `LOCK` carries an exclusive lock for as long as the store is open; `FORMAT` names the format of
-//! everything beside it, by the highest level of which something may be there. It is raised before anything of
-//! a higher level is written. Nothing else is decided here.
+//! | file | purpose |
+//! |---|---|
+//! | `LOCK` | locked exclusively while the store is open |
+//! | `FORMAT` | the highest cluster version (level) whose data the directory may hold; raised before any such data is written |
+//! | `DAMAGED` | describes corruption that was detected while the store was open |
+//! | `data/` | the LMDB environment |
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -47,7 +50,7 @@ pub enum OpenError {
         found: String,
     },
     /// A copy is to be written into it, and there is something in it.
-    #[error("{dir} is not empty: a copy needs a folder of its own")]
+    #[error("{dir} is not empty: a backup needs a directory of its own")]
     NotEmpty {
         /// The folder.
         dir: PathBuf,

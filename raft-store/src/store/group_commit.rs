@@ -1,12 +1,13 @@
-//! The one writer of a node: a FIFO of batches, drained round by round, one commit per round.
+//! Group commit: a node's single write queue, whose waiting batches share one commit and one fsync.
 //!
-//! All shards of the node share a commit and therefore a sync: that is the group commit. After a
-//! failed commit the queue refuses to go on: what a disk did with an unsynced page after an error is
-//! unknown, so retrying could acknowledge what is not there.
+//! All shards submit to the same FIFO. The driver takes up to [`TXN_BYTES_MAX`] of batches, commits them together and runs their
+//! callbacks in order. Producers get backpressure at [`QUEUE_BYTES_MAX`].
 //!
-//! The queue knows neither threads nor disks. Who drains it is a driver's business: [`Writer`] is a
-//! thread that commits to a [`Medium`], for real disks; the simulated disk drains the same queue
-//! with a task.
+//! A failed commit is final. After an fsync error the state of the unsynced pages is unknown, so a retry could acknowledge data that is
+//! not on the disk.
+//!
+//! The queue has no thread and does no IO. [`Writer`] drives it with a thread that commits to a [`Medium`]; the simulated disk drives
+//! the same queue with a task.
 
 mod thread;
 
@@ -185,7 +186,7 @@ impl WriteQueue {
         self.failure.send_if_modified(|known| {
             let first = known.is_none();
             if first {
-                tracing::error!(%failure, "nothing is stored from here on");
+                tracing::error!(%failure, "the store rejects all further writes");
                 *known = Some(failure);
             }
             first

@@ -1,4 +1,4 @@
-//! What is on a simulated disk: three ordered maps, and reads of them as LMDB would answer.
+//! The contents of a simulated disk: three ordered maps with LMDB's read semantics. Also the reference model of the conformance suite.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

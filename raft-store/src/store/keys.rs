@@ -1,4 +1,4 @@
-//! Keys of the three tables. All begin with the shard, big-endian, so that a shard is one range.
+//! The key layout of the three tables. Every key starts with the shard id, big-endian, so a shard is one contiguous range.
 //!
 //! | table | key |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Ordered maps that are read as one.
+//! A k-way merge iterator over ordered maps, in which the first map that has a key wins.
 
 use std::cmp::Ordering;
 

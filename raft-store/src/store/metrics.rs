@@ -1,5 +1,4 @@
-//! What the store counts, as plain atomics; whoever serves `/metrics` reads them. It refuses to
-//! know any metrics format.
+//! The store's counters as plain atomics, independent of any metrics format. The node exports them at `/metrics`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

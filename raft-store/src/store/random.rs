@@ -1,5 +1,4 @@
-//! A stream of numbers from a seed that never changes with the version of a library (SplitMix64),
-//! for what is simulated. It refuses to be used for anything secret.
+//! SplitMix64, a seeded generator for simulation whose output does not depend on a library version. Not for secrets.
 
 /// The stream.
 #[derive(Debug, Clone)]

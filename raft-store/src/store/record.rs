@@ -1,7 +1,7 @@
-//! How every record is framed on disk: `[version u8][crc32 u32][payload]`.
+//! Checksummed framing of every stored value: `[version u8][crc32 u32][payload]`.
 //!
-//! The checksum covers version, key and payload, so that a flipped bit, a torn value and a value
-//! under a wrong key are all noticed. A record that does not check is never handed out.
+//! The checksum covers version, key and payload, so it detects a flipped bit, a torn value and a value stored under the wrong key. A
+//! record that fails the check is never returned.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

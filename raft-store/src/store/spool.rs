@@ -1,6 +1,7 @@
-//! Where snapshots wait while they travel, and where work that blocks is done: in unlinked files
-//! and on tokio's threads for blocking work, or in memory and at once, for a node whose disk is
-//! simulated. It refuses to know what a snapshot is.
+//! Temporary storage for snapshots in transit, and the executor for blocking work.
+//!
+//! A real node uses unlinked files and tokio's blocking pool. A node on a simulated disk uses memory and runs the work inline. The
+//! contents are opaque here.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

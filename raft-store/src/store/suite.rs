@@ -1,9 +1,8 @@
-//! What every [`Store`] must do, as functions that panic when it does not. The tests of this crate
-//! run them on LMDB and on the simulated disk; whoever writes another store runs them on that.
+//! The conformance suite of the [`Store`] trait, as functions that panic on a violation. This crate runs it on LMDB and on the
+//! simulated disk; any other implementation should run it too.
 //!
-//! A [`Stage`] makes empty stores, opens one anew, and runs futures: the suite starts no thread and
-//! no runtime of its own, so that a store whose writer is a task passes it as well. Crashes are not
-//! in here: only the store's own tests know how to crash it.
+//! A [`Stage`] creates and reopens stores and runs futures. The suite starts no thread or runtime itself, so it also fits a store whose
+//! writer is a task. Crash tests are specific to an implementation and are not included.
 
 mod limits;
 mod model;

@@ -1,7 +1,7 @@
-//! One file of the journal, written past the page cache where the file system allows that.
+//! One WAL file, written with direct IO (`O_DIRECT`) where the file system supports it.
 //!
-//! Nothing reads a journal while its store is open, and each write is synced at once. So the page cache would only add a copy, and the work
-//! of writing its pages back. Direct IO says nothing of the disk's own cache: the sync is needed all the same.
+//! The WAL is never read while its store is open, and every write is synced at once, so the page cache would only add a copy and
+//! writeback work. Direct IO does not flush the disk's own cache, so the fsync is still needed.
 
 use std::fs::File;
 use std::io;
@@ -47,7 +47,7 @@ impl WalFile {
         match self.file.write_all_at(padded, at as u64) {
             // The file system has larger blocks, or has cut the write short inside of one.
             Err(error) if self.is_direct && error.kind() == io::ErrorKind::InvalidInput => {
-                tracing::info!(%error, "direct IO is refused: the journal goes through the page cache");
+                tracing::info!(%error, "direct IO is not supported; the WAL uses the page cache");
                 set_direct(&self.file, false)?;
                 self.is_direct = false;
                 self.file.write_all_at(padded, at as u64)?;

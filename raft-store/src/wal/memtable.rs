@@ -1,7 +1,7 @@
-//! What the journal has and LMDB has not yet, for readers.
+//! The memtable: changes that are durable in the WAL and not yet checkpointed, indexed for reads.
 //!
-//! Changes of the youngest rounds are in one layer, those that are on their way into LMDB in another. A key has a version for each
-//! round that changed it, so that a view goes on showing the round that it was begun after.
+//! New changes go to the active layer while the immutable layer is written to LMDB. A key has one version per WAL record that changed
+//! it (MVCC), so a view keeps reading at the LSN at which it was opened.
 
 use std::collections::BTreeMap;
 use std::mem;

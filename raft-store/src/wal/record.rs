@@ -1,12 +1,12 @@
-//! One round of changes as bytes, and back.
+//! The encoding of a WAL record, which holds the changes of one group commit.
 //!
-//! | bytes | what |
+//! | bytes | field |
 //! |---|---|
-//! | 16 | the [`Salt`] of the journal |
-//! | 4 | CRC-32 of all that follows |
-//! | 4 | bytes of the changes |
-//! | 8 | the round's number |
-//! | … | the changes: kind and table, then each key and value after its length |
+//! | 16 | the store's [`Salt`] |
+//! | 4 | CRC-32 of the fields below |
+//! | 4 | length of the changes |
+//! | 8 | log sequence number (LSN) |
+//! | … | the changes: kind and table, then each key and value with a length prefix |
 
 use bytes::{Buf as _, Bytes};
 
@@ -67,7 +67,7 @@ fn change<const N: usize>(into: &mut Vec<u8>, kind: u8, table: Table, parts: [&B
 }
 
 fn length(bytes: usize) -> [u8; 4] {
-    let bytes = u32::try_from(bytes).expect("invariant: longer rounds are not for the journal");
+    let bytes = u32::try_from(bytes).expect("invariant: larger group commits bypass the WAL");
     bytes.to_be_bytes()
 }
 
@@ -167,7 +167,7 @@ mod tests {
         }
         assert_eq!(read(&file, &OWN, 2 * end), None);
         assert_eq!(read(&file, &OWN, usize::MAX), None);
-        assert_eq!(read(&file, &[8; 16], 0), None, "it is another journal's");
+        assert_eq!(read(&file, &[8; 16], 0), None, "it has another store's salt");
     }
 
     #[test]

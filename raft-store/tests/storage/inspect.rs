@@ -84,8 +84,8 @@ fn a_replica_that_cannot_be_is_named() {
         change(&mut replica);
         replica.check().unwrap_err()
     };
-    assert!(broken(|replica| drop(replica.log.remove(1))).contains("stands behind"));
-    assert!(broken(|replica| drop(replica.log.remove(0))).contains("stands behind"));
+    assert!(broken(|replica| drop(replica.log.remove(1))).contains("gap in the log"));
+    assert!(broken(|replica| drop(replica.log.remove(0))).contains("gap in the log"));
     assert!(broken(|replica| replica.log[3].at.term = 1).contains("term falls"));
     assert!(broken(|replica| replica.applied = Some(At { term: 3, index: 7 })).contains("log ends"));
     assert!(broken(|replica| replica.applied = Some(At { term: 2, index: 1 })).contains("purged"));

@@ -218,7 +218,7 @@ async fn a_missing_journal_is_noticed_and_a_store_that_has_to_go_on_without_it_d
     }
     let refused = HeedStore::open_checked(folder.path(), MAP).unwrap_err();
     assert!(
-        matches!(&refused, OpenError::Damaged { reason, .. } if reason.contains("of the journal is missing")),
+        matches!(&refused, OpenError::Damaged { reason, .. } if reason.contains("WAL record") && reason.contains("is missing")),
         "{refused}"
     );
     let store = HeedStore::open(folder.path(), MAP).unwrap();

@@ -1,5 +1,5 @@
-//! How LMDB 0.9 lays out its file ("data version 1"), in numbers of this machine: pages with a head, the places of their nodes, and
-//! the nodes. Every read is checked, as the bytes may be anything.
+//! The file layout of LMDB 0.9 (data version 1), in native byte order: page headers, node offsets and nodes. Every read is
+//! bounds-checked, because the file may be corrupt.
 
 /// Bytes read of a meta page.
 pub(super) const META_BYTES: usize = Page::HEAD + 136;
@@ -121,7 +121,9 @@ impl Meta {
         };
         let is_ours =
             u32_at(bytes, Page::HEAD) == Some(MAGIC) && u32_at(bytes, Page::HEAD + 4) == Some(VERSION);
-        found().filter(|_| is_ours).ok_or("it is no page of LMDB")
+        found()
+            .filter(|_| is_ours)
+            .ok_or("it is not a valid LMDB meta page")
     }
 }
 
@@ -167,7 +169,7 @@ impl<'a> Page<'a> {
         // Nothing but the kind: LMDB takes other flags for pages that it has changed and not written yet.
         match u16_at(self.bytes, 10) == Some(kind as u16) {
             true => Ok(()),
-            false => Err("it is of another kind"),
+            false => Err("wrong page type"),
         }
     }
 
@@ -202,7 +204,7 @@ impl<'a> Page<'a> {
             let key = node.get(Self::NODE_HEAD..Self::NODE_HEAD + usize::from(key?))?;
             Some((child, key))
         };
-        found().ok_or("a node is not within it")
+        found().ok_or("a node is malformed or out of bounds")
     }
 
     /// A node that has a record.
@@ -223,6 +225,6 @@ impl<'a> Page<'a> {
             };
             Some(Node { key, value })
         };
-        found().ok_or("a node is not within it")
+        found().ok_or("a node is malformed or out of bounds")
     }
 }

@@ -1,4 +1,5 @@
-//! How the messages are written. Variants are known by their places: new ones go to the end, and only to nodes that know them.
+//! The postcard encodings of Raft RPCs. Variants are identified by position: add new ones at the end, and send them only to nodes that
+//! know them.
 
 use bytes::{Bytes, BytesMut};
 use openraft::raft::{
@@ -182,7 +183,7 @@ impl Encodable for RaftRequest {
             },
             Body::Look => RaftBody::Look,
             Body::Join { life } => RaftBody::Join { life },
-            Body::OfLife { .. } => return Err(DecodeError("a message is for two lives".to_owned())),
+            Body::OfLife { .. } => return Err(DecodeError("nested incarnation envelopes".to_owned())),
         };
         Ok(Self {
             shard: ShardId(request.shard),

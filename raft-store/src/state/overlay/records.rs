@@ -1,11 +1,11 @@
-//! The records of one batch, in the order of their keys.
+//! The sorted records of one batch, in a structure tuned for appends.
 //!
-//! A message adds a record to a few ranges of its channel, often at the end. In one tree of all keys, each would wait for cold memory at
-//! every level. Here keys that begin alike form a *run*, a sorted list whose end is looked at first, and the tree holds only the runs. Keys
-//! and values are copied into large chunks, so no record has an allocation of its own.
+//! A message adds a record to a few key ranges of its channel, often at the end. One tree of all keys would take a cache miss at every
+//! level. Here keys with a common prefix form a *run*, a sorted vector whose last element is compared first, and the tree holds only
+//! the runs. Keys and values are copied into an arena, so records need no allocation of their own.
 //!
-//! A key in the middle of a run, such as that of one sender among many, moves the slots after it.
-//! That is bounded by the bytes at which a batch is handed over.
+//! An insert in the middle of a run, such as for one sender among many, shifts the later slots. The flush threshold of a batch bounds
+//! that cost.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The driver of the queue over a real disk: one thread that writes and syncs, and nothing else.
+//! The writer thread: drives the group commit queue on a real disk, and does nothing but write and fsync.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -104,7 +104,7 @@ impl Drop for Writer {
 fn run(queue: &WriteQueue, mut medium: impl Medium) {
     if let Err(error) = rustix::process::setpriority_process(None, WRITER_NICE) {
         // Needs a privilege; without it commits are slower on busy machines, and right.
-        tracing::debug!(%error, "the store's writer keeps its niceness");
+        tracing::debug!(%error, "cannot raise the priority of the store's writer thread");
     }
     let mut last_warning: Option<Instant> = None;
     while let Some(group) = queue.next_group_blocking() {
@@ -122,7 +122,7 @@ fn run(queue: &WriteQueue, mut medium: impl Medium) {
                     last_warning = Some(Instant::now());
                     tracing::warn!(
                         ?took,
-                        "the disk is slow: every message waits for a majority of the core nodes' disks"
+                        "the disk is slow: ack latency includes an fsync on a majority of the core nodes"
                     );
                 }
             }

@@ -1,4 +1,4 @@
-//! Keys, values, batches and queues at their bounds and beyond.
+//! Conformance tests for keys, values, batches and queues at and beyond their limits.
 
 use std::sync::Arc;
 

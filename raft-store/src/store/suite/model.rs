@@ -1,4 +1,4 @@
-//! Random batches and scans, compared with what a map in memory says.
+//! Model-based test: random batches and scans, compared with an in-memory map.
 
 use bytes::Bytes;
 
