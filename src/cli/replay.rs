@@ -19,29 +19,29 @@ use super::{sdk, tell, waiting};
 /// The arguments of `throng replay`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ReplayArgs {
-    /// The trace: JSON lines, gzip or plain
+    /// Trace file: JSON lines, plain or gzip
     trace: PathBuf,
-    /// Folder of a running cluster
+    /// Directory of a running cluster
     #[arg(long, conflicts_with = "embedded", required_unless_present = "embedded")]
     cluster: Option<PathBuf>,
-    /// Start a system for this replay, and stop it afterwards
+    /// Start a temporary cluster for this replay
     #[arg(long)]
     embedded: bool,
-    /// Edges of an embedded system
+    /// Number of edges of the embedded cluster
     #[arg(long, default_value_t = 2, requires = "embedded", value_parser = clap::value_parser!(u8).range(1..=16))]
     edges: u8,
-    /// Relays of an embedded system; this version runs none
+    /// Number of relays of the embedded cluster; this version supports only 0
     #[arg(long, default_value_t = 0, requires = "embedded", value_parser = clap::value_parser!(u8).range(0..=0))]
     relays: u8,
-    /// Play only so many messages
+    /// Replay at most this many messages
     #[arg(long)]
     limit: Option<usize>,
     #[command(flatten)]
     options: Options,
-    /// The group to play into
+    /// Group to replay into
     #[arg(long, default_value = "community")]
     group: String,
-    /// One JSON object on stdout
+    /// Print the report as one JSON object
     #[arg(long)]
     json: bool,
 }
@@ -85,6 +85,6 @@ fn print(report: &Report, json: bool) {
         tell::note(text);
     }
     for failure in report.failures() {
-        tell::note(format_args!("does not hold: {failure}"));
+        tell::note(format_args!("check failed: {failure}"));
     }
 }

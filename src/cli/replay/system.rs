@@ -1,4 +1,4 @@
-//! The system a replay runs against: one that runs already, or one of its own.
+//! The cluster that a replay runs against: an existing one, or a temporary one started with `throng up` (`--embedded`).
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -52,11 +52,11 @@ impl System {
             .tempdir()
             .map_err(|error| match error.kind() {
                 std::io::ErrorKind::NotFound => Failure::new(
-                    "the folder for temporary files is not there",
+                    "the directory for temporary files does not exist",
                     place.display().to_string(),
-                    "make it, or name another one by the environment variable TMPDIR",
+                    "create it, or set the environment variable TMPDIR to another directory",
                 ),
-                _ => Failure::io("making a folder", &place, &error),
+                _ => Failure::io("creating a directory", &place, &error),
             })?;
         let binary = std::env::current_exe().map_err(|error| {
             Failure::new(
@@ -78,9 +78,9 @@ impl System {
         let announced = tokio::time::timeout(START_TIMEOUT, announced(stdout)).await;
         if announced != Ok(true) {
             return Err(Failure::new(
-                "the system did not come up",
+                "the embedded cluster did not start",
                 dir.path().display().to_string(),
-                "look at the lines above; `throng up` on a folder of its own shows more",
+                "see the log above; `throng up` with a directory of its own shows more",
             ));
         }
         Ok(Self::Embedded(Box::new(Embedded { dir, child, stdin })))

@@ -15,7 +15,7 @@ use crate::cli::failure::Failure;
 use crate::cli::{json, text};
 
 /// Where the fields of a trace are described.
-const DESCRIPTION: &str = "docs/develop/replay.md says what a trace has";
+const DESCRIPTION: &str = "docs/develop/replay.md describes the trace format";
 
 /// Reads a trace (JSON lines, gzip by its magic number), at most `limit` messages.
 pub fn read(path: &Path, limit: Option<usize>) -> Result<Trace, Failure> {
@@ -36,12 +36,9 @@ pub fn read(path: &Path, limit: Option<usize>) -> Result<Trace, Failure> {
             Entry::Vacant(free) => drop(free.insert(number)),
             Entry::Occupied(first) => {
                 return Err(Failure::usage(
-                    format!(
-                        "two messages have the `n` {}, by which they are told apart",
-                        line.n
-                    ),
+                    format!("two messages have the `n` {}, which must be unique", line.n),
                     format!("{}, lines {} and {number}", path.display(), first.get()),
-                    "give each an `n` of its own; where two traces were joined, number one of them anew, with its `q`",
+                    "give each message its own `n`; after concatenating two traces, renumber `n` and `q` in one of them",
                 ));
             }
         }
@@ -50,9 +47,9 @@ pub fn read(path: &Path, limit: Option<usize>) -> Result<Trace, Failure> {
     if lines.is_empty() {
         let place = path.display().to_string();
         return Err(Failure::usage(
-            "there is no message to play",
+            "there are no messages to replay",
             place,
-            "give a trace, and a --limit of 1 or more",
+            "use a non-empty trace and a --limit of at least 1",
         ));
     }
     Ok(Trace::new(lines))
@@ -77,16 +74,16 @@ fn parse_line(text: &[u8], path: &Path, number: usize) -> Result<Option<Line>, F
     }
     let broken = |why: &str| {
         Failure::usage(
-            format!("the trace has a line that is no message: {why}"),
+            format!("the trace has an invalid line: {why}"),
             format!("{}, line {number}", path.display()),
-            format!("a message is one JSON object in one line, with n, ch, u and len; {DESCRIPTION}"),
+            format!("each line is one JSON object with n, ch, u and len; {DESCRIPTION}"),
         )
     };
     let line: Line = json::parse(text.as_bytes()).map_err(|why| {
         // Its line is always the first, since it is given one.
         broken(why.split(" at line ").next().unwrap_or(&why))
     })?;
-    UserId::new(&line.u).map_err(|error| broken(&format!("`u` names no user: {error}")))?;
+    UserId::new(&line.u).map_err(|error| broken(&format!("`u` is not a valid user id: {error}")))?;
     match line.len {
         0..=BODY_BYTES_MAX => Ok(Some(line)),
         other => Err(broken(&format!(
@@ -145,9 +142,9 @@ mod tests {
             (r#"{"n":2,"ch":"a","u":7,"len":1}"#, "`u`: invalid type"),
             (r#"{"n":2,"ch":"a","u":"x","len":1.0}"#, "`len`: invalid type"),
             (r#"{"n":2,"ch":"a","u":"x","len":1,"q":-1}"#, "`q`: invalid value"),
-            ("[1]", "line that is no message"),
+            ("[1]", "an invalid line"),
             (r#"{"n":2,"ch":"a","u":"x","len":131073}"#, "`len` is 131073"),
-            (r#"{"n":2,"ch":"a","u":"","len":1}"#, "`u` names no user"),
+            (r#"{"n":2,"ch":"a","u":"","len":1}"#, "`u` is not a valid user id"),
         ] {
             let failure = after(line);
             assert!(failure.what.contains(why), "{failure}");

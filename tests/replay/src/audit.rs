@@ -1,7 +1,6 @@
-//! What every client was entitled to, against what it got.
+//! The delivery audit: counts lost, duplicated and reordered deliveries per observer.
 //!
-//! Pure, and a stranger to gateway and core: it knows the trace, where each observer joined, what
-//! was acked and what was delivered, and nothing of how it was done.
+//! Pure, and independent of gateway and core. Its inputs are the trace, each observer's starting position, the acks and the deliveries.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included};

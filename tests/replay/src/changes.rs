@@ -1,5 +1,5 @@
-//! `--changes P`: after each message, by chance, somebody changes an earlier one; and the verdict over what
-//! every message has become at every observer.
+//! `--changes P`: after each message, with probability P, edits, recalls, deletes, extends or quotes an earlier one. At the end, every
+//! observer's copy of every message is compared with the [`model`].
 
 pub mod model;
 pub mod references;
@@ -139,9 +139,9 @@ impl ChangeReport {
             ..
         } = self;
         let verdict = if self.holds() {
-            "all as they must be"
+            "all correct"
         } else {
-            "NOT as they must be, see --json"
+            "FAILED, see --json"
         };
         format!(
             "changes: {made} of {asked} made, {too_late} too late; {messages_checked} messages and {references_checked} quotes checked, \
@@ -220,7 +220,7 @@ impl Changes {
         made.map(|made| (made.seq, made.id)).chain(quoting).collect()
     }
 
-    /// The message at a place of the trace as it is sent: with its quote, and by chance with a mention. Without changes nobody may mention
+    /// The message at a trace index as it is sent: with its quote, and by chance with a mention. Without changes nobody may mention
     /// all, and some messages mention a reader.
     pub fn draft(&self, context: &Context, index: usize) -> Draft {
         let line = &context.trace.lines[index];
@@ -254,7 +254,7 @@ impl Changes {
         }
     }
 
-    /// Which of the readers the message at a place mentions.
+    /// Which of the readers the message at a trace index mentions.
     pub fn mentioned(&self, index: usize) -> Mentioned {
         match self.any() {
             true if self.mention(index) == Mention::All => Mentioned::Everybody,
@@ -263,7 +263,7 @@ impl Changes {
         }
     }
 
-    /// Whom the message at a place mentions.
+    /// Whom the message at a trace index mentions.
     fn mention(&self, index: usize) -> Mention {
         match random_at(self.seed ^ 0x3e47, index).random_range(0..MENTIONS_ONE_IN) {
             0 => Mention::All,
@@ -272,7 +272,7 @@ impl Changes {
         }
     }
 
-    /// After the message at a place: maybe changes an earlier one of its channel.
+    /// After the message at a trace index: maybe changes an earlier one of its channel.
     pub async fn behind(&self, context: &Context, owner: &Client, index: usize) -> Result<(), Error> {
         // By place, so that what is changed does not depend on who comes first.
         let mut random = random_at(self.seed ^ 0xc4a6_0000, index);
@@ -532,7 +532,7 @@ impl ChangeReport {
             let right = models.get(of).is_some_and(|model| model.is(seq.0, held.as_ref()));
             if !right {
                 let by = entry.seq;
-                tracing::error!(%channel, %by, %of, %seq, ?held, "a quoted message is not what it must be");
+                tracing::error!(%channel, %by, %of, %seq, ?held, "a quoted message differs from the model");
                 self.references_wrong += 1;
             }
         }
@@ -549,7 +549,7 @@ pub fn is_quoting(id: u64) -> bool {
     id >= FIRST_ID
 }
 
-/// Chances at a place of the trace, whoever comes first.
+/// Chances at a trace index, whoever comes first.
 fn random_at(seed: u64, index: usize) -> StdRng {
     StdRng::seed_from_u64(seed ^ (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
@@ -561,7 +561,7 @@ fn position(epoch: u32, seq: u64) -> Position {
     }
 }
 
-/// The message that the one at a place quotes, if it was stored.
+/// The message that the one at a trace index quotes, if it was stored.
 fn quoted(context: &Context, index: usize) -> Option<(usize, Acked)> {
     let original = context.trace.quoted[index]?;
     Some((original, context.ack(original)?))
@@ -587,8 +587,8 @@ fn without_reason(gone: &[(ChannelId, u64)], made: &BTreeMap<ChannelId, Vec<Acke
     wrong.count() as u64
 }
 
-/// What is done after the message at a place, and whether by the sender of the message it is done to or by the
-/// founder of the group, who may do everything.
+/// What is done after the message at a trace index, and whether by the sender of the message it is done to or by the
+/// owner of the group, who may do everything.
 fn mutation(random: &mut StdRng, index: usize) -> (Mutation, bool) {
     let by_sender = random.random_bool(0.7);
     match random.random_range(0..10) {
@@ -670,7 +670,7 @@ pub async fn refresh(
     let refreshed = client.refresh(&context.group, channel, timeline, throng_client::Seq(head));
     refreshed
         .await
-        .map_err(|error| Error::refused("changes cannot be read", channel.as_str(), &error))
+        .map_err(|error| Error::refused("cannot sync changes", channel.as_str(), &error))
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
-//! Faults on purpose: which, how many, when; and whether each found sends in flight.
+//! `--chaos`: fault injection, with a check that each fault hit sends in flight.
 //!
-//! A fault fires when a place of the trace has been acked that the seed chose between 5 % and 95 %.
-//! Sending waits at that place until the system is whole again after the fault before, so that
-//! every fault meets a system in traffic.
+//! The seed places each fault between 5 % and 95 % of the trace, and it fires when that many messages are answered. Before a process is
+//! killed, the senders pause until all nodes are ready again, so that every fault hits a healthy cluster under load.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -25,10 +24,10 @@ use super::external::Fault;
 use super::report::Chaos;
 use crate::{Error, Host, Node};
 
-/// Between two looks at a system that is not whole yet; a restart takes seconds.
+/// The poll interval while nodes are not ready; a restart takes seconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Between two attempts to hit something; a client reconnects in about this time.
+/// The interval between attempts to inject a fault; a client reconnects in about this time.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a frozen client reads nothing: long enough to fall behind a hot ring at full rate.
@@ -77,7 +76,7 @@ impl Kind {
             .map_or("", |(_, name)| name)
     }
 
-    /// Whether it strikes a program that was started as an observer.
+    /// Whether it targets an external observer.
     fn targets_external(self) -> bool {
         matches!(self, Self::ObserverFreeze | Self::ObserverKill)
     }
@@ -102,18 +101,18 @@ impl FromStr for FaultSpec {
         let names = KINDS.map(|(_, name)| name).join(", ");
         let (name, count) = text
             .split_once('=')
-            .ok_or_else(|| format!("KIND=COUNT, KIND one of {names}"))?;
+            .ok_or_else(|| format!("expected KIND=COUNT, where KIND is one of {names}"))?;
         let kind = KINDS
             .iter()
             .find(|(_, known)| *known == name)
             .map(|(kind, _)| *kind);
-        let kind = kind.ok_or_else(|| format!("`{name}` is none of {names}"))?;
+        let kind = kind.ok_or_else(|| format!("unknown fault `{name}`; expected one of {names}"))?;
         let count = count.parse().map_err(|_| format!("`{count}` is not a count"))?;
         Ok(Self { kind, count })
     }
 }
 
-/// When what happens: places of the trace, ascending.
+/// The schedule of faults, by ascending trace index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     faults: Vec<(usize, Kind)>,
@@ -130,10 +129,10 @@ impl Plan {
         if count > messages {
             return Err(Error::usage(
                 format!(
-                    "{messages} messages are too few for {count} faults, each of which must find one in flight"
+                    "{messages} messages are too few for {count} faults, each of which needs a send in flight"
                 ),
                 "--chaos",
-                "give a longer trace, a higher --limit, or fewer faults",
+                "use a longer trace, a higher --limit, or fewer faults",
             ));
         }
         let tail = messages / 20;
@@ -154,14 +153,14 @@ impl Plan {
         Ok(Self { faults, asked, share })
     }
 
-    /// Whether programs are to be struck.
+    /// Whether any fault targets an external observer.
     pub fn targets_external(&self) -> bool {
         self.asked
             .iter()
             .any(|(kind, asked)| kind.targets_external() && *asked > 0)
     }
 
-    /// The places, for the gate of the senders.
+    /// The trace indices of the faults, for the senders' gate.
     pub fn indices(&self) -> Vec<usize> {
         self.faults.iter().map(|(index, _)| *index).collect()
     }
@@ -220,7 +219,7 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
         .collect())
 }
 
-/// Strikes until something was hit, with traffic going on; gives what was in flight.
+/// Retries a fault until it hits while sends are in flight, and returns their trace indices.
 async fn inject_under_load(
     context: &Context,
     kind: Kind,
@@ -314,11 +313,11 @@ fn kill(nodes: &[&Node]) -> Result<bool, Error> {
             .ok_or_else(|| {
                 Error::new(
                     format!(
-                        "{} was not started by `throng up`, so it cannot be killed and started again",
+                        "{} was not started by `throng up`, so it cannot be killed and restarted",
                         node.id
                     ),
                     "--chaos",
-                    "leave kills out, or run against `throng up`",
+                    "omit the faults that kill nodes, or run against `throng up`",
                 )
             })?;
         kill_process(pid, Signal::KILL).map_err(|error| {
@@ -346,7 +345,7 @@ async fn wait_until_ready(context: &Context) -> Result<(), Error> {
                         context.patience.as_secs()
                     ),
                     context.host.log_dir().display().to_string(),
-                    "look into its log",
+                    "check its log",
                 ));
             }
             Some(_) => tokio::time::sleep(POLL_INTERVAL).await,

@@ -1,4 +1,4 @@
-//! What the parts of a replay share: the clients, what is in flight, and how far it has come.
+//! The state that the tasks of a replay share: the clients, the sends in flight, the acks and the progress through the trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ use super::readers::scenario::Scenario;
 use super::trace::Trace;
 use crate::Host;
 
-/// What a stage is set with.
+/// The inputs of a [`Context`].
 #[derive(Debug)]
 pub struct Setup {
     /// See [`Context`].
@@ -71,11 +71,11 @@ pub struct Context {
     pub owner: Client,
     /// Changes to messages.
     pub changes: Changes,
-    /// What is played for the cases in which messages do not count as unread.
+    /// The extra traffic of `--unread-cases`.
     pub scenario: Scenario,
     /// What is stored beside the messages of the trace, for what must be unread.
     pub ledger: Ledger,
-    /// Observers that are programs of their own.
+    /// The running external observers.
     pub programs: ExternalObservers,
     /// When the replay began to send; times below count from it.
     pub began: Instant,
@@ -93,7 +93,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// A stage before the first message.
+    /// The context before the first send.
     pub fn new(setup: Setup, gate: Gate, kick_gate: Gate) -> Self {
         let Setup {
             host,
@@ -132,14 +132,14 @@ impl Context {
         }
     }
 
-    /// The message at a place is sent now.
+    /// The message at a trace index is sent now.
     pub fn start(&self, index: usize) {
         self.started_us[index].store(self.began.elapsed().as_micros() as u64 + 1, Ordering::Relaxed);
         self.inflight.lock().insert(index);
         self.started.send_modify(|started| *started += 1);
     }
 
-    /// The message at a place was answered, or given up; gives the microseconds it took.
+    /// The message at a trace index was answered, or given up; gives the microseconds it took.
     pub fn answer(&self, index: usize, ack: Option<Acked>) -> u64 {
         self.inflight.lock().remove(&index);
         if ack.is_some() {
@@ -150,7 +150,7 @@ impl Context {
         self.elapsed_us(index).unwrap_or_default()
     }
 
-    /// Microseconds since the first attempt of the message at a place.
+    /// Microseconds since the first attempt of the message at a trace index.
     pub fn elapsed_us(&self, index: usize) -> Option<u64> {
         let started = self.started_us[index].load(Ordering::Relaxed).checked_sub(1)?;
         (self.began.elapsed().as_micros() as u64).checked_sub(started)
@@ -169,12 +169,12 @@ impl Context {
         }
     }
 
-    /// When the ack of the message at a place came.
+    /// When the ack of the message at a trace index came.
     pub fn acked_us(&self, index: usize) -> u64 {
         self.acked_us[index].load(Ordering::Relaxed)
     }
 
-    /// From the first attempt of the message at a place to its ack.
+    /// From the first attempt of the message at a trace index to its ack.
     pub fn span(&self, index: usize) -> Span {
         Span {
             asked_us: self.started_us[index].load(Ordering::Relaxed).saturating_sub(1),
@@ -182,12 +182,12 @@ impl Context {
         }
     }
 
-    /// Waits for the answer of the message at a place.
+    /// Waits for the answer of the message at a trace index.
     pub async fn acked(&self, index: usize) -> Option<Acked> {
         *self.acks[index].wait().await
     }
 
-    /// The ack of the message at a place, if there is one.
+    /// The ack of the message at a trace index, if there is one.
     pub fn ack(&self, index: usize) -> Option<Acked> {
         self.acks[index].get().copied().flatten()
     }
@@ -209,12 +209,12 @@ impl Context {
         answered.wait_for(|answered| *answered >= count).await.is_ok()
     }
 
-    /// The places of the messages in flight.
+    /// The trace indices of the messages in flight.
     pub fn inflight(&self) -> Vec<usize> {
         self.inflight.lock().iter().copied().collect()
     }
 
-    /// The places of one user's messages in flight.
+    /// The trace indices of one user's messages in flight.
     pub fn inflight_of(&self, user: &str) -> Vec<usize> {
         let inflight = self.inflight.lock();
         let of = |index: &&usize| self.trace.lines[**index].u == user;
@@ -239,7 +239,7 @@ impl Context {
         self.senders.values().chain(members)
     }
 
-    /// Who sends the message at a place, and the member if it is one.
+    /// Who sends the message at a trace index, and the member if it is one.
     pub fn sender(&self, index: usize) -> Option<(&Client, Option<&Arc<Member>>)> {
         let line = &self.trace.lines[index];
         match self.members.get(&line.u) {

@@ -1,5 +1,7 @@
-//! Observers that are programs of their own, in whatever language. Each finds in its environment whom it is and where to connect, writes a
-//! line for each thing that its client was given, and ends when its stdin does. One that is killed is started again with the same store.
+//! `--observer`: observers that are external programs, in any language.
+//!
+//! A program gets its user, token and edges from environment variables, writes one JSON line per subscription and delivery to stdout,
+//! and exits when its stdin closes. After a kill it is restarted with the same local store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -54,7 +56,7 @@ pub fn parse(text: &str) -> Result<ExternalSpec, String> {
             count,
         })
     });
-    read.ok_or_else(|| format!("a command, `=`, and how many observers it makes, 1 to {COUNT_MAX}"))
+    read.ok_or_else(|| format!("expected COMMAND=COUNT, with a count from 1 to {COUNT_MAX}"))
 }
 
 /// One program.
@@ -168,8 +170,8 @@ pub async fn watch(
     index_of: Arc<BTreeMap<u64, usize>>,
     joined: oneshot::Sender<()>,
 ) -> Result<Observed, Error> {
-    let store_dir =
-        tempfile::tempdir().map_err(|error| program.failed(&format!("has no folder: {error}")))?;
+    let store_dir = tempfile::tempdir()
+        .map_err(|error| program.failed(&format!("has no temporary directory: {error}")))?;
     let (process, lines) = start(&program, &context, store_dir.path())?;
     let mut supervisor = Supervisor {
         faults: context.programs.add(),
@@ -226,11 +228,11 @@ fn start(
 
 impl ExternalObserver {
     fn failed(&self, how: &str) -> Error {
-        let what = format!("the program of {} {how}", self.name);
+        let what = format!("the external observer {} {how}", self.name);
         Error::new(
             what,
             &self.command,
-            "run the command by itself; docs/develop/replay.md says what it finds and what it writes",
+            "run the command by itself; docs/develop/replay.md describes its environment and output",
         )
     }
 }
@@ -267,7 +269,7 @@ impl Supervisor {
                 line = self.lines.next_line() => match line {
                     Ok(Some(line)) => self.take(&line)?,
                     _ if self.is_killed => self.restart()?,
-                    _ => return Err(self.program.failed("has ended before the replay")),
+                    _ => return Err(self.program.failed("exited before the replay ended")),
                 },
                 _ = finished.changed(), if heads.is_none() => {}
                 Some(fault) = self.faults.recv() => self.apply_fault(fault),
@@ -277,7 +279,7 @@ impl Supervisor {
                 }
                 () = until(deadline) => match self.joined {
                     None => return Ok(()),
-                    Some(_) => return Err(self.program.failed("has not joined all channels in time")),
+                    Some(_) => return Err(self.program.failed("did not subscribe to all channels in time")),
                 },
             }
         }
@@ -317,8 +319,7 @@ impl Supervisor {
     fn take(&mut self, line: &str) -> Result<(), Error> {
         let wrong = || {
             let line: String = line.chars().take(200).collect();
-            self.program
-                .failed(&format!("has written what is no line of a record: {line}"))
+            self.program.failed(&format!("wrote an invalid line: {line}"))
         };
         let output = match serde_json::from_str(line) {
             Ok(output) => output,

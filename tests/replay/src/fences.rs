@@ -1,9 +1,8 @@
-//! What kicks promise, against what was stored and delivered.
+//! The checker for kicks: between a fence and the user's rejoin, the log must hold no message of the user, and no entry may be
+//! delivered to the user.
 //!
-//! Pure, like the audit beside it: it knows when a user was kicked and let in again, where the
-//! exported logs have the fences, what was acked and what reached the user's devices, and nothing
-//! of how it was done. Between a fence and the user's return no message of theirs may be in the log,
-//! and nothing may reach them.
+//! Pure, like the delivery audit. Its inputs are the times of kicks and rejoins, the fence positions in the committed logs, the acks,
+//! and the deliveries to the user's devices.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +47,7 @@ pub fn violations(kicks: &[Kick], positions: &FencePositions, stored: &[Stored],
     for (ordinal, kick) in kicks.iter().enumerate() {
         for (channel, fences) in positions {
             let Some(fence_seq) = fences.get(&kick.version) else {
-                tracing::error!(user = kick.user, %channel, version = kick.version, "the log has no such fence");
+                tracing::error!(user = kick.user, %channel, version = kick.version, "the fence is missing from the log");
                 found += 1;
                 continue;
             };
@@ -72,7 +71,7 @@ fn behind(kick: &Kick, channel: &ChannelId, fence_seq: u64, stored: &[Stored]) -
     };
     let broken: Vec<u64> = stored.iter().filter(breaks).map(|one| one.seq).collect();
     if !broken.is_empty() {
-        tracing::error!(user = kick.user, %channel, fence_seq, seqs = ?broken, "messages are behind their sender's fence");
+        tracing::error!(user = kick.user, %channel, fence_seq, seqs = ?broken, "messages were stored after their sender's fence");
     }
     broken.len() as u64
 }
@@ -86,7 +85,7 @@ fn reached(kick: &Kick, channel: &ChannelId, fence_seq: u64, stay: &DeliveryLog)
         .filter(|seq| *seq > fence_seq)
         .collect();
     if !broken.is_empty() {
-        tracing::error!(user = kick.user, %channel, fence_seq, seqs = ?broken, "entries behind a fence reached the user");
+        tracing::error!(user = kick.user, %channel, fence_seq, seqs = ?broken, "entries after a fence were delivered to the kicked user");
     }
     broken.len() as u64
 }

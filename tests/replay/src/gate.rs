@@ -1,4 +1,4 @@
-//! How far the senders may go: up to the next fault and a little further.
+//! A barrier that stops the senders at the next scheduled fault, and lets a few more messages through when the fault is due.
 
 use tokio::sync::watch;
 
@@ -22,14 +22,14 @@ impl Gate {
         }
     }
 
-    /// Waits until the message at a place may be sent.
+    /// Waits until the message at a trace index may be sent.
     pub async fn pass(&self, index: usize) {
         let mut limit = self.limit.subscribe();
         // The sender is ours: it does not end while we wait.
         let _ = limit.wait_for(|limit| index < *limit).await;
     }
 
-    /// The fault at a place is about to strike. So many messages are kept for the faults after it: in a short trace it
+    /// The fault at a trace index is about to strike. So many messages are kept for the faults after it: in a short trace it
     /// would leave them nothing to strike. One message may always go.
     pub fn open_past(&self, index: usize, kept: usize) {
         let beyond = index

@@ -1,8 +1,7 @@
-//! Kicks while a trace is played: who, when, and what came of it.
+//! `--kicks`: kicks members during the replay, and lets them rejoin.
 //!
-//! A kick strikes a member who has sends in flight, at places of the trace that the seed chose.
-//! The member stays out until both devices know, and others have gone on after the fence; then it
-//! joins again, and what was refused is sent once more.
+//! At trace indices chosen by the seed, a member with sends in flight is kicked. The member rejoins once both devices have been
+//! notified and other users have sent past the fence. Refused messages are then sent again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +48,7 @@ pub struct Outcome {
     pub pending: u64,
 }
 
-/// The places of the kicks, ascending, between 5 % and 95 % of the trace.
+/// The trace indices of the kicks, ascending, between 5 % and 95 % of the trace.
 pub fn indices(kicks: usize, messages: usize, seed: u64) -> Vec<usize> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x6b1c_6b1c);
     let (first, last) = (messages / 20, (messages - messages / 20).max(messages / 20 + 1));
@@ -59,7 +58,7 @@ pub fn indices(kicks: usize, messages: usize, seed: u64) -> Vec<usize> {
 }
 
 /// Chooses who is kicked: users of the trace by seed, the more likely the more they say, so that they
-/// have sends in flight; never the founder, who kicks.
+/// have sends in flight; never the owner, who kicks.
 pub fn members(users: &BTreeMap<String, usize>, owner: &str, kicks: usize, seed: u64) -> Vec<String> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0bad_5eed);
     let mut weighted: Vec<(f64, &String)> = users
@@ -142,7 +141,13 @@ struct Done {
 
 impl Outcome {
     fn take(&mut self, done: Result<Result<Done, Error>, tokio::task::JoinError>) -> Result<(), Error> {
-        let task_failed = |error| Error::new(format!("a kick died: {error}"), "replay", "report it");
+        let task_failed = |error| {
+            Error::new(
+                format!("a kick task failed: {error}"),
+                "replay",
+                "report this as a bug",
+            )
+        };
         let done = done.map_err(task_failed)??;
         self.inflight += u64::from(done.inflight);
         self.pending += u64::from(done.pending);
@@ -172,7 +177,7 @@ async fn kick(
         Error::usage(
             error.to_string(),
             member.user.clone(),
-            "give a trace with names that are valid",
+            "use a trace with valid user names",
         )
     })?;
     let inflight = context.inflight_of(&member.user);
@@ -196,16 +201,16 @@ async fn kick(
     };
     if tokio::time::timeout(context.patience, out).await.is_err() {
         return Err(Error::new(
-            format!("{} was kicked, and its devices were not told", member.user),
+            format!("{} was kicked, but its devices were not notified", member.user),
             "replay",
-            "look into the edges' logs",
+            "check the edges' logs",
         ));
     }
     member.quiet().await;
     let known = context.heads();
     let (joined_us, back_us) = (context.now_us(), now_us());
     let joined = member.devices[0].join(&context.group).await;
-    joined.map_err(|error| refused("a kicked member cannot join again", &error))?;
+    joined.map_err(|error| refused("a kicked member cannot rejoin", &error))?;
     member.let_in();
     member.standing().await;
     member.back();

@@ -1,5 +1,30 @@
-//! `throng replay`: plays a trace of real chat as one group through a running cluster, every user a
-//! session of its own over QUIC, and audits every delivery to every observer.
+//! The engine of `throng replay`: replays a trace of real chat through a running cluster, and audits every delivery.
+//!
+//! The trace is played into one group. Each of its users is a separate SDK session over QUIC. Observers subscribe to all channels, and
+//! the audit compares their deliveries with the acks: none may be lost, duplicated or reordered.
+//!
+//! The crate depends on the client SDK and the protocol only, never on gateway or core, so the audit shares no logic with the servers
+//! that it checks. The `throng` binary reads the [`Trace`], implements [`Host`] and prints the [`Report`].
+//!
+//! # A run
+//!
+//! 1. [`Replay::new`] validates the [`Options`] and schedules the faults from the seed.
+//! 2. [`Replay::run`] connects the users, creates the group and its channels, and starts the observers and readers.
+//! 3. The senders play the trace while faults and kicks are injected.
+//! 4. Once every send is acked or abandoned, the observers catch up and the checkers run.
+//!
+//! # Modules
+//!
+//! | subject | workload | pure checker |
+//! |---|---|---|
+//! | delivery | `senders`, `observers`, `external` | `audit` |
+//! | faults (`--chaos`) | `chaos`, `gate` | `audit` |
+//! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
+//! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
+//! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
+//!
+//! `context` is the state that these tasks share, and `record` writes the history for an independent checker. `docs/develop/replay.md`
+//! describes the command and the trace format.
 
 mod audit;
 mod changes;
@@ -45,40 +70,40 @@ pub use self::report::Report;
 use self::report::{KickReport, Percentiles};
 pub use self::trace::{Line, Trace};
 
-/// Clients that connect or ask at once while the stage is set.
+/// The number of concurrent connects or requests during setup.
 const SETUP_CONCURRENCY: usize = 64;
 
 /// The workload and the faults of a replay, as flags of `throng replay`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
-    /// Messages a second, or max
+    /// Send rate in messages per second, or max
     #[arg(long, default_value = "max", value_parser = rate)]
     rate: Rate,
-    /// Clients that watch all channels
+    /// Number of in-process observers, each subscribed to all channels
     #[arg(long, default_value_t = 10)]
     observers: usize,
-    /// Programs of your own that watch all channels as well, in any language
+    /// External programs, in any language, that also observe all channels
     #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = external::parse, conflicts_with = "changes")]
     programs: Vec<ExternalSpec>,
-    /// Chooses habits of observers and times of faults
+    /// Seed for the behavior of observers and the schedule of faults
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Write what crossed the SDK's delivery boundary into this folder
+    /// Write joins, acks, deliveries and kicks as JSON lines into this directory
     #[arg(long)]
     record: Option<PathBuf>,
-    /// How long one send, or the last deliveries, may take: 120s, 2m, 1500ms
+    /// Timeout for one send, and for the last deliveries: 120s, 2m, 1500ms
     #[arg(long, default_value = "120s", value_parser = duration)]
     pub patience: Duration,
-    /// Faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill
+    /// Inject faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill
     #[arg(long, value_name = "KIND=COUNT")]
     chaos: Vec<chaos::FaultSpec>,
-    /// Kick members while they send, and let them in again
+    /// Kick members while they send, and let them rejoin
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     kicks: usize,
-    /// After each message, with this probability, somebody changes an earlier one
+    /// After each message, change or quote an earlier one with this probability
     #[arg(long, value_name = "PROBABILITY", default_value_t = 0.0, value_parser = probability, conflicts_with = "record")]
     changes: f64,
-    /// Add private, targeted, uncounted and hidden messages, retention, leaving and coming back, and check what is unread
+    /// Also check unread counts with private, targeted, uncounted and hidden messages, retention, leaving and rejoining
     #[arg(long)]
     unread_cases: bool,
 }
@@ -91,7 +116,7 @@ fn rate(text: &str) -> Result<Rate, String> {
         "max" => Ok(Rate(None)),
         other => match other.parse::<u32>() {
             Ok(rate) if rate > 0 => Ok(Rate(Some(rate))),
-            _ => Err("messages a second, or max".to_owned()),
+            _ => Err("expected messages per second, or max".to_owned()),
         },
     }
 }
@@ -99,7 +124,7 @@ fn rate(text: &str) -> Result<Rate, String> {
 fn probability(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(chance) if (0.0..=1.0).contains(&chance) => Ok(chance),
-        _ => Err("a number from 0 to 1".to_owned()),
+        _ => Err("expected a number from 0 to 1".to_owned()),
     }
 }
 
@@ -107,12 +132,12 @@ fn duration(text: &str) -> Result<Duration, String> {
     let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let number: u64 = text[..split]
         .parse()
-        .map_err(|_| "a number and ms, s or m".to_owned())?;
+        .map_err(|_| "expected a number followed by ms, s or m".to_owned())?;
     match &text[split..] {
         "ms" => Ok(Duration::from_millis(number)),
         "" | "s" => Ok(Duration::from_secs(number)),
         "m" => Ok(Duration::from_secs(number * 60)),
-        _ => Err("a number and ms, s or m".to_owned()),
+        _ => Err("expected a number followed by ms, s or m".to_owned()),
     }
 }
 
@@ -130,12 +155,12 @@ impl Replay {
     pub fn new(options: Options, trace: Trace) -> Result<Self, Error> {
         let plan = chaos::Plan::new(&options.chaos, trace.lines.len(), options.seed)?;
         if plan.targets_external() && options.programs.is_empty() {
-            let what = "there is no program to strike";
-            return Err(Error::usage(what, "--chaos", "name one with --observer"));
+            let what = "observer faults need an external observer";
+            return Err(Error::usage(what, "--chaos", "add one with --observer"));
         }
         if options.kicks > 0 && trace.users().len() < 2 {
-            let what = "there is nobody to kick: the founder of the group is the only user";
-            return Err(Error::usage(what, "--kicks", "give a trace with more users"));
+            let what = "no member can be kicked: the group's owner is the only user";
+            return Err(Error::usage(what, "--kicks", "use a trace with more users"));
         }
         let scenario = Scenario::new(options.unread_cases.then_some(options.seed), &trace.channels())?;
         Ok(Self {
@@ -227,7 +252,7 @@ async fn play(
     Ok(report)
 }
 
-/// Closes all clients that have sent; gives how often they came back to their sessions.
+/// Closes the senders' clients, and returns their number of session resumes.
 async fn close(context: &Context) -> u64 {
     let resumes = context.clients().map(resumes).sum();
     stream::iter(context.clients())
@@ -236,7 +261,7 @@ async fn close(context: &Context) -> u64 {
     resumes
 }
 
-/// How often a client came back to its session.
+/// The number of times a client has resumed its session.
 fn resumes(client: &Client) -> u64 {
     match &*client.state().borrow() {
         State::Open { connection, .. } => u64::from(connection.saturating_sub(1)),
@@ -244,14 +269,14 @@ fn resumes(client: &Client) -> u64 {
     }
 }
 
-/// Who plays.
+/// The clients that send.
 struct Participants {
     owner: Client,
     senders: BTreeMap<String, Client>,
     members: BTreeMap<String, Arc<Member>>,
 }
 
-/// Connects everybody, makes the group and its channels, and makes everybody a member.
+/// Connects all users, creates the group and its channels, and joins the users and observers to it.
 async fn enroll(
     host: &dyn Host,
     trace: &Trace,
@@ -278,7 +303,7 @@ async fn enroll(
         owner
             .create_channel(group, &channel)
             .await
-            .map_err(|error| refused("a channel cannot be made", &error))?;
+            .map_err(|error| refused("cannot create a channel", &error))?;
     }
     stream::iter(clients.values())
         .map(|client| async move { client.join(group).await })
@@ -379,14 +404,14 @@ async fn watch_members(context: &Arc<Context>, record: Option<&Arc<Record>>) -> 
         for (_, task) in tasks.into_iter().filter(|(_, task)| task.is_finished()) {
             task.await.map_err(|error| task_failed(&error))??;
         }
-        let what = "the devices of members could not subscribe in time";
-        return Err(Error::new(what, "replay", "look into the edges' logs"));
+        let what = "the members' devices timed out while subscribing";
+        return Err(Error::new(what, "replay", "check the edges' logs"));
     }
     Ok(Watchers(tasks))
 }
 
 impl Watchers {
-    /// What each member's devices were given.
+    /// The deliveries to each member's devices.
     async fn finish(self) -> Result<BTreeMap<String, Vec<Received>>, Error> {
         let mut received: BTreeMap<String, Vec<Received>> = BTreeMap::new();
         for (user, task) in self.0 {
@@ -500,13 +525,13 @@ fn summary(
 
 fn task_failed(error: &tokio::task::JoinError) -> Error {
     Error::new(
-        format!("a part of the replay died: {error}"),
+        format!("a replay task failed: {error}"),
         "replay",
-        "report it with the lines above",
+        "report this as a bug, with the log above",
     )
 }
 
-/// Progress on stderr, when somebody looks.
+/// A progress bar on stderr, if that is a terminal.
 fn bar(length: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();

@@ -1,5 +1,4 @@
-//! Members who are kicked and let in again: two devices each, on edges of their own, that send and
-//! watch at once.
+//! The members that `--kicks` targets. Each has two devices on different edges, which both send and observe.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -322,7 +321,7 @@ impl Device {
                 return Err(Error::new(
                     format!("{} lost a subscription: {text}", self.name),
                     channel.as_str().to_owned(),
-                    "look into the edge's log",
+                    "check the edge's log",
                 ));
             }
         }

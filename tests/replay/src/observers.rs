@@ -1,4 +1,4 @@
-//! Clients that watch: some stay, some come and go, some join late.
+//! In-process observers, which subscribe to all channels: most stay connected, some disconnect and resume, and some join late.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -35,7 +35,7 @@ pub enum Behavior {
     JoinsLate(usize),
 }
 
-/// Chooses the habits of all observers by seed: seven in ten stay, two come and go, one is late.
+/// Chooses the behaviors of all observers by seed: seven in ten stay, two come and go, one is late.
 pub fn behaviors(observers: usize, messages: usize, seed: u64) -> Vec<Behavior> {
     let mut random = StdRng::seed_from_u64(seed ^ 0x0b5e_2e25);
     (0..observers)
@@ -91,7 +91,7 @@ struct Observer {
     behavior: Behavior,
     context: Arc<Context>,
     record: Option<(Arc<Record>, BufWriter<File>)>,
-    /// The place of a message in the trace, by its `n`.
+    /// The index of a message in the trace, by its `n`.
     index_of: Arc<BTreeMap<u64, usize>>,
     observed: Observed,
 }
@@ -253,7 +253,7 @@ impl Observer {
                 () = leaving => return Ok(Some(all.iter().map(|one| (one.channel().clone(), one.position())).collect())),
                 delivery = all.next() => match delivery {
                     Some(delivery) => self.take(&delivery)?,
-                    None => return Err(Error::new(format!("{}'s session ended", self.name), "replay", "look into the edge's log")),
+                    None => return Err(Error::new(format!("{}'s session ended", self.name), "replay", "check the edge's log")),
                 },
                 _ = finished.changed(), if heads.is_none() => {}
                 () = patience => {}

@@ -1,8 +1,10 @@
-//! Users who read on two devices while others talk: to random places of random channels, now and then back, at an edge for each device. A
-//! device goes away for random parts of the trace and comes back at another edge. After each turn both devices ask what is unread, and for
-//! what has changed in their lists of all channels; both must be told the same.
+//! The workload for unread counts: users who move their read positions while the trace is played.
 //!
-//! What they were told is judged when everything is acked ([`verdict`]): only then is it known what the logs had.
+//! Each reader has two devices on different edges, and marks random positions as read, or occasionally as unread. A device goes offline
+//! for random parts of the trace and returns at another edge. After each turn the online devices query the unread counts and sync their
+//! channel lists incrementally; both must see the same state.
+//!
+//! The responses are checked at the end ([`verdict`]), because the contents of the logs are known only when everything is acked.
 
 mod actions;
 pub mod ledger;
@@ -42,7 +44,7 @@ pub struct Readers {
 /// One message in so many mentions one of the readers, where nothing else decides whom messages mention.
 const MENTIONS_ONE_IN: u32 = 50;
 
-/// Which reader the message at a place of the trace mentions.
+/// Which reader the message at a trace index mentions.
 pub fn mentioned_at(seed: u64, index: usize) -> Mentioned {
     let index = (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut random = StdRng::seed_from_u64(seed ^ 0x00e2_a710 ^ index);
@@ -60,12 +62,14 @@ fn name(number: usize) -> String {
 /// Connects the readers and lets them read; `None` if the cluster does not know yet what is unread.
 pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>, Error> {
     if !context.host.counts_unread().await {
-        let what = "this cluster does not count what is unread until its upgrade is finished";
+        let what = "this cluster has no unread counts until its upgrade is finished";
         if context.scenario.is_set() {
-            let next = "finish it with `throng ctl upgrade finish`, or leave the flag out";
+            let next = "finish it with `throng ctl upgrade finish`, or omit the flag";
             return Err(Error::new(what, "--unread-cases", next));
         }
-        context.host.note(&format!("nobody reads: {what}"));
+        context
+            .host
+            .note(&format!("unread counts are not checked: {what}"));
         return Ok(None);
     }
     if context.scenario.is_set() {

@@ -1,5 +1,5 @@
-//! `--record DIR`: what crossed the SDK's delivery boundary, as JSON lines that a checker outside
-//! this project can judge from the trace and the export alone.
+//! `--record DIR`: writes joins, acks, deliveries and kicks as JSON lines, as the SDK reported them to the application. An independent
+//! checker needs only these files, the trace and the export.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -127,7 +127,7 @@ impl Record {
         if clients.exists() {
             fs::remove_dir_all(&clients).map_err(|error| Error::io("removing", &clients, error))?;
         }
-        fs::create_dir_all(&clients).map_err(|error| Error::io("making the folder", &clients, error))?;
+        fs::create_dir_all(&clients).map_err(|error| Error::io("creating the directory", &clients, error))?;
         let file = |name: &str| Ok::<_, Error>(Mutex::new(open(&dir.join(name))?));
         Ok(Self {
             dir: dir.to_owned(),
@@ -171,7 +171,7 @@ impl Record {
 }
 
 fn open(path: &Path) -> Result<BufWriter<File>, Error> {
-    let file = File::create(path).map_err(|error| Error::io("making the file", path, error))?;
+    let file = File::create(path).map_err(|error| Error::io("creating the file", path, error))?;
     Ok(BufWriter::with_capacity(BUFFER_BYTES, file))
 }
 

@@ -1,4 +1,4 @@
-//! What `replay` reports: one JSON object, its fields stable.
+//! The report of a replay, as text or as one JSON object whose fields are stable.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,7 +59,7 @@ pub struct Report {
 struct Judged<'a> {
     #[serde(flatten)]
     report: &'a Report,
-    /// What does not hold, in sentences; empty when the exit code is 0.
+    /// The failed checks; empty when the exit code is 0.
     broken: &'a [String],
 }
 
@@ -122,7 +122,7 @@ impl Report {
         self.reordered = verdict.reordered;
     }
 
-    /// What does not hold of all that was checked, for people.
+    /// The failed checks, one sentence each.
     pub fn failures(&self) -> Vec<String> {
         let mut failures = Vec::new();
         let mut unless = |holds: bool, why: String| {
@@ -144,18 +144,20 @@ impl Report {
         unless(
             self.delivered == *expected && lost + duplicated + reordered + holes == 0,
             format!(
-                "of {expected} deliveries {lost} were lost, {duplicated} doubled and {reordered} disordered, and {holes} holes were left"
+                "of {expected} deliveries {lost} were lost, {duplicated} duplicated and {reordered} reordered, and {holes} holes were left"
             ),
         );
         for (kind, chaos) in &self.chaos {
             let Chaos { asked, done, .. } = chaos;
             unless(
                 done >= asked,
-                format!("{kind}: {done} of {asked} were done before the trace was over; give a longer one"),
+                format!(
+                    "{kind}: only {done} of {asked} were injected before the trace ended; use a longer trace"
+                ),
             );
             unless(
                 !kind.ends_with("-kill") || chaos.inflight_hit > 0 || *done == 0,
-                format!("{kind}: none found a send in flight, so nothing was shown; give a longer trace"),
+                format!("{kind}: none hit a send in flight, so the run proves nothing; use a longer trace"),
             );
         }
         if let Some(kicks) = self.kicks {
@@ -165,12 +167,12 @@ impl Report {
             unless(done >= asked, format!("kicks: {done} of {asked} were done"));
             unless(
                 kicks.kicks_inflight > 0,
-                "kicks: none found a send of its user in flight, so nothing was shown; give a longer trace"
+                "kicks: none hit a member with a send in flight, so the run proves nothing; use a longer trace"
                     .to_owned(),
             );
             unless(
                 kicks.fence_violations == 0,
-                format!("kicks: {} violations of their fences", kicks.fence_violations),
+                format!("kicks: {} fence violations", kicks.fence_violations),
             );
         }
         if let Some(changes) = self.changes {
@@ -181,7 +183,7 @@ impl Report {
         failures
     }
 
-    /// Whether every promise that was checked holds.
+    /// Whether every check passed.
     pub fn passed(&self) -> bool {
         self.failures().is_empty()
     }

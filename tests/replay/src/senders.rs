@@ -1,7 +1,7 @@
-//! Plays the trace's messages, each by its own user.
+//! Sends the messages of the trace, each as its own user.
 //!
-//! Messages start in the order of the trace, a window of them at once. A message waits for its
-//! sender's last one in the same channel, and for the message it quotes.
+//! Sends start in trace order, within a bounded window. A message waits for the ack of its sender's previous message in the same
+//! channel, and of the message that it quotes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,8 +75,13 @@ fn take(
     done: Result<Result<Option<u64>, Error>, tokio::task::JoinError>,
     times: &mut Histogram<u64>,
 ) -> Result<(), Error> {
-    let lost =
-        |error: tokio::task::JoinError| Error::new(format!("a sender died: {error}"), "replay", "report it");
+    let lost = |error: tokio::task::JoinError| {
+        Error::new(
+            format!("a sender task failed: {error}"),
+            "replay",
+            "report this as a bug",
+        )
+    };
     if let Some(took) = done.map_err(lost)?? {
         times.saturating_record(took.max(1));
     }
@@ -99,7 +104,7 @@ async fn send(context: &Context, index: usize, record: Option<&Record>) -> Resul
     let ack = match send_as(context, client, member, index).await {
         Ok(ack) => ack,
         Err(error) => {
-            tracing::error!(n = line.n, user = %line.u, channel = %line.ch, %error, "a send was given up");
+            tracing::error!(n = line.n, user = %line.u, channel = %line.ch, %error, "a send failed and was abandoned");
             context.answer(index, None);
             return Ok(None);
         }

@@ -1,4 +1,4 @@
-//! A trace of real chat: who spoke when, where, in reply to what, and how much.
+//! A trace of real chat: the sender, channel, size and quoted message of each message, and the ordering constraints between them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,9 +27,9 @@ pub struct Line {
 pub struct Trace {
     /// The messages, in order.
     pub lines: Vec<Line>,
-    /// Per message: the place of the sender's previous message in the same channel.
+    /// Per message: the index of the sender's previous message in the same channel.
     pub previous: Vec<Option<usize>>,
-    /// Per message: the place of the message it quotes.
+    /// Per message: the index of the message it quotes.
     pub quoted: Vec<Option<usize>>,
 }
 
@@ -69,7 +69,7 @@ impl Trace {
         users
     }
 
-    /// The place of every message, by its `n`.
+    /// The index of every message, by its `n`.
     pub fn index_of(&self) -> Arc<BTreeMap<u64, usize>> {
         let indices = self.lines.iter().enumerate();
         Arc::new(indices.map(|(index, line)| (line.n, index)).collect())

@@ -1,8 +1,6 @@
-//! What every message must have become: worked out from the changes that were acked, in the order of their
-//! positions, and compared with what clients hold.
+//! The reference model of message changes: applies the acked changes in log order, and compares the result with the clients' state.
 //!
-//! Pure, and a stranger to gateway and core, and to the component that keeps what clients hold: it knows
-//! the trace, which changes were made where, and nothing of how.
+//! Pure, and independent of gateway, core and the SDK's timeline. Its inputs are the messages as sent and the acked changes.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What an observer holds of messages that others quote: those of the same channel with its timeline, those of other
-//! channels apart. They are read when a quote comes, and follow what is told of them from then on.
+//! An observer's copies of quoted messages. Originals in the same channel live in its timeline, those of other channels in a separate
+//! cache. An original is fetched when a quote of it arrives, and kept current by change notifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! What readers do beside reading, with `--unread-cases`: they join, leave and come back, get into a private channel and lose it again, hide
-//! messages for themselves, and talk.
+//! The extra actions of readers under `--unread-cases`: joining, leaving and rejoining, gaining and losing access to a private channel,
+//! hiding messages, and sending.
 
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -57,7 +57,13 @@ impl Reader {
 
     fn client(&self) -> Result<Client, Error> {
         let client = self.here().next().cloned();
-        client.ok_or_else(|| Error::new("a reader has no device", self.name.clone(), "report it"))
+        client.ok_or_else(|| {
+            Error::new(
+                "a reader has no device",
+                self.name.clone(),
+                "report this as a bug",
+            )
+        })
     }
 
     fn refused(&self, what: &str, error: &RequestError) -> Error {
@@ -124,11 +130,11 @@ impl Reader {
         match tokio::time::timeout(self.context.patience, lost).await {
             Ok(lost) => lost?,
             Err(_) => {
-                let what = format!("{} could not be put out of a channel in time", self.name);
+                let what = format!("revoking the access of {} to a channel timed out", self.name);
                 return Err(Error::new(
                     what,
                     private.to_string(),
-                    "look into the core nodes' logs",
+                    "check the core nodes' logs",
                 ));
             }
         }

@@ -1,4 +1,5 @@
-//! What the replay has stored beside the messages of the trace, what was taken back or hidden, and when.
+//! A timestamped record of the entries written in addition to the trace, and of recalled, deleted and hidden messages. Input of the
+//! recount.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

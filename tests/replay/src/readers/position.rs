@@ -1,8 +1,8 @@
-//! Up to where a user has read a channel, worked out from what the user's devices have reported.
+//! The reference model of a read position: merges the reports of a user's devices.
 
 use std::fmt;
 
-/// A place in a channel, up to which a user has read.
+/// A read position in a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ReadPosition {
     /// The incarnation of the log; 0 for a channel that was not read yet.

@@ -1,4 +1,4 @@
-//! What a device of a reader asks, and what it was told.
+//! One poll of a reader's device: the unread counts per channel and per group, and the channel list.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub struct ReaderState {
     pub positions: BTreeMap<ChannelId, ReadPosition>,
 }
 
-/// What one device was told in one turn: twice by channel and by its list of all channels, and in between by group.
+/// One device's responses in one turn: the counts per channel and the channel list, twice each, with the group's total in between.
 #[derive(Debug)]
 pub struct Poll {
     /// The user.
@@ -45,7 +45,7 @@ pub struct Poll {
     pub lists: [Option<Vec<Sample>>; 2],
 }
 
-/// What was told of a channel.
+/// One channel's row in a response, with the state to check it against.
 #[derive(Debug, Clone)]
 pub struct Sample {
     /// When.
@@ -105,7 +105,7 @@ impl From<&ListRow> for Answer {
     }
 }
 
-/// What was told of the group.
+/// The group's total in a response.
 #[derive(Debug, Clone, Copy)]
 pub struct Total {
     /// When.
@@ -221,7 +221,7 @@ impl ReaderState {
     }
 }
 
-/// A place as the SDK tells it.
+/// Converts the SDK's read position.
 pub fn read_position(read: ReadUpTo) -> ReadPosition {
     ReadPosition {
         epoch: read.position.epoch.0,

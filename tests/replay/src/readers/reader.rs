@@ -123,7 +123,7 @@ impl Reader {
             }
             self.turn(*index).await?;
         }
-        // The stage is ours: it does not end while we wait.
+        // The context is ours: it does not end while we wait.
         let _ = finished.wait_for(Option::is_some).await;
         for device in 0..DEVICES {
             self.come_or_go(device, messages).await?;
@@ -226,7 +226,7 @@ impl Reader {
         });
         try_join_all(reports)
             .await
-            .map_err(|error| Error::refused("what was read cannot be reported", &self.name, &error))?;
+            .map_err(|error| Error::refused("cannot report a read position", &self.name, &error))?;
         let read = marks.into_iter().map(|(channel, marks)| {
             let marks: Vec<Mark> = marks.into_iter().map(|(_, mark)| mark).collect();
             (channel.clone(), self.standing.positions[channel].after(&marks))
@@ -263,7 +263,7 @@ impl Reader {
         });
         let polls = try_join_all(here)
             .await
-            .map_err(|error| Error::refused("what is unread cannot be read", &self.name, &error))?;
+            .map_err(|error| Error::refused("cannot query unread counts", &self.name, &error))?;
         for poll in &polls {
             let device = self.devices.iter_mut().find(|device| device.name == poll.device);
             let Some(device) = device else { continue };
@@ -282,7 +282,7 @@ impl Reader {
     }
 }
 
-/// Chances of a reader at a place of the trace, whenever the reader gets there.
+/// Chances of a reader at a trace index, whenever the reader gets there.
 fn random_at(seed: u64, reader: usize, index: usize) -> StdRng {
     let index = (index as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     StdRng::seed_from_u64(seed ^ 0x0ead_e125 ^ ((reader as u64) << 56) ^ index)

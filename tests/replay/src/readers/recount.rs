@@ -1,7 +1,8 @@
-//! How many messages must count as unread, recounted from what was acked.
+//! The reference model of unread counts, computed from the acks.
 //!
-//! Pure, and a stranger to gateway and core: it knows who said what to whom, what was taken back, and when each of this was asked for and
-//! answered. The log moves while somebody asks. What was under way then may count or not, so a recount gives the least and the most.
+//! Pure, and independent of gateway and core. Its inputs are each entry's sender and audience, the removals, and the start and end time
+//! of every operation. An operation concurrent with a query may or may not be reflected in the response, so the result is a lower and
+//! an upper bound.
 
 use std::collections::BTreeMap;
 use std::fmt;

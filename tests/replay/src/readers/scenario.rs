@@ -1,6 +1,7 @@
-//! `--unread-cases`: what is played beside the trace so that every reason why a message does not count is met. Three channels of their own
-//! leave those of the trace as they were: an open one, a private one, and one that keeps little. In them the founder of the group talks, to
-//! all, to some, or without being counted, and takes some of it back.
+//! `--unread-cases`: extra traffic that exercises every rule that excludes a message from an unread count.
+//!
+//! It uses three channels of its own, so those of the trace are unaffected: a public one, a private one, and one with a small retention
+//! limit. The group's owner sends ordinary, targeted and uncounted messages there, and recalls or deletes some.
 
 use std::sync::Arc;
 
@@ -36,13 +37,13 @@ const SHORT_KEPT: u64 = SHORT_BYTES / SHORT_BODY as u64;
 /// Messages in it before the trace begins: more than it keeps, so that something is removed soon.
 const SHORT_FIRST: usize = 24;
 
-/// What the founder says in a trace: enough for a few messages between two turns of a reader.
+/// What the owner says in a trace: enough for a few messages between two turns of a reader.
 const TALKS: usize = 1_000;
 
 /// One message of the trace in so many is uncounted.
 const UNCOUNTED_ONE_IN: u32 = 20;
 
-/// The scene, if one is asked for.
+/// The scenario of `--unread-cases`; inactive without the flag.
 #[derive(Debug, Default)]
 pub struct Scenario {
     seed: Option<u64>,
@@ -54,11 +55,9 @@ impl Scenario {
         let own = [OPEN, PRIVATE, SHORT];
         match channels.iter().find(|channel| own.contains(&channel.as_str())) {
             Some(channel) if seed.is_some() => Err(Error::usage(
-                format!(
-                    "the trace has a channel `{channel}`, which is one of those that are made for the cases"
-                ),
+                format!("the trace has a channel `{channel}`, a name that --unread-cases reserves"),
                 "--unread-cases",
-                "give the channel another name in the trace",
+                "rename the channel in the trace",
             )),
             _ => Ok(Self { seed }),
         }
@@ -69,7 +68,7 @@ impl Scenario {
         self.seed.is_some()
     }
 
-    /// Whether the message at a place of the trace does not count as unread.
+    /// Whether the message at a trace index does not count as unread.
     pub fn is_uncounted(&self, index: usize) -> bool {
         let chance = |seed| random_at(seed, index).random_range(0..UNCOUNTED_ONE_IN);
         self.seed.is_some_and(|seed| chance(seed) == 0)
@@ -114,7 +113,7 @@ pub async fn set(context: &Context) -> Result<(), Error> {
     let (open, private, short) = (open(), private(), channel(SHORT));
     for channel in [&open, &private, &short] {
         let made = context.owner.create_channel(&context.group, channel).await;
-        made.map_err(|error| Error::refused("a channel cannot be made", channel.as_str(), &error))?;
+        made.map_err(|error| Error::refused("cannot create a channel", channel.as_str(), &error))?;
     }
     let (host, group) = (&context.host, &context.group);
     host.make_private(group, &private).await?;
@@ -138,7 +137,7 @@ fn owner(context: &Context) -> String {
     context.trace.users().into_keys().next().unwrap_or_default()
 }
 
-/// The founder talks while the trace is played.
+/// The owner talks while the trace is played.
 pub async fn talk(context: Arc<Context>) -> Result<(), Error> {
     let (messages, seed) = (
         context.trace.lines.len(),
@@ -216,7 +215,7 @@ pub async fn say(
     let asked_us = context.now_us();
     let sent = client.send(&context.group, channel, draft).await;
     let sent =
-        sent.map_err(|error| Error::refused(&format!("{user} cannot talk"), channel.as_str(), &error))?;
+        sent.map_err(|error| Error::refused(&format!("{user} cannot send"), channel.as_str(), &error))?;
     let entry = LogEntry {
         seq: sent.seq.0,
         sender: user.to_owned(),
@@ -244,8 +243,8 @@ pub async fn remove(
         true => client.delete(&context.group, channel, position).await,
         false => client.recall(&context.group, channel, position).await,
     };
-    let taken =
-        taken.map_err(|error| Error::refused("a message cannot be taken back", channel.as_str(), &error))?;
+    let taken = taken
+        .map_err(|error| Error::refused("cannot recall or delete a message", channel.as_str(), &error))?;
     let span = context.since(asked_us);
     context.ledger.removed(channel, position.seq.0, span);
     context

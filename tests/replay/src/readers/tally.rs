@@ -1,4 +1,4 @@
-//! Why messages count for some and not for others: the rows of what a replay has to show of unread messages.
+//! Coverage counters for the rules of unread counts: the `unread_cases` object of the report.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What readers were told, against the recount. Each kind of figure that an answer has is judged by a function of its own here, and has two
-//! fields in the report: how many were checked, and how many of them were wrong.
+//! Compares the readers' responses with the recount. Each kind of figure has its own check, and two fields in the report: the number
+//! checked and the number wrong.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ impl UnreadReport {
         }
         let unmet = self.cases.as_ref()?.unmet()?;
         Some(format!(
-            "unread: no count has met the case `{unmet}`, so nothing was shown; give a longer trace"
+            "unread: no count covered the case `{unmet}`, so it is untested; use a longer trace"
         ))
     }
 
@@ -96,7 +96,7 @@ impl UnreadReport {
                 *wrong += 1;
                 let Poll { user, device, .. } = poll;
                 if *wrong <= LOGGED_MAX {
-                    tracing::error!(user, device, why, "what is unread was told wrongly");
+                    tracing::error!(user, device, why, "wrong unread count");
                 }
                 let example = format!("{user} {why}");
                 // Both devices are told the same, and again until something changes.
@@ -150,7 +150,7 @@ impl Readers {
 type Logs = BTreeMap<ChannelId, Log>;
 
 fn in_list(why: String) -> String {
-    format!("{why} (in the list of all channels)")
+    format!("{why} (in the channel list)")
 }
 
 impl Sample {
@@ -159,7 +159,7 @@ impl Sample {
         let (channel, head, read) = (&answer.channel, answer.head, read_position(answer.read));
         if read != self.read {
             return Err(format!(
-                "was told that {channel} is read up to {read}, and it is {}",
+                "got read position {read} in {channel}, expected {}",
                 self.read
             ));
         }
@@ -168,13 +168,13 @@ impl Sample {
         let acked = log.acked_before(self.asked.asked_us);
         if head.0 < acked {
             return Err(format!(
-                "was told that {channel} ends at {head}, and {acked} was acked before"
+                "got head {head} in {channel}, but {acked} was already acked"
             ));
         }
         let gone = scenario::may_be_gone(channel, head.0);
         if answer.oldest.0 > log.first().max(gone + 1) {
             return Err(format!(
-                "was told that {channel} begins at {}, and it keeps more",
+                "got oldest entry {} in {channel}, but earlier ones must be retained",
                 answer.oldest
             ));
         }
@@ -182,7 +182,7 @@ impl Sample {
         match count.allows(answer.unread) {
             true => Ok(count.cases),
             false => Err(format!(
-                "was told of {} unread in {channel} up to {head}, read up to {read}, and it is {count}",
+                "got {} unread in {channel} (head {head}, read up to {read}), expected {count}",
                 answer.unread
             )),
         }
@@ -201,7 +201,7 @@ impl Sample {
         match count.allows(*mentions) {
             true => Ok(count.cases),
             false => Err(format!(
-                "was told of {mentions} unread mentions in {channel} up to {head}, and it is {count}"
+                "got {mentions} unread mentions in {channel} (head {head}), expected {count}"
             )),
         }
     }
@@ -227,12 +227,12 @@ impl Poll {
         let sample = match (self.is_member, sample) {
             (true, Some(sample)) => sample,
             (false, None) => return Ok(Cases::of(Case::NoAccess)),
-            (true, None) => return Err("was taken for no member".to_owned()),
-            (false, Some(_)) => return Err("was told of channels, and was no member".to_owned()),
+            (true, None) => return Err("was treated as a non-member".to_owned()),
+            (false, Some(_)) => return Err("got channels without being a member".to_owned()),
         };
         let is_told = |channel: &ChannelId| sample.iter().any(|sample| sample.answer.channel == *channel);
         if let Some(missing) = public.iter().find(|channel| !is_told(channel)) {
-            return Err(format!("was not told of {missing}"));
+            return Err(format!("got no row for {missing}"));
         }
         match (
             self.is_let_in,
@@ -242,8 +242,8 @@ impl Poll {
         ) {
             (true, true) => Ok(Cases::default()),
             (false, false) => Ok(Cases::of(Case::NoAccess)),
-            (true, false) => Err("was not told of the private channel, and was let in".to_owned()),
-            (false, true) => Err("was told of the private channel, and was not let in".to_owned()),
+            (true, false) => Err("got no row for the private channel despite having access".to_owned()),
+            (false, true) => Err("got a row for the private channel without having access".to_owned()),
         }
     }
 
@@ -273,17 +273,15 @@ impl Poll {
         };
         let sample = self.total.unread;
         match sample.map(|(unread, mentioning)| if mentions { mentioning } else { unread }) {
-            Some(unread) if !self.is_member => Err(format!(
-                "was told of {unread} unread in the group, and was no member"
-            )),
+            Some(unread) if !self.is_member => {
+                Err(format!("got {unread} unread in the group without being a member"))
+            }
             Some(unread) if all.allows(unread) => Ok(match self.is_let_in {
                 true => Cases::default(),
                 false => Cases::of(Case::NoAccess),
             }),
-            Some(unread) => Err(format!(
-                "was told of {unread} unread in the group, and it is {all}"
-            )),
-            None if self.is_member => Err("was not told of the group".to_owned()),
+            Some(unread) => Err(format!("got {unread} unread in the group, expected {all}")),
+            None if self.is_member => Err("got no total for the group".to_owned()),
             None => Ok(Cases::of(Case::NoAccess)),
         }
     }
