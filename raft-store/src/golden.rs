@@ -14,14 +14,16 @@ use throng_protocol::placement::Plane;
 use throng_state::Command;
 
 use crate::log::{decode_meta, put_meta};
+use crate::node::NodeStore;
 use crate::raft::encoding::Encodable;
 use crate::raft::entry;
 use crate::raft::member::Member;
 use crate::raft::types::{Applied, CommandBytes, Entry, StoredMembership, Vote, log_id};
+use crate::replica::state_machine::{Notice, Observer};
+use crate::sim_disk::SimDisk;
 use crate::store::keys::{self, Meta};
 use crate::store::record;
-use crate::store::{Op, submit_and_wait};
-use crate::{Batch, NodeStore, Notice, Observer, SimDisk, Table};
+use crate::store::{Batch, Op, Table, submit_and_wait};
 
 /// What version 1 writes to disk: a name and its bytes on each line.
 const DISK_1: &str = include_str!("../tests/golden/disk-1.txt");

@@ -291,8 +291,8 @@ mod tests {
     use throng_protocol::placement::Plane;
 
     use super::*;
-    use crate::SimDisk;
     use crate::raft::health::Health;
+    use crate::sim_disk::SimDisk;
     use crate::store::spool::Spool;
 
     #[tokio::test(start_paused = true)]
