@@ -14,7 +14,7 @@ pub(crate) mod placement;
 pub(crate) mod rtt;
 pub(crate) mod traffic;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,6 +80,24 @@ impl Cluster {
 
     pub fn counters(&self) -> &Counters {
         &self.shards.context().counters
+    }
+
+    /// The shards on which this node is a voter but runs no replica, each with the reason.
+    pub fn missing_replicas(&self) -> BTreeMap<ShardId, String> {
+        let damaged = self.shards.damaged().into_iter();
+        let mut missing: BTreeMap<_, _> = damaged
+            .map(|(shard, reason)| (shard, format!("cannot be opened: {reason}")))
+            .collect();
+        if let Some(state) = self.metadata.current() {
+            for shard in &state.map.shards {
+                if shard.voters.contains(&self.id()) && self.shards.get(shard.id).is_none() {
+                    missing
+                        .entry(shard.id)
+                        .or_insert_with(|| "is not running on this node".to_owned());
+                }
+            }
+        }
+        missing
     }
 
     /// A snapshot of this node's replicas, ascending by shard.

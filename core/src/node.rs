@@ -197,7 +197,7 @@ impl CoreNode {
         let mut metadata = self.cluster.metadata.subscribe();
         // Fails only if the node is gone, which `self` rules out.
         let _ = metadata.wait_for(Option::is_some).await;
-        while !Readiness::of(&self.cluster).has_leader() {
+        while !Readiness::of(&self.cluster).all_shards_led() {
             tokio::time::sleep(READY_PAUSE).await;
         }
     }

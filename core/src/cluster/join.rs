@@ -91,7 +91,9 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
                     wait(replica, others.lost(me, &reason)).await;
                 }
             }
-        } else if others.unreachable.is_empty() && others.is_empty() && began.elapsed() < SOLO_BOOTSTRAP_DELAY
+        } else if others.unreachable.is_empty()
+            && others.has_no_peers()
+            && began.elapsed() < SOLO_BOOTSTRAP_DELAY
         {
             // A node that was alone when its cluster began may not be alone any more, and the others look for it.
             wait(replica, "checking whether peers have this node's data".to_owned()).await;
@@ -218,7 +220,7 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
 
 impl PeerStates {
     /// Whether this node knows no peer.
-    fn is_empty(&self) -> bool {
+    fn has_no_peers(&self) -> bool {
         *self == Self::default()
     }
 

@@ -79,7 +79,7 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     let takes_part =
         |replica: Arc<Replica>| replica.handle().wait_reason().is_none() && replica.failure().is_none();
     NodeGroups {
-        takes_part: cluster.replicas().all(takes_part),
+        takes_part: cluster.replicas().all(takes_part) && cluster.missing_replicas().is_empty(),
         holds: cluster.replicas().any(|replica| holds(replica.handle().stand())),
         groups: cluster
             .replicas()

@@ -74,6 +74,9 @@ impl Metrics {
         };
         self.leader_shards.set(count(|replica| replica.leads));
         self.failed_shards.set(count(|replica| replica.failed));
+        // A replica that was stopped must not keep exporting its last values.
+        self.applied_index.clear();
+        self.purged_index.clear();
         for replica in replicas {
             let labels = vec![("shard".to_owned(), replica.shard.to_string())];
             let gauge = |index: u64| i64::try_from(index).unwrap_or(i64::MAX);

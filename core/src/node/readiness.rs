@@ -40,19 +40,16 @@ pub(crate) struct Readiness {
 impl Readiness {
     /// Looks at a node.
     pub fn of(cluster: &Cluster) -> Self {
-        let (replicas, damaged) = (cluster.replicas(), cluster.shards.damaged());
+        let (replicas, missing) = (cluster.replicas(), cluster.missing_replicas());
         let mut readiness = Self {
             draining: cluster.draining.is_cancelled(),
             removed: cluster.is_removed(),
             has_map: cluster.state().is_ok(),
-            shards: replicas.len() + damaged.len(),
+            shards: replicas.len() + missing.len(),
+            stopped: missing.into_iter().collect(),
             clock_skew_ms: cluster.skew.offset_ms(),
             ..Self::default()
         };
-        for (shard, reason) in damaged {
-            let text = format!("cannot be opened: {reason}");
-            readiness.stopped.push((shard, text));
-        }
         for replica in replicas {
             match replica.failure() {
                 Some(failure) => {
@@ -80,7 +77,7 @@ impl Readiness {
     }
 
     /// Whether every shard that this node can serve is led.
-    pub fn has_leader(&self) -> bool {
+    pub fn all_shards_led(&self) -> bool {
         self.has_map && self.waiting.is_empty() && self.leaderless.is_empty()
     }
 
@@ -199,7 +196,7 @@ mod tests {
                 },
                 &[
                     "none of the 15 shards has a leader: core nodes that do not answer: 1, 2. 2 of 3 must run and reach \
-                   each other; start them, or mend the network to them",
+                   each other; start them, or fix the network to them",
                 ],
             ),
             (
@@ -208,8 +205,8 @@ mod tests {
                     ..whole()
                 },
                 &[
-                    "2 of 15 shards have no leader (3, 4), though all 3 core nodes answer; if that lasts, the logs of the \
-                   others say why",
+                    "2 of 15 shards have no leader (3, 4), though all 3 core nodes answer; if this persists, check the logs of \
+                   the other nodes",
                 ],
             ),
             (
@@ -257,8 +254,8 @@ mod tests {
                     ..whole()
                 },
                 &[
-                    "2 of 15 shards (3, 4) are behind the others by up to 70000 entries: they catch up, and no other core node is \
-                   to be stopped until then",
+                    "2 of 15 shards (3, 4) are behind the others by up to 70000 entries: stop no other core node until they \
+                   have caught up",
                 ],
             ),
             (

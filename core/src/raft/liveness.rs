@@ -4,7 +4,7 @@
 //! openraft reports a leader until another is elected, however long the old one has been dead or without a quorum. A replica
 //! therefore records its latest evidence: a leader the acks of its quorum, a follower the messages of its leader. A leader that
 //! has lost its quorum still reaches a minority of followers; its node heartbeats then stop claiming the shard, and those
-//! followers go by that.
+//! followers stop counting it as their leader.
 
 use std::time::Duration;
 

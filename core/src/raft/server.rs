@@ -24,7 +24,7 @@ use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
 /// The Raft groups of this node, as targets of RPCs.
 pub(crate) struct RaftServer {
     groups: RwLock<HashMap<ShardId, Arc<Group>>>,
-    draining: CancellationToken,
+    abdicated: CancellationToken,
     counters: Counters,
     /// How long an answer to a heartbeat is waited for.
     heartbeat_timeout: Duration,
@@ -43,11 +43,11 @@ struct Incoming {
 }
 
 impl RaftServer {
-    /// No groups yet; leadership is not taken over once `draining`.
-    pub fn new(draining: CancellationToken, counters: Counters, timing: ShardTiming) -> Self {
+    /// A server without groups. It refuses leadership transfers once `abdicated` is cancelled.
+    pub fn new(abdicated: CancellationToken, counters: Counters, timing: ShardTiming) -> Self {
         Self {
             groups: RwLock::default(),
-            draining,
+            abdicated,
             counters,
             heartbeat_timeout: HEARTBEAT_ANSWER_TIMEOUT.max(timing.heartbeat_timeout()),
         }
@@ -84,7 +84,7 @@ impl RaftServer {
             Ok(RaftRequest {
                 body: RaftBody::Transfer(_),
                 ..
-            }) if self.draining.is_cancelled() => RaftAnswer::Draining,
+            }) if self.abdicated.is_cancelled() => RaftAnswer::Draining,
             Ok(request) => match self.group(request.shard) {
                 Some(group) => {
                     let answer = match request.body {

@@ -2,7 +2,7 @@
 //!
 //! Starting has three steps: [`open`](ShardHost::open) reads the shard from the store, [`load`](ShardHost::load) starts its Raft group
 //! and makes it visible, and [`run`](ShardHost::run) spawns its tasks. A booting node loads all replicas before it runs any, because
-//! the tasks judge by the complete set. A running node calls [`start`](ShardHost::start) and [`stop`](ShardHost::stop).
+//! the tasks assume that the set is complete. A running node calls [`start`](ShardHost::start) and [`stop`](ShardHost::stop).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -92,7 +92,7 @@ impl Hosted {
 }
 
 impl ShardHost {
-    /// A host without replicas. Its groups refuse leadership transfers once `resting` is cancelled.
+    /// A host without replicas. Its groups refuse leadership transfers once `abdicated` is cancelled.
     pub fn new(
         context: ShardContext,
         store: NodeStore,
@@ -181,8 +181,9 @@ impl ShardHost {
         self.raft.remove(shard);
         hosted.replica.retire();
         self.listener.shard_reset(shard);
-        hosted.stop_tasks().await;
+        // The group first: a retired leader refuses every request, and its heartbeats would prevent a failover.
         hosted.replica.handle().shutdown().await;
+        hosted.stop_tasks().await;
         // The state machine's worker outlives the group by the entries in its queue. It must not write after a successor has opened.
         let mut applied = hosted.replica.watch_applied();
         while applied.changed().await.is_ok() {}

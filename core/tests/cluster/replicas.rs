@@ -1,5 +1,6 @@
 //! Stopping and starting one replica while its node runs.
 
+use throng_core::PeerReport;
 use throng_protocol::cluster::{FeedEvent, Refusal};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::META_SHARD;
@@ -30,6 +31,12 @@ async fn a_replica_stops_and_restarts_while_its_node_serves_the_other_shards() {
 
     node.stop_replica(hall.shard).await.unwrap();
     assert!(!hosts(&cluster, 0, hall.shard));
+    // Peers must not count this node towards a majority, for example before they discard a damaged store.
+    assert!(matches!(node.report(), PeerReport::Groups(groups) if !groups.takes_part));
+    assert!(
+        node.unready()
+            .contains(&format!("shard {} is not running on this node", hall.shard))
+    );
     let event = feed.next().await;
     assert!(matches!(event, Some(FeedEvent::Refused { .. })), "{event:?}");
     let answer = edge.ask_node(0, &append(&hall, &grant, 2, "meanwhile")).await;
@@ -44,6 +51,11 @@ async fn a_replica_stops_and_restarts_while_its_node_serves_the_other_shards() {
 
     node.start_replica(hall.shard).await.unwrap();
     cluster.settled(hall.shard).await;
+    assert!(
+        node.unready()
+            .iter()
+            .all(|reason| !reason.contains("not running"))
+    );
     feed.follow(&hall, 1).await;
     cluster.lead(0, hall.shard).await;
     edge.append(&hall, &grant, 3, "after").await.unwrap();
