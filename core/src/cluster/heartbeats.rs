@@ -123,26 +123,26 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
 }
 
 async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration, _permit: OwnedSemaphorePermit) {
-    let beat = cluster::encode(&local_heartbeat(cluster));
-    // A node that does not answer is silent, which is all there is to know.
-    if let Ok(answer) = cluster
-        .peers
-        .call(other, NODE_HEARTBEAT_LANE, beat, time_limit)
-        .await
-    {
-        receive(cluster, other, &answer);
+    // A failure needs no handling: the missing heartbeat is the signal.
+    let Ok(Ok(client)) = timeout(time_limit, cluster.peers.rpc(other, NODE_HEARTBEAT_LANE)).await else {
+        return;
+    };
+    let version = client.version();
+    let beat = cluster::encode_at(&local_heartbeat(cluster), version);
+    if let Ok(answer) = client.call(beat, time_limit).await {
+        receive(cluster, other, version, &answer);
     }
 }
 
-/// Handles a peer's heartbeat, and returns this node's.
-pub(crate) fn respond(cluster: &Cluster, from: NodeId, request: &Bytes) -> Bytes {
-    // One that was removed while it did not run finds out by hearing of no leader.
+/// Handles a peer's heartbeat on a connection of wire `version`, and returns this node's.
+pub(crate) fn respond(cluster: &Cluster, from: NodeId, version: u16, request: &Bytes) -> Bytes {
+    // A node that was removed while it was down notices it by the absence of leaders.
     if !cluster.peers.members().contains(&from) {
-        return cluster::encode(&Heartbeat { leads: Vec::new() });
+        return cluster::encode_at(&Heartbeat { leads: Vec::new() }, version);
     }
     cluster.heartbeats.record_request(from);
-    receive(cluster, from, request);
-    cluster::encode(&local_heartbeat(cluster))
+    receive(cluster, from, version, request);
+    cluster::encode_at(&local_heartbeat(cluster), version)
 }
 
 fn local_heartbeat(cluster: &Cluster) -> Heartbeat {
@@ -155,9 +155,9 @@ fn local_heartbeat(cluster: &Cluster) -> Heartbeat {
     Heartbeat { leads: led.collect() }
 }
 
-fn receive(cluster: &Cluster, from: NodeId, beat: &Bytes) {
+fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
     cluster.peers.record_heartbeat(from);
-    let Ok(beat) = cluster::decode::<Heartbeat>(beat) else {
+    let Ok(beat) = cluster::decode_at::<Heartbeat>(beat, version) else {
         tracing::warn!(%from, "malformed node heartbeat");
         return;
     };
@@ -176,6 +176,14 @@ mod tests {
     use super::*;
 
     const PERIOD: Duration = Duration::from_millis(150);
+
+    #[test]
+    fn a_heartbeat_has_its_released_bytes() {
+        let beat = Heartbeat {
+            leads: vec![(ShardId(101), 3)],
+        };
+        assert_eq!(cluster::encode_at(&beat, 10), [1, 101, 3].as_slice());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn of_two_nodes_one_asks_and_the_other_only_when_it_is_not_asked() {

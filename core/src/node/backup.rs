@@ -7,26 +7,37 @@ use tokio::time::timeout;
 
 use crate::limits::BACKUP_CHUNK_TIMEOUT;
 
-/// Sends all of it, or why there is none.
-pub(crate) async fn serve(store: &NodeStore, mut writer: LaneWriter) -> Result<(), LaneWriteError> {
-    let last = match send(store, &mut writer).await {
+/// Streams the whole store, or the reason why that failed, on a connection of wire `version`.
+pub(crate) async fn serve(
+    store: &NodeStore,
+    version: u16,
+    mut writer: LaneWriter,
+) -> Result<(), LaneWriteError> {
+    let last = match send(store, version, &mut writer).await {
         Ok(()) => BackupEvent::Done,
         Err(reason) => {
             tracing::warn!(reason, "backup aborted");
             BackupEvent::Failed(reason)
         }
     };
-    writer.write_one(cluster::encode(&last)).await?;
+    writer.write_one(cluster::encode_at(&last, version)).await?;
     writer.finish();
     Ok(())
 }
 
-async fn send(store: &NodeStore, writer: &mut LaneWriter) -> Result<(), String> {
+async fn send(store: &NodeStore, version: u16, writer: &mut LaneWriter) -> Result<(), String> {
+    // The receiver would reject the format only after the whole transfer.
+    if cluster::level_of_wire(version) < store.level() {
+        return Err(format!(
+            "the store has format {}, which this release of `throng ctl` cannot write: upgrade it",
+            store.level()
+        ));
+    }
     let text = |error: std::io::Error| error.to_string();
     let mut copy = store.copy().map_err(text)?;
     tracing::info!("streaming a backup to an operator");
     while let Some(chunk) = copy.next().await.map_err(text)? {
-        let frame = cluster::encode(&BackupEvent::Chunk(chunk));
+        let frame = cluster::encode_at(&BackupEvent::Chunk(chunk), version);
         let sent = timeout(BACKUP_CHUNK_TIMEOUT, writer.write_one(frame)).await;
         let sent = sent.map_err(|_| {
             format!(

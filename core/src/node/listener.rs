@@ -134,7 +134,7 @@ impl Listener {
             .await
             .map_err(|error| error.to_string()),
             (BACKUP_LANE, PeerId::Admin) => {
-                let served = backup::serve(self.ctx.cluster.shards.store(), writer).await;
+                let served = backup::serve(self.ctx.cluster.shards.store(), version, writer).await;
                 served.map_err(|error| error.to_string())
             }
             (kind, PeerId::Core(from)) if is_raft_lane(kind) => {
@@ -153,7 +153,8 @@ impl Listener {
             }
             (NODE_HEARTBEAT_LANE, PeerId::Core(from)) => {
                 let cluster = &self.ctx.cluster;
-                let handler = |beat: Bytes| std::future::ready(heartbeats::respond(cluster, from, &beat));
+                let handler =
+                    |beat: Bytes| std::future::ready(heartbeats::respond(cluster, from, version, &beat));
                 let served = serve_rpc(writer, reader, handler, HEARTBEATS_IN_FLIGHT_PER_LANE).await;
                 served.map_err(|error| error.to_string())
             }

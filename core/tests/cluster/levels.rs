@@ -1,8 +1,8 @@
 //! The level of a cluster: it rises when all nodes know it, and not before.
 
 use throng_protocol::cluster::{
-    ClusterVersions, FIRST_VERSION, HoldsBack, NodeRequest, PeerId, Reply, Request, UpgradeReply,
-    UpgradeRequest,
+    BACKUP_LANE, BackupEvent, ClusterVersions, FIRST_VERSION, HoldsBack, NodeRequest, PeerId, Reply, Request,
+    UpgradeReply, UpgradeRequest, decode,
 };
 use throng_protocol::ids::{EdgeId, NodeId};
 use throng_protocol::model::Level;
@@ -86,6 +86,12 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
     let tool = cluster.peer_speaking(PeerId::Admin, versions);
     let told = tool.ask(&Request::Node(NodeRequest::Status)).await;
     assert!(matches!(told, Ok(Reply::Status(_))), "scripts go on: {told:?}");
+    let (_writer, mut backup) = tool.lane(0, BACKUP_LANE).await;
+    let event = decode(&backup.next().await.unwrap().unwrap()).unwrap();
+    assert!(
+        matches!(&event, BackupEvent::Failed(why) if why.ends_with("upgrade it")),
+        "it cannot write the new format"
+    );
     // A node that starts again goes by what its folder may hold.
     cluster.kill(1).await;
     cluster.start_node(1).await;

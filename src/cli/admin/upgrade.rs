@@ -19,6 +19,8 @@ use crate::cli::failure::Failure;
 #[derive(Debug)]
 pub struct BackupLane {
     reader: LaneReader,
+    /// The wire version of the connection.
+    version: u16,
     place: String,
 }
 
@@ -35,7 +37,7 @@ impl BackupLane {
             Ok(Err(error)) => return Err(lost(error.to_string())),
             Err(_) => return Err(lost(format!("no data received for {} s", PATIENCE.as_secs()))),
         };
-        cluster::decode(&frame).map_err(|error| lost(error.to_string()))
+        cluster::decode_at(&frame, self.version).map_err(|error| lost(error.to_string()))
     }
 }
 
@@ -138,6 +140,10 @@ impl Admin {
         }
         let lane = connection.open_lane(BACKUP_LANE).await;
         let (_, reader) = lane.map_err(|error| unreached(error.to_string()))?;
-        Ok(BackupLane { reader, place })
+        Ok(BackupLane {
+            reader,
+            version: connection.version(),
+            place,
+        })
     }
 }
