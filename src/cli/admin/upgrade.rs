@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use throng_protocol::cluster::{
-    self, BACKUP_LANE, BACKUP_SINCE, BackupEvent, ClusterVersions, NodeRequest, PeerId, Refusal, Reply,
-    Request, UpgradeReply, UpgradeRequest,
+    self, BACKUP_LANE, BACKUP_SINCE, BackupEvent, ClusterVersions, HoldsBack, NodeRequest, PeerId, Refusal,
+    Reply, Request, UpgradeReply, UpgradeRequest,
 };
 use throng_protocol::ids::{EdgeId, NodeId};
 use throng_protocol::model::Level;
@@ -39,6 +39,17 @@ impl BackupLane {
         };
         cluster::decode_at(&frame, self.version).map_err(|error| lost(error.to_string()))
     }
+}
+
+/// Corrects the survey of a cluster in which no reachable core node runs this release: all of them block the upgrade.
+fn from_older_release(mut survey: ClusterVersions) -> ClusterVersions {
+    survey.newest = Level::NEWEST.number();
+    for node in &mut survey.nodes {
+        if matches!(node.peer, PeerId::Core(_)) {
+            node.holds_back.get_or_insert(HoldsBack::Older);
+        }
+    }
+    survey
 }
 
 impl Admin {
@@ -74,7 +85,7 @@ impl Admin {
             }
         }
         if let Some(versions) = surveys.into_iter().max_by_key(|versions| versions.newest) {
-            return Ok(versions);
+            return Ok(from_older_release(versions));
         }
         match older {
             0 => Err(self.failure(

@@ -53,7 +53,7 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     let finish = report.finish.insert(Finish::default());
     // Clients of both builds go on through it.
     let replays = Replays::start([old, new], &system.cluster(), folder, random.random())?;
-    let raised = raise(&mut system, new, is_older, finish).await;
+    let raised = raise(&mut system, new, orders.released.release.level, finish).await;
     let refused = match raised {
         Ok(()) if is_older => refuse(&mut system, (old, new), &talk, finish).await,
         Ok(()) => readmit(&mut system, old, &talk, finish).await,
@@ -74,7 +74,13 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
 }
 
 /// Brings all nodes to the new build. A node of an older level, or one that is away, holds the level back and is named.
-async fn raise(system: &mut System, new: &Binary, is_older: bool, finish: &mut Finish) -> Result<()> {
+async fn raise(system: &mut System, new: &Binary, released: Level, finish: &mut Finish) -> Result<()> {
+    let is_older = released < Level::NEWEST;
+    // Installed, but no node restarted yet. The first release cannot be surveyed at all.
+    if is_older && released > Level::FIRST {
+        let cores = ["core-1", "core-2", "core-3"].map(|core| (core, "older"));
+        held_back(new, &system.cluster(), &cores)?;
+    }
     system.use_binary(new);
     for id in 1..CORES {
         restart(system, id)?;
