@@ -10,6 +10,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, Seq, ShardId, UserNumber};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::command::{AppendMessage, Command, MessageCommand, SessionCommand};
+use throng_state::format::Stored as _;
 use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
@@ -213,6 +214,12 @@ pub(super) async fn deliver(
     delivery: &Bytes,
 ) -> Answer {
     let replica = ctx.cluster.replica(shard)?;
+    // Shards rise independently. Logging the record at a lower level than the source's would drop its newer fields.
+    let level = replica.level()?;
+    if Delivery::split(delivery).is_ok_and(|(needed, _)| needed > level) {
+        let text = format!("shard {shard} has not reached the cluster version of shard {source} yet");
+        return Err(refused(Code::Unavailable, text));
+    }
     let mut delivery = Delivery::decode(delivery).map_err(|error| {
         refused(
             Code::Internal,

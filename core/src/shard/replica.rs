@@ -154,8 +154,18 @@ impl Replica {
     /// A command as the log is to hold it.
     pub fn encode(&self, command: &Command) -> Result<Encoded, Refusal> {
         self.may_serve()?;
+        let level = self.level()?;
+        // A second line behind the named gates: replicas of an older release could not decode the entry.
+        if command.since() > level && !matches!(command, Command::Raise { .. }) {
+            let text = format!(
+                "the command needs cluster version {}, and shard {} is at {level}",
+                command.since(),
+                self.shard()
+            );
+            return Err(refused(Code::Unavailable, text));
+        }
         Ok(Encoded {
-            bytes: command.encode(self.level()?),
+            bytes: command.encode(level),
             is_low: command.is_low(),
         })
     }

@@ -45,7 +45,7 @@ pub enum Command {
 
 impl Command {
     /// The level that introduced the command. It is proposed only from that level on.
-    fn since(&self) -> Level {
+    pub fn since(&self) -> Level {
         match self {
             Self::Raise { level } => {
                 Level::new((*level).max(Level::SECOND.number())).unwrap_or(Level::NEWEST)
