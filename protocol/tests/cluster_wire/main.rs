@@ -49,13 +49,27 @@ fn every_message_matches_its_golden_bytes() {
         requests::add(&mut samples);
         replies::add(&mut samples);
         events::add(&mut samples);
-        let now = samples.finish().into_iter();
-        let now: BTreeMap<_, _> = now.map(|(name, bytes)| (name, hex(&bytes))).collect();
-        let actual = changes(&now, &before);
+        let (encoded, requests) = samples.finish();
+        let mut now: BTreeMap<_, _> = encoded
+            .into_iter()
+            .map(|(name, bytes)| (name, hex(&bytes)))
+            .collect();
         if version == NEWEST_VERSION && std::env::var_os("THRONG_WRITE_GOLDEN").is_some() {
-            fs::write(path(version), &actual).unwrap();
+            fs::write(path(version), changes(&now, &before)).unwrap();
         }
         let golden = fs::read_to_string(path(version)).unwrap();
+        if version != NEWEST_VERSION {
+            // A released version lacks the samples that were added later. A new kind of request must not be encodable for it at all.
+            let is_released =
+                |name: &String| before.contains_key(name) || golden.contains(&format!("{name}: "));
+            let unreleased: Vec<_> = requests.iter().filter(|name| !is_released(name)).collect();
+            assert!(
+                unreleased.is_empty(),
+                "wire {version} lacks {unreleased:?}: see `Request::added_in`"
+            );
+            now.retain(|name, _| is_released(name));
+        }
+        let actual = changes(&now, &before);
         let only_in = |one: &str, other: &str| {
             let lines = one.lines().filter(|line| !other.lines().any(|of| of == *line));
             lines.collect::<Vec<_>>().join("\n")

@@ -12,27 +12,39 @@ use throng_protocol::cluster::{self, Answer, FeedEvent, NEWEST_VERSION, Request}
 pub struct Samples {
     version: u16,
     encoded: BTreeMap<String, Bytes>,
+    /// The first sample of each kind of request that this version encodes.
+    requests: Vec<String>,
 }
 
 impl Samples {
     pub fn at(version: u16) -> Self {
         let encoded = BTreeMap::new();
-        Self { version, encoded }
+        Self {
+            version,
+            encoded,
+            requests: Vec::new(),
+        }
     }
 
-    pub fn finish(self) -> BTreeMap<String, Bytes> {
-        self.encoded
+    pub fn finish(self) -> (BTreeMap<String, Bytes>, Vec<String>) {
+        (self.encoded, self.requests)
     }
 
     /// Adds a request for each value, unless this version lacks it.
     pub fn requests<T: DeserializeOwned + Debug>(&mut self, values: Vec<T>, wrap: impl Fn(T) -> Request) {
         let version = self.version;
+        let known: BTreeSet<String> = self.encoded.keys().cloned().collect();
         self.add(
             values,
             wrap,
             |request| request.encode(version).ok(),
             |bytes| Request::decode(bytes, version).unwrap(),
         );
+        let added = self
+            .encoded
+            .keys()
+            .filter(|name| name.ends_with(" 1") && !known.contains(*name));
+        self.requests.extend(added.cloned());
     }
 
     pub fn answers<T: DeserializeOwned + Debug>(&mut self, values: Vec<T>, wrap: impl Fn(T) -> Answer) {

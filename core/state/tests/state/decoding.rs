@@ -122,13 +122,24 @@ fn commands() -> Vec<(Plane, Command)> {
 
 /// A shard of each plane on which all the commands ran.
 pub fn shards() -> Vec<MapView> {
+    shards_at(Level::FIRST)
+}
+
+/// The same on shards that were raised to `level` first.
+pub fn shards_at(level: Level) -> Vec<MapView> {
     let mut shards: Vec<MapView> = PLANES.into_iter().map(MapView::new).collect();
+    for shard in shards.iter_mut().filter(|_| level > Level::FIRST) {
+        let raise = Command::Raise {
+            level: level.number(),
+        };
+        shard.apply(&raise.encode(Level::FIRST)).expect("applies");
+    }
     for (plane, command) in commands() {
         let shard = shards
             .iter_mut()
             .find(|shard| shard.plane == plane)
             .expect("a shard of each plane");
-        shard.apply(&command.encode(Level::FIRST)).expect("applies");
+        shard.apply(&command.encode(level)).expect("applies");
     }
     shards
 }

@@ -1,7 +1,7 @@
-//! The bytes of everything that is stored: a command, a record, a delivery and a grant of each kind, as each level writes them.
+//! Golden bytes of everything that is stored: a command, record, delivery and grant of each kind, at each level.
 //!
-//! `core/state/golden/` has a file for each level: what folders of users hold. A line there is never changed and never removed. What a level
-//! writes as the one before it has no line of its own.
+//! `core/state/golden/LEVEL.txt` has the lines that the level introduced or encodes differently from its predecessor. A line of a released
+//! level never changes.
 
 mod commands;
 mod deliveries;
@@ -22,7 +22,7 @@ use throng_state::format::RECORDS;
 use throng_state::outbox::Delivery;
 use throng_state::testing::MapView;
 
-use crate::decoding::shards;
+use crate::decoding::shards_at;
 
 /// What is written, by the name of its kind.
 type Written = BTreeMap<String, Bytes>;
@@ -43,36 +43,13 @@ fn written(level: Level) -> Written {
     written.extend(commands.map(|(name, bytes)| (format!("command {name}"), bytes)));
     written.extend(deliveries.map(|(name, bytes)| (format!("delivery {name}"), bytes)));
     written.insert("grant".to_owned(), Grant::write(&words::claims(), level));
-    written.extend(left());
-    if level < Level::SECOND {
-        // No shard of that level has them.
-        written.retain(|name, _| {
-            let new = [
-                "command raise",
-                "record ClockRecord",
-                "record LevelRecord",
-                "record MembershipRecord",
-                "record MembershipsRecord",
-                "command session read",
-                "record ReadRecord",
-                "record ExceptionRecord",
-                "record SumsRecord",
-                "record UpgradedRecord",
-                "record RecountRecord",
-                "record MentioningRecord",
-                "record ReadAllRecord",
-                "record KeptChannelRecord",
-                "command session read all",
-            ];
-            !new.contains(&&**name) && !name.starts_with("command session keep")
-        });
-    }
+    written.extend(left(level));
     written
 }
 
 /// What a log of many commands leaves in a shard of each plane: a hash over all its records. It holds also what no record of its own
 /// shows, as the hashes by which retries are known.
-fn left() -> Written {
+fn left(level: Level) -> Written {
     let hash = |shard: &MapView| {
         let mut hash = Sha256::new();
         for part in shard
@@ -85,7 +62,7 @@ fn left() -> Written {
         }
         Bytes::copy_from_slice(&hash.finalize())
     };
-    let shards = shards();
+    let shards = shards_at(level);
     let shards = shards.iter();
     shards
         .map(|shard| (format!("what a log leaves, {:?}", shard.plane), hash(shard)))
@@ -114,7 +91,11 @@ fn check(level: Level, before: &Written) -> Written {
     let text = fs::read_to_string(&path).unwrap_or_default();
     let mut golden = lines(&text);
     let (mut wrong, mut new) = (String::new(), String::new());
-    let written = written(level);
+    let mut written = written(level);
+    if level < Level::NEWEST {
+        // A released level lacks the samples that were added later.
+        written.retain(|name, _| golden.contains_key(&**name) || before.contains_key(name));
+    }
     for (name, bytes) in &written {
         let text = hex(bytes);
         match golden.remove(&**name) {
