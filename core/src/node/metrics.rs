@@ -74,9 +74,6 @@ impl Metrics {
         };
         self.leader_shards.set(count(|replica| replica.leads));
         self.failed_shards.set(count(|replica| replica.failed));
-        // A replica that was stopped must not keep exporting its last values.
-        self.applied_index.clear();
-        self.purged_index.clear();
         for replica in replicas {
             let labels = vec![("shard".to_owned(), replica.shard.to_string())];
             let gauge = |index: u64| i64::try_from(index).unwrap_or(i64::MAX);
@@ -89,7 +86,14 @@ impl Metrics {
         }
     }
 
-    /// Takes over what the store has counted.
+    /// Removes the series of a replica that no longer runs, which would otherwise look stuck.
+    pub fn forget(&self, shard: ShardId) {
+        let labels = vec![("shard".to_owned(), shard.to_string())];
+        self.applied_index.remove(&labels);
+        self.purged_index.remove(&labels);
+    }
+
+    /// Copies the counters of the store.
     pub fn observe_store(&self, counted: &StoreMetrics) {
         let store = &self.store;
         for (from, to, old) in [
