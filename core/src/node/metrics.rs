@@ -14,7 +14,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use throng_protocol::cluster::{BUILD, NEWEST_VERSION, PeerId};
-use throng_protocol::ids::{NodeId, Region};
+use throng_protocol::ids::{NodeId, Region, ShardId};
 use throng_protocol::model::Level;
 use throng_raft_store::StoreMetrics;
 use throng_transport::{Lifetime, PathStats};
