@@ -7,13 +7,22 @@ use std::collections::BTreeSet;
 use crate::{Finding, Tree, rust};
 
 /// The source folders that have layers, each with all its top-level modules from the lowest to the highest.
-pub const LAYERS: &[(&str, &[&str])] = &[(
-    "core/src/",
-    &[
-        "clock", "limits", "text", "refusal", "counters", "settings", "raft", "shard", "cluster", "feed",
-        "presence", "dispatch", "node",
-    ],
-)];
+pub const LAYERS: &[(&str, &[&str])] = &[
+    (
+        "core/src/",
+        &[
+            "clock", "limits", "text", "refusal", "counters", "settings", "raft", "shard", "cluster", "feed",
+            "presence", "dispatch", "node",
+        ],
+    ),
+    (
+        "raft-store/src/",
+        &[
+            "store", "wal", "lmdb", "sim_disk", "raft", "log", "state", "snapshot", "replica", "backup",
+            "node", "golden",
+        ],
+    ),
+];
 
 /// Imports that point upward, in all crates of [`LAYERS`].
 #[must_use]
