@@ -117,8 +117,8 @@ impl Text {
         let mut sources = Sources::of_file(schema.clone(), name, &self.text, document.as_table());
         let mut document: DocumentMut = document.into_mut();
         for (key, (value, source)) in &overlay.values {
-            let setting = match schema.find(key) {
-                Some(found) if found.can_override && found.path == *key => found.setting,
+            let setting = match schema.find(key).filter(|found| found.path == *key) {
+                Some(found) if found.can_override => found.setting,
                 Some(_) => return Err(only_in_the_file(key, source)),
                 None => return Err(unknown(key, source.clone(), &schema)),
             };

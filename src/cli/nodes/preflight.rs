@@ -2,7 +2,8 @@
 //!
 //! Nothing here creates a file, binds a port or resolves a host name.
 
-use std::path::PathBuf;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId};
@@ -32,11 +33,8 @@ pub fn core(args: &NodeArgs, text: &Text) -> Result<(CoreFile, Sources), Failure
     }
     recover::refuse_half(&data)?;
     cluster_certificate(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster, &sources)?;
-    if own(&file)?.server_api.is_some()
-        && let Source::Files(paths) = tls::public_source(&file.tls)?
-    {
-        let loaded = TcpTls::load(&paths[0], &paths[1]);
-        loaded.map_err(|error| unusable(&error, PUBLIC_KEYS, &paths, &sources))?;
+    if own(&file)?.server_api.is_some() {
+        public_certificate(&file.tls, TcpTls::load, &sources)?;
     }
     Ok((file, sources))
 }
@@ -47,10 +45,7 @@ pub fn gateway(args: &NodeArgs, text: &Text) -> Result<(GatewayFile, Sources), F
     validate::gateway(&file, &sources)?;
     edge_entry(&file, &sources, file.id)?;
     cluster_certificate(&file.tls, PeerId::Edge(EdgeId(file.id)), &file.cluster, &sources)?;
-    if let Source::Files(paths) = tls::public_source(&file.tls)? {
-        let loaded = ServerTls::load(&paths[0], &paths[1]);
-        loaded.map_err(|error| unusable(&error, PUBLIC_KEYS, &paths, &sources))?;
-    }
+    public_certificate(&file.tls, ServerTls::load, &sources)?;
     Ok((file, sources))
 }
 
@@ -110,8 +105,9 @@ fn cluster_certificate(
     cluster: &str,
     sources: &Sources,
 ) -> Result<(), Failure> {
-    let Source::Files(paths) = tls::node_source(files)? else {
-        return Ok(());
+    let paths = match tls::node_source(files)? {
+        Source::Files(paths) => paths,
+        Source::DevelopmentCa(dir) => return development_ca(dir, sources),
     };
     let [ca, cert, key] = &paths;
     let loaded = ClusterTls::load_anew(ca, cert, key, cluster).or_else(|error| {
@@ -130,6 +126,32 @@ fn cluster_certificate(
         "give each node its own certificate, or pass the matching --id",
     );
     Err(sources.naming_keys(&["tls.cert"], failure))
+}
+
+/// Loads the named certificate for clients or back ends, if there is one.
+fn public_certificate<T>(
+    files: &TlsFiles,
+    load: impl Fn(&Path, &Path) -> Result<T, TlsError>,
+    sources: &Sources,
+) -> Result<(), Failure> {
+    match tls::public_source(files)? {
+        Source::Files(paths) => match load(&paths[0], &paths[1]) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(unusable(&error, PUBLIC_KEYS, &paths, sources)),
+        },
+        Source::DevelopmentCa(dir) => development_ca(dir, sources),
+    }
+}
+
+/// Checks that the directory of a development CA is accessible, or does not exist yet.
+fn development_ca(dir: &Path, sources: &Sources) -> Result<(), Failure> {
+    match std::fs::metadata(dir.join("ca.pem")) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            let failure = Failure::io("opening the directory of the development CA", dir, &error);
+            Err(sources.naming_keys(&["tls.development_ca"], failure))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The failure for a set of certificate files, with the keys of those that the error mentions.

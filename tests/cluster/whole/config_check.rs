@@ -229,6 +229,13 @@ fn named_certificates_and_the_owner_of_the_data_directory_are_checked() {
     let cause = format!("the path is set by `tls.key` ({})\n", place_of(&text, &lines[2]));
     assert!(code == Some(3) && error.contains(&cause), "{error}");
 
+    let ca_is_a_file = example("gateway").replace("throng-data/tls", "node.toml");
+    let (code, error) = Directory::with(ca_is_a_file).rejected_like_a_start("gateway");
+    assert!(
+        code == Some(3) && error.contains("`tls.development_ca`"),
+        "{error}"
+    );
+
     let dir = Directory::with(example("core"));
     let data = dir.0.path().join("throng-data-by-hand/core-1");
     fs::create_dir_all(&data).expect("created");
