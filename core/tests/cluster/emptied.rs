@@ -112,14 +112,16 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
     let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
     let bound = std::cell::RefCell::new(None);
     until("the address is free", || {
-        *bound.borrow_mut() = ClusterEndpoint::bind_with_versions(config.listen, &tls, vec![10]).ok();
+        *bound.borrow_mut() = ClusterEndpoint::bind(config.listen, &tls).ok();
         bound.borrow().is_some()
     })
     .await;
+    let endpoint = bound.take().unwrap();
+    endpoint.speak(&[10]);
     let parts = CoreParts {
         clock: Arc::new(SystemClock),
         store: NodeStore::open(&folder, &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
-        endpoint: bound.take().unwrap(),
+        endpoint,
         observe: None,
         sweep_every: Duration::from_secs(10),
     };

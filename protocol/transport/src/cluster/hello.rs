@@ -50,10 +50,9 @@ impl Hello {
         }
     }
 
-    /// Offers nodes only those of the initial versions that are in `allowed`.
+    /// Stops offering nodes the versions that are not in `allowed`.
     pub(super) fn restrict(&self, allowed: &[u16]) {
-        let supported = self.for_tools.iter().copied();
-        *self.versions.write() = supported.filter(|version| allowed.contains(version)).collect();
+        self.versions.write().retain(|version| allowed.contains(version));
     }
 
     /// The connecting side: speaks first.
