@@ -97,14 +97,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "how long a fault lasts, and when a starting process is hit, is the fault itself and chosen by seed",
     ),
     (
-        "tests/replay/src/chaos.rs",
-        "polls `/readyz` of restarted nodes until a deadline",
-    ),
-    (
-        "tests/replay/src/readers/reader.rs",
-        "polls until a deadline for a retention pass, which sends no notification",
-    ),
-    (
         "tests/python/client.py",
         "waits the time that a retryable answer names before it asks again",
     ),
