@@ -3,6 +3,7 @@
 //! Nothing here creates a file, binds a port or resolves a host name.
 
 use std::io::ErrorKind;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
 use throng_protocol::cluster::PeerId;
@@ -106,6 +107,7 @@ fn cluster_certificate(
     sources: &Sources,
 ) -> Result<(), Failure> {
     let paths = match tls::node_source(files)? {
+        Source::Files(paths) if has_pipe(&paths) => return Ok(()),
         Source::Files(paths) => paths,
         Source::DevelopmentCa(dir) => return development_ca(dir, sources),
     };
@@ -135,12 +137,19 @@ fn public_certificate<T>(
     sources: &Sources,
 ) -> Result<(), Failure> {
     match tls::public_source(files)? {
+        Source::Files(paths) if has_pipe(&paths) => Ok(()),
         Source::Files(paths) => match load(&paths[0], &paths[1]) {
             Ok(_) => Ok(()),
             Err(error) => Err(unusable(&error, PUBLIC_KEYS, &paths, sources)),
         },
         Source::DevelopmentCa(dir) => development_ca(dir, sources),
     }
+}
+
+/// Whether one of the files is a pipe, such as `<(…)` from a secret manager. It can be read only once, so it is left to the start.
+fn has_pipe(paths: &[PathBuf]) -> bool {
+    let is_pipe = |path| std::fs::metadata(path).is_ok_and(|file| file.file_type().is_fifo());
+    paths.iter().any(is_pipe)
 }
 
 /// Checks that the directory of a development CA is accessible, or does not exist yet.

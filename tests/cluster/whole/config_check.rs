@@ -1,6 +1,7 @@
 //! `throng config check`: the same verdict as a start, without side effects.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, UdpSocket};
 use std::process::{Command, Stdio};
 
@@ -246,6 +247,34 @@ fn named_certificates_and_the_owner_of_the_data_directory_are_checked() {
         code == Some(2) && error.contains("the data of cluster `other`"),
         "{error}"
     );
+}
+
+#[test]
+fn a_key_from_a_pipe_is_left_for_the_start_to_read() {
+    let ca = tempfile::tempdir().expect("a directory");
+    let issued = DevCa::open(ca.path())
+        .expect("a CA")
+        .node(PeerId::Core(NodeId(1)), "throng")
+        .expect("issued");
+    let (ca, cert) = (issued.ca.display(), issued.cert.display());
+    let tls = format!("[tls]\nca = \"{ca}\"\ncert = \"{cert}\"\nkey = \"/dev/stdin\"\n");
+    let dir = Directory::with(example("core").replace("[tls]\n", &tls));
+    let key = fs::read(&issued.key).expect("the key");
+    let (mut unread, mut writer) = std::io::pipe().expect("a pipe");
+    writer.write_all(&key).expect("written");
+    drop(writer);
+    let mut check = Command::new(throng().path());
+    check
+        .current_dir(dir.0.path())
+        .args(["config", "check", "node.toml"]);
+    let output = check
+        .stdin(unread.try_clone().expect("cloned"))
+        .output()
+        .expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    let mut left = Vec::new();
+    unread.read_to_end(&mut left).expect("read");
+    assert_eq!(left, key);
 }
 
 #[test]
