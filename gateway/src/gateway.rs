@@ -192,6 +192,11 @@ impl Gateway {
         let mut config = config.with_settings(&settings);
         let checked = config.check().and_then(|()| settings.check());
         checked.map_err(GatewayError::Config)?;
+        let balancers = settings.balancers().map_err(GatewayError::Config)?;
+        // An empty list keeps the balancers that the caller has set on the port.
+        if let Some(port) = parts.web_socket.as_ref().filter(|_| !balancers.is_empty()) {
+            port.trust_proxies(balancers);
+        }
         let cluster = Arc::new(parts.cluster);
         let listen = parts
             .clients
