@@ -154,8 +154,10 @@ mod tests {
             settings: CoreSettings::default(),
             ..parsed_example()
         });
-        let gateway: GatewayFile = parsed_example();
-        assert_eq!(gateway.settings, GatewaySettings::default());
-        round_trip(gateway);
+        round_trip(parsed_example::<GatewayFile>());
+        round_trip(GatewayFile {
+            settings: GatewaySettings::default(),
+            ..parsed_example()
+        });
     }
 }

@@ -177,7 +177,8 @@ mod tests {
     use crate::cli::failure::Exit;
 
     /// TOML values of every type, in and out of range. No setting accepts the first one.
-    const VALUES: [&str; 14] = [
+    const VALUES: [&str; 15] = [
+        "[[0.5]]",
         "0.5",
         "true",
         "-1",
