@@ -28,7 +28,7 @@ async fn a_node_that_cannot_start_says_why() {
     let error = error_of(&cluster, 1).await;
     assert!(
         matches!(error, CoreError::OtherIdentity { expected: 2, .. })
-            && error.to_string().contains("that of core node 1, but"),
+            && error.to_string().contains("belongs to core node 1, but"),
         "{error}"
     );
     cluster.configs[1].tls.key = "/nowhere/node.key".into();

@@ -82,14 +82,14 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
         assert_eq!(process.await_ready(200, START), "ready\n");
     }
     let log = dir.path().join("logs/core-3.log");
-    core.await_logged(&log, "journal: ready: ", 2, SECONDS);
+    core.await_logged(&log, "status_log: ready: ", 2, SECONDS);
     system.signal(Signal::INT).expect("signalled");
     system.wait(START).expect("it ends");
     let log = std::fs::read_to_string(log).expect("a log");
     let told = |text: &str| log.lines().filter(|line| line.contains(text)).count();
     assert_eq!((told("core node 3 starts"), told(" stopped")), (1, 1), "{log}");
     assert_eq!(
-        (told("journal: ready: "), told("journal: not ready: ")),
+        (told("status_log: ready: "), told("status_log: not ready: ")),
         (2, 1),
         "{log}"
     );

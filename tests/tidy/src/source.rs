@@ -125,7 +125,10 @@ mod tests {
 
     #[test]
     fn a_file_without_a_module_doc_is_found() {
-        assert!(findings(&Tree::of(&[("core/src/a.rs", "use std::fmt;\n")]))[0].contains("without `//!`"));
+        assert!(
+            findings(&Tree::of(&[("core/src/a.rs", "use std::fmt;\n")]))[0]
+                .contains("no module documentation")
+        );
         assert!(findings(&Tree::of(&[("core/src/a/tests.rs", "use super::*;\n")])).is_empty());
     }
 }
