@@ -1,8 +1,8 @@
 //! Changes that must propagate to message shards as fences: kicks, mutes, roles, archiving, retention and access.
 //!
 //! A change applies to new grants from its commit, and on a message shard from the moment that shard applies the fence. The reply
-//! waits for all shards, up to a timeout. A late shard is harmless: without a quorum it accepts no message either, and it applies
-//! the fence before any later message.
+//! waits for all shards, up to a timeout. It then names the channels of the late shards, to which the outbox keeps resending
+//! the fence.
 
 use throng_planted::planted;
 use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANNELS_MAX, Refusal, Reply};
