@@ -100,6 +100,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests/python/client.py",
         "waits the time that a retryable answer names before it asks again",
     ),
+    (
+        "tests/replay/src/chaos.rs",
+        "polls `/readyz` of restarted nodes until a deadline",
+    ),
+    (
+        "tests/replay/src/readers/reader.rs",
+        "polls until a deadline for a retention pass, which sends no notification",
+    ),
 ];
 
 /// Folders that are test code as a whole.

@@ -451,8 +451,7 @@ mod tests {
             panic!("it was taken");
         };
         assert!(
-            reason
-                .ends_with("the cluster was upgraded for good, so start core node 1 with the newer release"),
+            reason.ends_with("the cluster upgrade is final, so start core node 1 with the newer release"),
             "{reason}"
         );
         assert!(!taken.is_closed(), "what is open goes on");
