@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
 
+use throng_protocol::settings::{Kind, Setting};
 use toml_edit::{Item, TableLike, TomlError, Value};
 
-use super::schema::{Schema, shown};
+use super::schema::{Schema, is_table, shown};
 use crate::cli::failure::Failure;
 
 const SYNTAX: &str =
@@ -123,44 +124,125 @@ impl Sources {
     /// Refuses a file that lacks a required key. The place is that of its table.
     pub(super) fn missing(&self, path: &str) -> Failure {
         let what = format!("the required key `{path}` is missing");
-        Failure::usage(what, self.place(path), self.advice("add it", path))
+        let instruction = if path == "id" {
+            "pass `--id`, or add the key"
+        } else {
+            "add it"
+        };
+        Failure::usage(what, self.place(path), self.advice(instruction, path))
     }
 
     /// An instruction, with the example of the key if it has one.
     fn advice(&self, instruction: &str, path: &str) -> String {
         let setting = self.schema.find(path).map(|key| key.setting);
-        let example =
-            setting.and_then(|setting| Some(format!(" (example: {} = {})", setting.name, shown(setting)?)));
+        let example = setting.and_then(|setting| match setting.kind {
+            Kind::Tables(_) => Some(format!(" (each entry starts with `[[{}]]`)", setting.name)),
+            _ => Some(format!(" (example: {} = {})", setting.name, shown(setting)?)),
+        });
         let (example, command) = (example.unwrap_or_default(), self.schema.command);
         format!("{instruction}{example}; `throng config {command}` describes every key")
     }
 }
 
 /// Refuses a file that is not TOML, and quotes the line.
-pub(super) fn syntax_error(file: &str, text: &str, error: &TomlError) -> Failure {
+pub(super) fn syntax_error(schema: &Schema, file: &str, text: &str, error: &TomlError) -> Failure {
     let message = one_line(error.message());
     let number = error.span().map(|span| line_of(text, span.start));
-    match number.and_then(|number| Some((number, text.lines().nth(number - 1)?))) {
-        Some((number, line)) => Failure::usage(
-            format!("{message}: `{}`", line.trim()),
-            format!("{file}, line {number}"),
-            if has_bare_text(line) {
-                "text needs quotes, as in key = \"text\""
-            } else {
-                SYNTAX
-            },
-        ),
-        None => Failure::usage(message, file, SYNTAX),
+    let Some((number, line)) = number.and_then(|number| Some((number, text.lines().nth(number - 1)?.trim())))
+    else {
+        return Failure::usage(message, file, SYNTAX);
+    };
+    let table = text.lines().take(number).filter_map(header).last();
+    let path = match (table, key_of_bare_text(line)) {
+        (Some(table), Some(key)) => Some(format!("{table}.{key}")),
+        (None, key) => key.map(str::to_owned),
+        (Some(_), None) => None,
+    };
+    let is_array = |name: &&str| {
+        schema
+            .find(name)
+            .is_some_and(|key| matches!(key.setting.kind, Kind::Tables(_)))
+    };
+    let (what, next) = if let Some(key) = path
+        .and_then(|path| schema.find(&path))
+        .filter(|key| !is_table(key.setting))
+    {
+        (
+            format!("the value of `{}` is not valid TOML", key.path),
+            type_advice(key.setting),
+        )
+    } else if let Some(name) = header(line).filter(is_array) {
+        (
+            message,
+            format!("start every entry of `{name}` with `[[{name}]]`, in double brackets"),
+        )
+    } else {
+        (message, SYNTAX.to_owned())
+    };
+    Failure::usage(
+        format!("{what}: `{line}`"),
+        format!("{file}, line {number}"),
+        next,
+    )
+}
+
+/// The name in a `[table]` or `[[table]]` line.
+fn header(line: &str) -> Option<&str> {
+    let name = line.trim().strip_prefix('[')?.trim_start_matches('[');
+    name.split(']').next().map(str::trim)
+}
+
+/// The key of a line that assigns something that is no TOML value and has no quotes, such as `cluster = throng`.
+fn key_of_bare_text(line: &str) -> Option<&str> {
+    let (key, value) = line.split('#').next()?.split_once('=')?;
+    let value = value.trim();
+    let is_bare =
+        !value.is_empty() && !value.contains(['"', '\'', '[', '{']) && value.parse::<Value>().is_err();
+    is_bare.then(|| key.trim())
+}
+
+/// The name of a type in messages.
+pub(super) fn expected(kind: &Kind) -> &'static str {
+    match kind {
+        Kind::Boolean => "true or false",
+        Kind::Integer => "an integer",
+        Kind::Float => "a number",
+        Kind::List => "a list",
+        _ => "a valid value",
     }
 }
 
-/// Whether a line assigns something that is no TOML value and has no quotes, such as `cluster = throng`.
-fn has_bare_text(line: &str) -> bool {
-    let setting = line.split('#').next().and_then(|setting| setting.split_once('='));
-    setting.is_some_and(|(_, value)| {
-        let value = value.trim();
-        !value.is_empty() && !value.contains(['"', '\'', '[', '{']) && value.parse::<Value>().is_err()
-    })
+/// How to write a value of the declared type.
+pub(super) fn type_advice(setting: &Setting) -> String {
+    let example = shown(setting).unwrap_or_default();
+    match &setting.kind {
+        Kind::Boolean => "write true or false, in lowercase".to_owned(),
+        Kind::Text => format!("text needs quotes, as in {} = {example}", setting.name),
+        kind => format!("write {}, such as {example}", expected(kind)),
+    }
+}
+
+/// Replaces the Rust and serde type names in a deserialization error.
+pub(super) fn without_jargon(message: &str) -> String {
+    let Some((found, wanted)) = message.rsplit_once(", expected ") else {
+        return message.to_owned();
+    };
+    let found = match found {
+        "invalid type: sequence" => "invalid type: list",
+        "invalid type: map" => "invalid type: table",
+        other => other,
+    };
+    let wanted = match wanted {
+        "u64" | "usize" => "a non-negative integer",
+        "u32" => "a non-negative integer up to 4294967295",
+        "u16" => "a non-negative integer up to 65535",
+        "u8" => "a non-negative integer up to 255",
+        "f64" => "a number",
+        "a sequence" => "a list",
+        other if other.starts_with("struct ") => "a table",
+        other => other,
+    };
+    format!("{found}, expected {wanted}")
 }
 
 pub(super) fn line_of(text: &str, at: usize) -> usize {

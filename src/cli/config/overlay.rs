@@ -8,8 +8,9 @@ use serde::de::DeserializeOwned;
 use throng_protocol::settings::{Kind, Setting};
 use toml_edit::{Document, DocumentMut, Item, TableLike, Value};
 
-use super::mistake::{Sources, VARIABLE, line_of, syntax_error};
-use super::schema::{NodeFile, Schema, shown};
+use super::file::{CoreFile, GatewayFile};
+use super::mistake::{Sources, VARIABLE, expected, line_of, syntax_error, type_advice, without_jargon};
+use super::schema::{NodeFile, Schema};
 use crate::cli::failure::Failure;
 use crate::cli::text;
 
@@ -104,7 +105,7 @@ impl Text {
     pub fn parse<T: NodeFile>(&self, overlay: &Overlay) -> Result<(T, Sources), Failure> {
         let (name, schema) = (&self.name, T::schema());
         let document = Document::parse(self.text.as_str());
-        let document = document.map_err(|error| syntax_error(name, &self.text, &error))?;
+        let document = document.map_err(|error| syntax_error(&schema, name, &self.text, &error))?;
         if document.is_empty() {
             let next = "start from an example: `throng config core` or `throng config gateway`";
             return Err(Failure::usage(
@@ -113,6 +114,7 @@ impl Text {
                 next,
             ));
         }
+        self.check_kind::<T>()?;
         self.check_keys(&schema, "", &schema.root, document.as_table())?;
         let mut sources = Sources::of_file(schema.clone(), name, &self.text, document.as_table());
         let mut document: DocumentMut = document.into_mut();
@@ -129,6 +131,26 @@ impl Text {
         // Errors inside a flattened struct lose their path, so that part is deserialized by itself first.
         deserialize::<T::Settings>(&merged, &sources)?;
         Ok((deserialize(&merged, &sources)?, sources))
+    }
+
+    /// Rejects a file that has more keys of the other kind of node than of `T`.
+    fn check_kind<T: NodeFile>(&self) -> Result<(), Failure> {
+        let own = self.keys_of::<T>();
+        let (nodes, command) = if self.keys_of::<GatewayFile>() > own {
+            ("edges", GatewayFile::COMMAND)
+        } else if self.keys_of::<CoreFile>() > own {
+            ("core nodes", CoreFile::COMMAND)
+        } else {
+            return Ok(());
+        };
+        Err(Failure::usage(
+            format!("the file is a configuration for {nodes}"),
+            &self.name,
+            format!(
+                "use it with `throng {command}`, or pass a file like that of `throng config {}`",
+                T::COMMAND
+            ),
+        ))
     }
 
     /// Rejects unknown keys and empty strings, in a table and in all tables inside it.
@@ -184,15 +206,26 @@ fn deserialize<T: DeserializeOwned>(text: &str, sources: &Sources) -> Result<T, 
             (".", Some(key)) => sources.missing(key.trim_matches('`')),
             (".", None) => sources.refuse("", message),
             (table, Some(key)) => sources.missing(&format!("{table}.{}", key.trim_matches('`'))),
-            (path, None) => sources.invalid(path, message),
+            (path, None) => sources.invalid(path, without_jargon(message)),
         }
     })
 }
 
+/// Refuses an unknown key. It suggests a key that differs in at most a third of the name, possibly in another table.
 fn unknown(key: &str, place: String, schema: &Schema) -> Failure {
-    let known = schema.keys().into_iter().map(|known| known.path);
-    let nearest = known.min_by_key(|known| strsim::damerau_levenshtein(known, key));
-    let next = nearest.map_or_else(String::new, |name| format!("did you mean `{name}`?"));
+    use strsim::damerau_levenshtein as distance;
+    let name = key.rsplit('.').next().unwrap_or(key);
+    let limit = (name.len() / 3).max(1);
+    let known = schema.keys().into_iter();
+    let similar =
+        known.filter(|known| distance(&known.path, key).min(distance(known.setting.name, name)) <= limit);
+    let next = match similar.min_by_key(|known| distance(&known.path, key)) {
+        Some(nearest) => format!("did you mean `{}`?", nearest.path),
+        None => format!(
+            "remove it; `throng config {}` describes every key",
+            schema.command
+        ),
+    };
     Failure::usage(format!("the key `{key}` is unknown"), place, next)
 }
 
@@ -219,18 +252,18 @@ fn typed(setting: &Setting, value: &str, key: &str, source: &str) -> Result<Valu
         return Err(empty(key, source.to_owned()));
     }
     let trimmed = value.trim();
-    let (parsed, expected) = match setting.kind {
-        Kind::Integer => (trimmed.parse::<i64>().ok().map(Value::from), "an integer"),
-        Kind::Float => (trimmed.parse::<f64>().ok().map(Value::from), "a number"),
-        Kind::Boolean => (trimmed.parse::<bool>().ok().map(Value::from), "true or false"),
-        Kind::List => (trimmed.parse::<Value>().ok().filter(Value::is_array), "a list"),
+    let parsed = match setting.kind {
+        Kind::Integer => trimmed.parse::<i64>().ok().map(Value::from),
+        Kind::Float => trimmed.parse::<f64>().ok().map(Value::from),
+        Kind::Boolean => trimmed.parse::<bool>().ok().map(Value::from),
+        Kind::List => trimmed.parse::<Value>().ok().filter(Value::is_array),
         _ => return Ok(Value::from(value)),
     };
     parsed.ok_or_else(|| {
         Failure::usage(
-            format!("the value of `{key}` is not {expected}"),
+            format!("the value of `{key}` is not {}", expected(&setting.kind)),
             source.to_owned(),
-            format!("write {expected}, such as {}", shown(setting).unwrap_or_default()),
+            type_advice(setting),
         )
     })
 }
@@ -255,7 +288,7 @@ mod tests {
 
     use super::*;
     use crate::cli::config::schema::tests::Nested;
-    use crate::cli::config::{CoreFile, GatewayFile, uncommented};
+    use crate::cli::config::uncommented;
 
     fn parse<T: NodeFile>(text: &str, overlay: &Overlay) -> Result<T, Failure> {
         let (name, text) = ("core.toml".to_owned(), text.to_owned());

@@ -109,8 +109,15 @@ fn changes<T: NodeFile>(own: u64, started: &T, now: &T, new: &T) -> [String; 3] 
 
 fn report_rejected(why: &str) {
     tracing::warn!(
-        "the configuration is rejected, and the settings are unchanged: {why}; then send SIGHUP again"
+        "the configuration is rejected, and the settings are unchanged: {}",
+        with_retry(why)
     );
+}
+
+/// Appends the last step to a fix, which may end in a question.
+fn with_retry(fix: &str) -> String {
+    let then = if fix.ends_with('?') { " Then" } else { "; then" };
+    format!("{fix}{then} send SIGHUP again")
 }
 
 /// Logs the result of reloading the certificates that are recorded under `names`.
@@ -242,5 +249,14 @@ mod tests {
         std::fs::remove_file(&ca).expect("there");
         running.renew(Which::Development).await;
         assert!(!is_believed(addr, folder.path()).await);
+    }
+
+    #[test]
+    fn the_last_step_follows_a_question_as_a_new_sentence() {
+        assert_eq!(with_retry("correct it"), "correct it; then send SIGHUP again");
+        assert_eq!(
+            with_retry("did you mean `id`?"),
+            "did you mean `id`? Then send SIGHUP again"
+        );
     }
 }

@@ -22,6 +22,12 @@ fn check_core(file: &CoreFile, sources: &Sources) -> Result<(), Failure> {
     let checked = file.settings.check();
     let checked = checked.and_then(|()| core_config_without_io(file, me).check());
     checked.map_err(|why| match first_word(&why) {
+        // The example of a single timing need not fit the other two.
+        key if key.starts_with("timings.") => Failure {
+            next: "adjust the values of `timings` together; `throng config core` describes every key"
+                .to_owned(),
+            ..sources.refuse(key, &why)
+        },
         key if sources.is_key(key) => sources.refuse(key, &why),
         // All other errors are about the ids of nodes.
         _ => {
@@ -419,6 +425,62 @@ mod tests {
             assert!(advice(bare).contains("needs quotes"), "{bare}");
         }
         assert!(!advice("id = 1\nid = 2").contains("quotes"));
+    }
+
+    #[test]
+    fn a_file_of_the_other_kind_is_refused_with_its_command() {
+        for (kind, file, nodes, command) in [
+            (
+                CORE.as_str(),
+                GATEWAY.as_str(),
+                "edges",
+                "use it with `throng gateway`",
+            ),
+            (
+                GATEWAY.as_str(),
+                CORE.as_str(),
+                "core nodes",
+                "use it with `throng core`",
+            ),
+        ] {
+            let failure = validate(kind, file.as_bytes(), &Overlay::default()).expect_err(nodes);
+            assert_eq!(failure.what, format!("the file is a configuration for {nodes}"));
+            assert!(failure.next.starts_with(command), "{failure}");
+        }
+    }
+
+    #[test]
+    fn an_error_and_its_advice_fit_the_key() {
+        let heartbeat = "heartbeat_ms = 150";
+        let cluster = "cluster = \"throng\"";
+        for (right, wrong, part) in [
+            (heartbeat, "heartbeat_ms = 150ms", "write an integer, such as 150"),
+            (
+                heartbeat,
+                "heartbeat_ms = 500",
+                "next: adjust the values of `timings`",
+            ),
+            (heartbeat, "heartbeat_ms = -1", "expected a non-negative integer"),
+            (
+                "check = true",
+                "check = True",
+                "write true or false, in lowercase",
+            ),
+            (cluster, "cluster = throng", "`cluster` is not valid TOML"),
+            (
+                cluster,
+                "heartbeat_ms = 1",
+                "did you mean `timings.heartbeat_ms`?",
+            ),
+            (cluster, "package = 1", "next: remove it;"),
+            ("id = 1", "", "pass `--id`"),
+            ("[[nodes]]", "[nodes]", "with `[[nodes]]`, in double brackets"),
+            ("[leaders]", "[leaders]\nprefer = 1", "expected a list"),
+        ] {
+            let text = CORE.replacen(&format!("\n{right}\n"), &format!("\n{wrong}\n"), 1);
+            let failure = validate(CORE.as_str(), text.as_bytes(), &Overlay::default()).expect_err(wrong);
+            assert!(failure.to_string().contains(part), "{wrong}: {failure}");
+        }
     }
 
     #[test]
