@@ -87,11 +87,11 @@ fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure>
             .iter()
             .map(|listed| listed.channel.as_str())
             .collect();
-        Failure::new(
-            "the group has no default channel",
-            group.as_str(),
-            format!("choose one with --channel: {}", names.join(", ")),
-        )
+        let next = match names.is_empty() {
+            true => "it has no channel that this user can access: create one with --channel NAME".to_owned(),
+            false => format!("choose one with --channel: {}", names.join(", ")),
+        };
+        Failure::new("the group has no default channel", group.as_str(), next)
     })
 }
 
@@ -118,4 +118,23 @@ async fn look(client: &Client, group: &GroupId, channel: &ChannelId) -> Result<E
         live: live?,
         early: Early::new(newest.ok(), hidden),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_without_channels_gets_advice_to_create_one() {
+        let none = Channels {
+            channels: Vec::new(),
+            default_channel: None,
+            more: false,
+        };
+        let failure = default_of(&GroupId::new("town").expect("a name"), none).expect_err("no channel");
+        assert!(
+            failure.next.ends_with("create one with --channel NAME"),
+            "{failure}"
+        );
+    }
 }
