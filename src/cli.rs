@@ -75,7 +75,7 @@ enum Command {
     /// Sign and print a token for a user
     Token {
         /// Directory that contains cluster.json
-        #[arg(long)]
+        #[arg(long, value_name = "DIR")]
         cluster: PathBuf,
         /// User name
         #[arg(long)]
@@ -185,5 +185,22 @@ mod tests {
     fn the_version_says_what_wire_and_level_the_build_knows() {
         let known = format!("{BUILD} (wire {NEWEST_VERSION}, level {})", Level::NEWEST);
         assert_eq!(VERSION, known);
+    }
+
+    #[test]
+    fn value_names_in_the_help_describe_one_value() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            for name in command
+                .get_arguments()
+                .filter_map(clap::Arg::get_value_names)
+                .flatten()
+            {
+                let is_misleading =
+                    ["CLUSTER", "FOLDER", "CORES", "EDGES", "SERVER_APIS"].contains(&name.as_str());
+                assert!(!is_misleading, "<{name}> of `{}`", command.get_name());
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
     }
 }

@@ -39,7 +39,7 @@ const TYPING: &str = "typing";
 #[derive(Debug, Clone, clap::Args)]
 pub struct ChatArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// User name to sign in as
     #[arg(long)]

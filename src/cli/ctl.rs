@@ -74,7 +74,7 @@ pub enum ApiKeyCommand {
     /// Create a key and print it; it is shown only once
     Add {
         /// Directory that contains cluster.json
-        #[arg(long)]
+        #[arg(long, value_name = "DIR")]
         cluster: PathBuf,
         /// Key id, unique within the app: letters, digits, - and _
         id: String,
@@ -82,7 +82,7 @@ pub enum ApiKeyCommand {
     /// Revoke a key; takes effect within moments
     Remove {
         /// Directory that contains cluster.json
-        #[arg(long)]
+        #[arg(long, value_name = "DIR")]
         cluster: PathBuf,
         /// Key id
         id: String,
@@ -90,7 +90,7 @@ pub enum ApiKeyCommand {
     /// List the key ids
     List {
         /// Directory that contains cluster.json
-        #[arg(long)]
+        #[arg(long, value_name = "DIR")]
         cluster: PathBuf,
     },
 }

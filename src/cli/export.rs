@@ -17,7 +17,7 @@ use super::tell;
 #[derive(Debug, Clone, clap::Args)]
 pub struct ExportArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Group name
     #[arg(long)]

@@ -22,13 +22,18 @@ pub struct ReplayArgs {
     /// Trace file: JSON lines, plain or gzip
     trace: PathBuf,
     /// Directory of a running cluster
-    #[arg(long, conflicts_with = "embedded", required_unless_present = "embedded")]
+    #[arg(
+        long,
+        conflicts_with = "embedded",
+        required_unless_present = "embedded",
+        value_name = "DIR"
+    )]
     cluster: Option<PathBuf>,
     /// Start a temporary cluster for this replay
     #[arg(long)]
     embedded: bool,
     /// Number of edges of the embedded cluster
-    #[arg(long, default_value_t = 2, requires = "embedded", value_parser = clap::value_parser!(u8).range(1..=16))]
+    #[arg(long, value_name = "COUNT", default_value_t = 2, requires = "embedded", value_parser = clap::value_parser!(u8).range(1..=16))]
     edges: u8,
     /// Number of relays of the embedded cluster; this version supports only 0
     #[arg(long, default_value_t = 0, requires = "embedded", value_parser = clap::value_parser!(u8).range(0..=0))]

@@ -16,7 +16,7 @@ use crate::cli::{own_folder, server_api, tell, token};
 #[derive(Debug, Clone, clap::Args)]
 pub struct AdoptArgs {
     /// Directory for cluster.json; created if missing
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Cluster name, as in the nodes' configuration
     #[arg(long, default_value = "throng")]
@@ -25,17 +25,17 @@ pub struct AdoptArgs {
     #[arg(long, default_value = "throng-data/tls")]
     tls: PathBuf,
     /// A core node, as `id=host:port`; repeat for every node
-    #[arg(long = "core", required = true)]
+    #[arg(long = "core", value_name = "ID=ADDRESS", required = true)]
     cores: Vec<String>,
     /// An edge's client address, as `host:port`; repeat for every edge
-    #[arg(long = "edge", required = true)]
+    #[arg(long = "edge", value_name = "ADDRESS", required = true)]
     edges: Vec<HostPort>,
     /// Name in the edges' certificate, if it is neither the --edge host nor localhost
     #[arg(long)]
     server_name: Option<String>,
     /// A core node's Server API, as `host:port`; repeat for every node. Also creates the API key that `ctl api`, `kick` and `mute`
     /// use
-    #[arg(long = "server-api")]
+    #[arg(long = "server-api", value_name = "ADDRESS")]
     server_apis: Vec<HostPort>,
     /// A node's health and metrics address for `ctl status`, as `edge-1=host:port` or `core-1=host:port`. Edges are numbered in the
     /// order of --edge
@@ -81,12 +81,16 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
         ));
     }
     tell::say(format_args!(
-        "wrote {} with {} core nodes and {} edges",
+        "wrote {} with {} and {}",
         dir.join(cluster_file::NAME).display(),
-        args.cores.len(),
-        args.edges.len()
+        counted(args.cores.len(), "core node"),
+        counted(args.edges.len(), "edge")
     ));
     Ok(Exit::Holds)
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The secret that tools sign tokens of an app with, and the keys to register if it has none yet: those it has, and `new`.
@@ -291,5 +295,10 @@ mod tests {
             let failure = adopted(wrong).expect_err("refused");
             assert!(failure.next.ends_with("core-2, edge-1"), "{failure}");
         }
+    }
+
+    #[test]
+    fn one_edge_is_counted_in_the_singular() {
+        assert_eq!([counted(1, "edge"), counted(2, "edge")], ["1 edge", "2 edges"]);
     }
 }

@@ -12,7 +12,7 @@ use crate::cli::{api_client, tell};
 #[derive(Debug, Clone, clap::Args)]
 pub struct ApiArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// HTTP method: GET, POST, PUT or DELETE
     method: Method,

@@ -23,12 +23,13 @@ use crate::cli::tell;
 #[derive(Debug, Clone, clap::Args)]
 pub struct BackupArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Core node to back up, as `2` or `core-2`
     #[arg(value_parser = core_node)]
     node: u64,
     /// New local directory, or s3://BUCKET/NAME; an S3 backup is staged in TMPDIR first
+    #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Print the result as one JSON object
     #[arg(long)]

@@ -14,7 +14,7 @@ use crate::cli::tell;
 #[derive(Debug, Clone, clap::Args)]
 pub struct EdgeArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Print the result as one JSON object
     #[arg(long)]

@@ -15,6 +15,7 @@ pub struct FetchArgs {
     #[arg(value_name = "s3://BUCKET/NAME")]
     place: String,
     /// New local directory for the backup
+    #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 

@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct LeadersArgs {
     /// Directory that contains cluster.json
-    #[arg(long, required = true)]
+    #[arg(long, required = true, value_name = "DIR")]
     cluster: Option<PathBuf>,
     /// Print the result as one JSON object
     #[arg(long)]
@@ -53,7 +53,7 @@ enum LeadersCommand {
 #[derive(Debug, Clone, Args)]
 struct MoveArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Shard to move; may be repeated
     #[arg(long, required_unless_present = "all", conflicts_with = "all")]

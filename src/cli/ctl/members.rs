@@ -14,7 +14,7 @@ use crate::cli::{api_client, tell};
 #[derive(Debug, Clone, clap::Args)]
 pub struct MemberArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Group name
     #[arg(long)]

@@ -40,7 +40,7 @@ pub enum NodeCommand {
 #[derive(Debug, Clone, Args)]
 pub struct ListArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Print the result as one JSON object
     #[arg(long)]
@@ -51,7 +51,7 @@ pub struct ListArgs {
 #[derive(Debug, Clone, Args)]
 struct Common {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Only check whether the operation is possible now
     #[arg(long)]

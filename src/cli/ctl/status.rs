@@ -19,7 +19,7 @@ use crate::cli::verdict::{Core, Edge, Seen};
 #[derive(Debug, Clone, clap::Args)]
 pub struct StatusArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Also list every replica: leader, term, last log index, applied index and any failure
     #[arg(long)]
@@ -230,10 +230,11 @@ fn text(seen: &Seen, status: &Status, shards: bool) -> String {
     lines.join("\n")
 }
 
-/// What they run, if anybody knows.
+/// The release of the nodes, if any of them reports one.
 fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
     let cores = seen.cores.iter().map(|core| &core.about);
     let all = cores.chain(seen.edges.iter().map(|edge| &edge.about));
+    let is_complete = all.clone().all(|about| about.heard);
     let heard = all.filter(|about| about.heard);
     let runs: BTreeSet<_> = heard.map(|about| (about.version.as_ref(), about.wire)).collect();
     let (version, wire) = runs
@@ -244,7 +245,11 @@ fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
         return Some("the nodes may run different releases: see `throng ctl upgrade`".to_owned());
     }
     let level = level.map_or_else(String::new, |level| format!(", at level {level}"));
-    Some(format!("all run throng {version} (wire {wire}){level}"))
+    let release = format!("throng {version} (wire {wire}){level}");
+    Some(match is_complete {
+        true => format!("all run {release}"),
+        false => format!("some nodes run {release}; for the others, see `throng ctl upgrade`"),
+    })
 }
 
 fn shard_line(line: &ShardLine) -> String {
@@ -260,4 +265,52 @@ fn shard_line(line: &ShardLine) -> String {
         "core-{} shard {:<4} leader {leader:<5} term {:<5} log {:<9} applied {}{failed}",
         line.node, line.shard, line.term, line.last_log, line.applied
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_is_attributed_to_all_nodes_only_if_each_reports_it() {
+        let known = About {
+            heard: true,
+            version: Some("0.1.0".to_owned()),
+            wire: Some(11),
+            ..About::default()
+        };
+        let with_core = |about| {
+            let core = Core {
+                id: 1,
+                name: "core-1".to_owned(),
+                address: String::new(),
+                status: None,
+                untrusted: None,
+                about,
+                too_far: None,
+            };
+            let edge = Edge {
+                name: "edge-1".to_owned(),
+                address: String::new(),
+                health: Health::Unasked,
+                about: known.clone(),
+            };
+            releases(
+                &Seen {
+                    cores: vec![core],
+                    edges: vec![edge],
+                },
+                Some(3),
+            )
+            .expect("a line")
+        };
+        assert_eq!(
+            with_core(known.clone()),
+            "all run throng 0.1.0 (wire 11), at level 3"
+        );
+        assert_eq!(
+            with_core(About::default()),
+            "some nodes run throng 0.1.0 (wire 11), at level 3; for the others, see `throng ctl upgrade`"
+        );
+    }
 }

@@ -19,7 +19,7 @@ use crate::cli::tell;
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct UpgradeArgs {
     /// Directory that contains cluster.json
-    #[arg(long, required = true)]
+    #[arg(long, required = true, value_name = "DIR")]
     cluster: Option<PathBuf>,
     /// Print the result as one JSON object
     #[arg(long)]

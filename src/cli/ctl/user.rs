@@ -14,7 +14,7 @@ use crate::cli::tell;
 #[derive(Debug, Clone, clap::Args)]
 pub struct UserArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// User name, as in tokens; put -- before a name that begins with -
     name: String,

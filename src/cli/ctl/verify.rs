@@ -14,6 +14,7 @@ use crate::cli::tell;
 #[derive(Debug, Clone, clap::Args)]
 pub struct VerifyArgs {
     /// A backup, the data directory of a stopped node, or the directory of `throng up`
+    #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Print one JSON object per store
     #[arg(long)]

@@ -30,7 +30,7 @@ pub struct RecoverArgs {
     #[command(flatten)]
     node: NodeArgs,
     /// Restore this backup, made by `throng ctl backup`; the node must have no store
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     copy: Option<PathBuf>,
     /// Only report the data that exists and what may be missing
     #[arg(long)]

@@ -17,7 +17,7 @@ use crate::cli::tell;
 #[derive(Debug, Clone, Args)]
 pub(super) struct SpreadArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// Print the transfers without making them
     #[arg(long)]

@@ -1,7 +1,7 @@
 //! `throng ctl upgrade finish`: offers a backup, then raises the cluster version.
 
 use std::io::{self, BufRead as _, IsTerminal as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -26,10 +26,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone, Args)]
 pub struct FinishArgs {
     /// Directory that contains cluster.json
-    #[arg(long)]
+    #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
     /// First back up a core node to this new directory; afterwards, only that backup allows a rollback
-    #[arg(long, value_name = "FOLDER", conflicts_with = "without_backup")]
+    #[arg(long, value_name = "DIR", conflicts_with = "without_backup")]
     backup: Option<PathBuf>,
     /// Skip the backup
     #[arg(long)]
@@ -55,6 +55,9 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
     let without: Vec<EdgeId> = args.without_edge.iter().copied().map(EdgeId).collect();
     let seen = with_edges_of(&file, admin.versions_without(&without).await?, &without);
     if is_finished(&seen) || seen.holding_back().next().is_some() {
+        if let Some(dir) = &args.backup {
+            tell::note(no_backup(dir, &seen));
+        }
         return Ok(show(&seen, args.json));
     }
     if let Some(folder) = folder_for_copy(&args)? {
@@ -71,6 +74,19 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
         false => seen,
     };
     Ok(show(&seen, args.json))
+}
+
+/// The note for `--backup` on a cluster whose upgrade is finished or blocked.
+fn no_backup(dir: &Path, seen: &ClusterVersions) -> String {
+    let state = if is_finished(seen) {
+        "already finished"
+    } else {
+        "blocked"
+    };
+    format!(
+        "no backup was written to {}, because the upgrade is {state}; `throng ctl backup` takes one at any time",
+        dir.display()
+    )
 }
 
 /// A folder that takes no copy may have that of an attempt which was interrupted after it.
@@ -94,7 +110,7 @@ fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
         return Err(Failure::usage(
             "after this step, a rollback to the older release requires a backup",
             "the command line",
-            "pass `--backup FOLDER` to take one first, or `--without-backup`",
+            "pass `--backup DIR` to take one first, or `--without-backup`",
         ));
     }
     tell::note(
@@ -110,7 +126,7 @@ fn folder_for_copy(args: &FinishArgs) -> Result<Option<PathBuf>, Failure> {
         _ => Err(Failure::usage(
             "no input was given; nothing was changed",
             "stdin",
-            "pass `--backup FOLDER` or `--without-backup`",
+            "pass `--backup DIR` or `--without-backup`",
         )),
     }
 }
@@ -161,5 +177,19 @@ mod tests {
         };
         assert_eq!(since(&at(2), at(1)), at(2));
         assert_eq!(since(&at(1), at(2)), at(2));
+    }
+
+    #[test]
+    fn a_skipped_backup_is_reported_with_the_reason() {
+        for (level, state) in [(2, "already finished"), (1, "blocked")] {
+            let seen = ClusterVersions {
+                level,
+                newest: 2,
+                nodes: Vec::new(),
+            };
+            let note = no_backup(Path::new("before"), &seen);
+            let start = format!("no backup was written to before, because the upgrade is {state};");
+            assert!(note.starts_with(&start), "{note}");
+        }
     }
 }
