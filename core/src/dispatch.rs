@@ -144,6 +144,11 @@ pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Futu
     let answer = if is_new_group_of_client(peer, &request) && !clients_create() {
         let text = "only the app's back end may create groups";
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
+    } else if let Some(reason) = ctx.cluster.shards.halted()
+        && !matches!(request, Request::Node(_))
+    {
+        let text = format!("core node {} has stopped serving: {reason}", ctx.cluster.id());
+        Either::Left(ready(Err(refused(Code::StoreFailed, text))))
     } else if permitted(peer, &request) {
         Either::Right(execute(ctx, request))
     } else {

@@ -17,6 +17,8 @@ pub(crate) struct Readiness {
     pub draining: bool,
     /// Whether an operator has taken the node out of the cluster.
     pub removed: bool,
+    /// Why the node's data must not be served.
+    pub halted: Option<String>,
     /// Whether the cluster has begun.
     pub has_map: bool,
     /// Replicas that serve nothing any more, and why.
@@ -44,6 +46,7 @@ impl Readiness {
         let mut readiness = Self {
             draining: cluster.draining.is_cancelled(),
             removed: cluster.is_removed(),
+            halted: cluster.shards.halted().map(str::to_owned),
             has_map: cluster.state().is_ok(),
             shards: replicas.len() + missing.len(),
             stopped: missing.into_iter().collect(),
@@ -84,6 +87,9 @@ impl Readiness {
     /// What is missing, a line for each reason; empty if the node can serve.
     pub fn missing(&self) -> Vec<String> {
         let mut reasons = Vec::new();
+        if let Some(reason) = &self.halted {
+            return vec![format!("this node has stopped serving: {reason}")];
+        }
         if self.removed {
             // What else is missing no longer matters.
             return vec!["this node was removed from its cluster: stop it".to_owned()];

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
 use parking_lot::RwLock;
@@ -45,6 +45,8 @@ pub(crate) struct ShardHost {
     replicas: RwLock<BTreeMap<ShardId, Hosted>>,
     /// The shards whose replica could not be opened, with the reason.
     damaged: RwLock<BTreeMap<ShardId, String>>,
+    /// Why this node's data must not be served, once that is known.
+    halted: OnceLock<String>,
     /// Serialises starts, stops and the shutdown.
     lifecycle: Mutex<()>,
     /// Cancelled when the node stops; ends the tasks of all replicas.
@@ -107,6 +109,7 @@ impl ShardHost {
             listener,
             replicas: RwLock::default(),
             damaged: RwLock::default(),
+            halted: OnceLock::new(),
             lifecycle: Mutex::default(),
             stop,
         }
@@ -148,6 +151,23 @@ impl ShardHost {
     /// Records that a replica could not be opened. The other replicas keep serving.
     pub fn mark_damaged(&self, shard: ShardId, reason: String) {
         self.damaged.write().insert(shard, reason);
+    }
+
+    /// Stops all replicas until the process restarts and keeps their data, because the store is intact but must not be served. `reason`
+    /// names the cause and the remedy; the first one stays.
+    pub fn halt(&self, reason: String) {
+        let reason = self.halted.get_or_init(|| {
+            tracing::error!("this node has stopped serving: {reason}");
+            reason
+        });
+        for replica in self.all() {
+            replica.halt(reason);
+        }
+    }
+
+    /// The reason given to [`Self::halt`].
+    pub fn halted(&self) -> Option<&str> {
+        self.halted.get().map(String::as_str)
     }
 
     /// Starts a replica while the node runs, from the data that the store has of its shard.
@@ -255,6 +275,9 @@ impl ShardHost {
         };
         self.replicas.write().insert(id, hosted.clone());
         self.damaged.write().remove(&id);
+        if let Some(reason) = self.halted() {
+            hosted.replica.halt(reason);
+        }
         Ok(Loaded { hosted, unstarted })
     }
 

@@ -233,6 +233,12 @@ impl Replica {
         self.fail(reason);
     }
 
+    /// Like [`Self::abort`], for a reason that the host has logged for all replicas.
+    pub(super) fn halt(&self, reason: &str) {
+        self.failed.get_or_init(|| reason.to_owned());
+        self.failing.notify_one();
+    }
+
     /// Stops serving because the host is stopping the replica. Requests that still hold it get a retryable refusal.
     pub(super) fn retire(&self) {
         self.retired.store(true, Ordering::Relaxed);
