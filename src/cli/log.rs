@@ -7,8 +7,10 @@ use tracing_subscriber::EnvFilter;
 
 use super::tell;
 
-/// What is logged unless `RUST_LOG` says otherwise.
-const USUAL: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info";
+/// What is logged unless `RUST_LOG` says otherwise. The silenced modules of openraft only repeat, for every shard and message, a failure
+/// that the store or the replica has logged.
+const USUAL: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gateway=info,openraft::core=off,openraft::storage::callback=off,\
+                     openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 /// What modules that log anything begin with; other words in `RUST_LOG` are meant for levels.
 const MODULES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];

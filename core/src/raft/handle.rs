@@ -408,6 +408,11 @@ impl ShardHandle {
         })
     }
 
+    /// Whether the Raft group has stopped for good.
+    pub(super) fn has_stopped(&self) -> bool {
+        self.leadership.has_changed().is_err()
+    }
+
     /// The shard.
     pub fn shard(&self) -> ShardId {
         self.shard

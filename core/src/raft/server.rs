@@ -197,6 +197,8 @@ impl Group {
     fn member(&self, life: u16) -> Result<&MemberGroup, String> {
         let group = self.handle.group()?;
         match group.member.life.cmp(&life) {
+            // openraft would log an error for every message.
+            Ordering::Equal if self.handle.has_stopped() => Err("raft stopped".to_owned()),
             Ordering::Equal => Ok(group),
             Ordering::Less => {
                 self.handle.on_successor_message();

@@ -309,7 +309,8 @@ impl ShardHost {
             .and_then(|failed| failed.clone());
         let Some(failed) = failed else { return };
         for replica in self.all() {
-            replica.abort(&failed.to_string());
+            // The store has logged its failure.
+            replica.halt(&failed.to_string());
         }
     }
 }

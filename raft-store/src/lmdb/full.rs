@@ -1,7 +1,7 @@
 //! Distinguishes a full disk from a failing one.
 //!
 //! On a full disk the last write is short, which LMDB reports as `EIO`. After that error a probe write obtains the real cause; counting
-//! free bytes would miss quotas. The probe has a short timeout, because a failing disk may block it for ever and the node has to give
+//! free bytes alone would miss quotas. The probe has a short timeout, because a failing disk may block it for ever and the node has to give
 //! up its shards meanwhile.
 
 use std::fs::{self, File};
@@ -15,9 +15,8 @@ use rustix::io::Errno;
 
 use crate::store::{FailureKind, StoreFailure};
 
-/// What is written to find out whether there is room: more than the blocks that a write which ended early
-/// may have left.
-const PROBE_BYTES: usize = 64 * 1024;
+/// The size of the probe. ext4 refuses a whole large folio of up to 2 MiB that does not fit, so a short write can leave that much free.
+const PROBE_BYTES: usize = 8 * 1024 * 1024;
 
 /// How long the disk may take to say why it does not write: a full one says it at once.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
@@ -55,10 +54,15 @@ fn probe(folder: &Path) -> Option<io::Error> {
 
 /// Writes a file that is gone when this returns. Without a sync: a broken disk may take minutes for one.
 fn write_some(folder: &Path) -> io::Result<()> {
+    // A file system that is known to be full needs no write, which might not finish in time.
+    let space = rustix::fs::statvfs(folder)?;
+    if space.f_blocks > 0 && space.f_bavail.saturating_mul(space.f_frsize) < PROBE_BYTES as u64 {
+        return Err(Errno::NOSPC.into());
+    }
     let path = folder.join("room");
     let mut file = File::create(&path)?;
     fs::remove_file(&path)?;
-    file.write_all(&[1; PROBE_BYTES])
+    file.write_all(&vec![1; PROBE_BYTES])
 }
 
 #[cfg(test)]
