@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::DirBuilder;
+use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
@@ -128,8 +129,20 @@ async fn copy_and_send(admin: &Admin, node: NodeId, upload: &Upload<'_>) -> Resu
 /// Begins to write a copy into a new folder.
 pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
     // The secrets of all apps are in it.
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| Failure::io("writing the backup", folder, &error))?;
+    match DirBuilder::new().mode(0o700).create(folder) {
+        // A missing parent is a typo or a volume that is not mounted, and the backup would land on the wrong disk.
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return Err(Failure::usage(
+                "the parent directory of the backup does not exist",
+                folder.parent().unwrap_or(folder).display().to_string(),
+                "correct the path, mount the volume, or create that directory; nothing was written",
+            ));
+        }
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
+            return Err(Failure::io("writing the backup", folder, &error));
+        }
+        _ => {}
+    }
     BackupFolder::create(folder).map_err(|error| match error {
         OpenError::Io { path, error } => Failure::io("writing the backup", &path, &error),
         error => Failure::usage(
@@ -209,6 +222,16 @@ fn missing(wanted: &BTreeMap<u32, u64>, ends: &BTreeMap<u32, u64>) -> Option<Str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_backup_creates_no_parent_directory() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let parent = dir.path().join("unmounted");
+        let refused = begin(&parent.join("monday")).expect_err("refused");
+        assert!(refused.what.contains("parent directory"), "{refused}");
+        assert!(!parent.exists());
+        begin(&dir.path().join("monday")).expect("created");
+    }
 
     #[test]
     fn a_copy_has_to_hold_what_was_carried_out_before_it() {
