@@ -14,6 +14,7 @@ mod grant;
 mod group;
 mod hidden;
 mod history_cache;
+mod incarnation;
 mod leaders;
 pub(crate) mod list_notifier;
 mod list_updates;

@@ -97,10 +97,11 @@ pub mod types {
     pub use crate::snapshot::Snapshot;
 }
 
-pub use backup::verify::{Holding, VerifyError, is_store, verify};
+pub use backup::verify::{Holding, VerifyError, is_store, verify, verify_without_wal};
 pub use backup::{BackupFolder, CopyReader, StoreCopy};
 pub use lmdb::HeedStore;
-pub use lmdb::closed::{ClosedStore, Damage};
+pub use lmdb::closed::{ClosedStore, Damage, missing_wal};
+pub use lmdb::read_only::ReadOnlyStore;
 pub use log::{LogReader, LogStore, READ_BYTES_MAX, TAIL_BYTES_MAX};
 pub use node::{NodeStore, Shard, StoreOptions};
 pub use raft::config::{ShardTiming, raft_config};

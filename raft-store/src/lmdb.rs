@@ -7,6 +7,7 @@ mod checkpoint;
 pub mod closed;
 mod full;
 pub(crate) mod pages;
+pub(crate) mod read_only;
 mod reads;
 mod wal_position;
 
@@ -18,7 +19,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use heed::types::Bytes as Raw;
-use heed::{CommitOrAbort, CompactionOption, Database, Env, EnvOpenOptions, MdbError, RwTxn, WithoutTls};
+use heed::{
+    CommitOrAbort, CompactionOption, Database, Env, EnvFlags, EnvOpenOptions, MdbError, RwTxn, WithoutTls,
+};
 use throng_planted::planted;
 use throng_protocol::model::Level;
 use tokio::sync::watch;
@@ -104,11 +107,7 @@ impl HeedStore {
         Self::open_with(dir, map_bytes, closed::refuse_damaged)
     }
 
-    fn open_with(
-        dir: &Path,
-        map_bytes: usize,
-        check: fn(&Path) -> Result<(), OpenError>,
-    ) -> Result<Self, OpenError> {
+    fn open_with(dir: &Path, map_bytes: usize, check: closed::Check) -> Result<Self, OpenError> {
         let folder = Folder::open(dir)?;
         let data = dir.join(folder::DATA);
         let io_error = |error| OpenError::io(dir, error);
@@ -181,23 +180,30 @@ fn create(dir: &Path, data: &Path, map_bytes: usize) -> Result<(), OpenError> {
     folder::sync_dir(dir).map_err(io_error)
 }
 
+fn open_env(data: &Path, map_bytes: usize) -> heed::Result<Env<WithoutTls>> {
+    let flags = match planted!("no_sync") {
+        true => EnvFlags::NO_SYNC,
+        false => EnvFlags::empty(),
+    };
+    open_env_with(data, map_bytes, flags)
+}
+
 #[expect(
     unsafe_code,
     reason = "opening a memory map is unsafe in heed; nothing else in the workspace is"
 )]
-fn open_env(data: &Path, map_bytes: usize) -> heed::Result<Env<WithoutTls>> {
+fn open_env_with(data: &Path, map_bytes: usize, flags: EnvFlags) -> heed::Result<Env<WithoutTls>> {
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
     options.map_size(map_bytes).max_readers(READERS_MAX).max_dbs(4);
-    if planted!("no_sync") {
-        // SAFETY: the flag is not memory-unsafe; it gives up durability, which is the planted mistake.
-        unsafe {
-            options.flags(heed::EnvFlags::NO_SYNC);
-        }
+    // SAFETY: `NO_SYNC`, an injected bug, gives up only durability. `NO_LOCK` is set with `READ_ONLY` under a shared lock of the
+    // directory, which keeps every writer out.
+    unsafe {
+        options.flags(flags);
     }
     // SAFETY: a memory map is undefined behaviour when another process changes the file under it in
-    // ways LMDB does not know. The folder is ours alone: `Folder` holds an exclusive lock on
-    // it for as long as the environment lives, and heed refuses to open it twice in a process. No
-    // network file system is supported (docs say so). No other flag than the planted one is set.
+    // ways LMDB does not know. No other process writes: the caller holds a lock on the
+    // directory for as long as the environment lives, and heed refuses to open it twice in a process. No
+    // network file system is supported (docs say so).
     unsafe { options.open(data) }
 }
 

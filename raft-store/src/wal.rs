@@ -10,6 +10,10 @@
 //! A power cut may tear the last record, which was never acknowledged. Any other missing record is corruption, because LSNs are
 //! consecutive and each record is synced before the next is written. A third file, `journal-last`, holds the LSN of the last synced
 //! record. It is not synced itself; after a process kill it reveals a lost record at the end of the WAL.
+//!
+//! A backup has no WAL, and a cleanly closed store needs none. The marker `data/UNCLEAN` distinguishes a crashed store from these: it
+//! exists from before the first record until the last checkpoint of a clean close, and while it does, none of the three files is empty.
+//! It is a file because a flag in LMDB would be copied into every backup. Older releases ignore it.
 
 mod file;
 pub(crate) mod memtable;
@@ -18,7 +22,7 @@ mod record;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
@@ -32,6 +36,9 @@ const FILES: [&str; 2] = ["journal-0", "journal-1"];
 
 /// Holds the LSN of the last synced record.
 const LAST: &str = "journal-last";
+
+/// The marker of a store that is open or has crashed. It lies beside LMDB's file, so that the two are moved together.
+const UNCLEAN: &str = "UNCLEAN";
 
 /// The WAL of an open store.
 #[derive(Debug)]
@@ -48,14 +55,30 @@ pub(crate) struct Wal {
 impl Wal {
     /// Opens or creates the WAL files. Their contents will be overwritten, so they must have been replayed into LMDB.
     pub fn open(dir: &Path, salt: Salt) -> io::Result<Self> {
-        let open = |name| {
+        let open = |name, first: &[u8]| {
             let mut options = File::options();
             options.write(true).create(true).truncate(false).mode(0o600);
-            options.open(dir.join(name))
+            let file = options.open(dir.join(name))?;
+            if file.metadata()?.len() == 0 {
+                file.write_all_at(first, 0)?;
+            }
+            // Also if it existed: the process that created it may have been killed before the fsync.
+            file.sync_data()?;
+            io::Result::Ok(file)
         };
-        let files = [WalFile::new(open(FILES[0])?)?, WalFile::new(open(FILES[1])?)?];
-        let last = open(LAST)?;
+        let filler = [u8::MAX; record::ALIGNMENT];
+        let files = [
+            WalFile::new(open(FILES[0], &filler)?)?,
+            WalFile::new(open(FILES[1], &filler)?)?,
+        ];
+        let last = open(LAST, &last_of(0))?;
         folder::sync_dir(dir)?;
+        File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(marker(dir))?;
+        folder::sync_dir(&dir.join(folder::DATA))?;
         Ok(Self {
             files,
             active: 0,
@@ -97,7 +120,7 @@ fn last_of(lsn: u64) -> [u8; 12] {
 }
 
 /// The WAL records of a closed store that are not checkpointed.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Recovered {
     /// The contiguous records after the checkpoint.
     pub records: Vec<WalRecord>,
@@ -107,7 +130,10 @@ pub(crate) struct Recovered {
 
 /// Scans both files for the records after the LSN of the last checkpoint.
 pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Recovered, OpenError> {
-    let mut recovered = Recovered::default();
+    let mut recovered = Recovered {
+        records: Vec::new(),
+        damage: missing(dir),
+    };
     // The highest LSN known to have been written or synced.
     let mut last = synced(dir)?;
     for name in FILES {
@@ -144,7 +170,8 @@ pub(crate) fn recover(dir: &Path, salt: &Salt, checkpointed: u64) -> Result<Reco
     let next = checkpointed + 1 + whole as u64;
     if last >= next {
         let what = format!("WAL record {next} is missing, although record {last} was written");
-        recovered.damage.get_or_insert(what);
+        let before = recovered.damage.take();
+        recovered.damage = Some(before.map_or(what.clone(), |before| format!("{before}; {what}")));
     }
     Ok(recovered)
 }
@@ -162,8 +189,36 @@ fn synced(dir: &Path) -> Result<u64, OpenError> {
     Ok(lsn.filter(|lsn| found == last_of(*lsn)).unwrap_or(0))
 }
 
+fn marker(dir: &Path) -> PathBuf {
+    dir.join(folder::DATA).join(UNCLEAN)
+}
+
+/// Describes the files that are missing or empty in a store that was not closed cleanly.
+pub(crate) fn missing(dir: &Path) -> Option<String> {
+    let is_lost = |name: &&str| match fs::metadata(dir.join(name)) {
+        Ok(file) => file.len() == 0,
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    };
+    let lost: Vec<&str> = FILES.into_iter().chain([LAST]).filter(is_lost).collect();
+    (!lost.is_empty() && marker(dir).exists()).then(|| {
+        format!(
+            "it was not closed cleanly, and files of its write-ahead log (WAL) are missing or empty: {}",
+            lost.join(", ")
+        )
+    })
+}
+
+/// Records that the store no longer depends on its WAL.
+pub(crate) fn mark_clean(dir: &Path) -> io::Result<()> {
+    match fs::remove_file(marker(dir)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => folder::sync_dir(&dir.join(folder::DATA)),
+    }
+}
+
 /// Removes a damaged WAL, so that the store can continue without it.
 pub(crate) fn remove(dir: &Path) -> io::Result<()> {
+    mark_clean(dir)?;
     for name in FILES.into_iter().chain([LAST]) {
         match fs::remove_file(dir.join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

@@ -43,6 +43,10 @@ fn of_app(app: AppId, group: GroupId, issued_ms: u64) -> Result<GrantClaims, Ref
 /// The claims of a grant whose seal and age are right.
 pub(super) fn claims(ctx: &Context, grant: &Grant, now_ms: u64) -> Result<GrantClaims, Refusal> {
     let state = ctx.cluster.state()?;
+    if state.keys.last().is_some_and(|newest| grant.key_id < newest.id) {
+        // Issued before a disaster recovery, perhaps in a lost group whose name and versions are in use again.
+        return Err(Refusal::GrantStale);
+    }
     grant::verify(&state.keys, grant, now_ms).map_err(|error| error.refusal())
 }
 

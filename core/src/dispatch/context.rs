@@ -23,6 +23,8 @@ pub(crate) struct Context {
     pub feeds: Arc<FeedRegistry>,
     pub presence: Presence,
     pub list_notifier: ListNotifier,
+    /// Serialises the commands of a recovered cluster whose counters are close to the clock.
+    pub counter_pacing: tokio::sync::Mutex<()>,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
 }

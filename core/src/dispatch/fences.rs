@@ -28,9 +28,22 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
             | FenceRequest::ChangeAccess { by: Some(_), .. }
     );
     let affected_users = affected_users(&request);
+    let takes_epoch = matches!(
+        &request,
+        FenceRequest::ChangeAccess {
+            change: AccessChange::DeleteChannel { .. } | AccessChange::DeleteGroup { .. },
+            ..
+        }
+    );
     let command = command(app.clone(), group.clone(), request, ctx.cluster.now_ms());
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    let (version, waits) = match replica.propose(Command::Management(command)).await? {
+    let permit = match takes_epoch {
+        true => super::incarnation::permit_deletion(ctx, &replica, &app, &group).await?,
+        false => None,
+    };
+    let applied = replica.propose(Command::Management(command)).await?;
+    drop(permit);
+    let (version, waits) = match applied {
         StateReply::Fenced {
             version,
             changed: true,

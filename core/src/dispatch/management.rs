@@ -237,7 +237,10 @@ pub(super) async fn create_channel(
         private,
         configured: ctx.group_limits(),
     };
-    match replica.propose(Command::Management(command)).await? {
+    let permit = super::incarnation::permit_creation(ctx, &replica).await?;
+    let applied = replica.propose(Command::Management(command)).await?;
+    drop(permit);
+    match applied {
         StateReply::Channel { info, .. } => await_open(&replica, info).await,
         other => Err(unexpected(&other)),
     }

@@ -226,6 +226,11 @@ pub(super) async fn deliver(
             format!("the outbox record cannot be decoded: {error}"),
         )
     })?;
+    if let Delivery::OpenChannel { epoch, .. } = &mut delivery
+        && let Some(incarnation) = super::incarnation::current(ctx)?
+    {
+        *epoch = incarnation.lift(*epoch);
+    }
     if let Delivery::Quoted { at_ms, .. } = &mut delivery {
         // It becomes the time of logs here: a leader whose clock leaps ahead is to spoil its own at most.
         *at_ms = ctx.cluster.now_ms().min(*at_ms);

@@ -1,9 +1,13 @@
 //! Disaster recovery: rebuilds a single-node cluster from a surviving store or a backup, after a majority of the nodes is lost.
 
+use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 
 use throng_protocol::placement::{ClusterMap, NodeInfo};
-use throng_raft_store::{NodeStore, StoreOptions, is_store, rebuild};
+use throng_raft_store::rebuild::RecoverOptions;
+use throng_raft_store::{NodeStore, ReadOnlyStore, StoreOptions, is_store, rebuild};
+use throng_state::rebuild::incarnation::ClockError;
 
 use crate::node::error::CoreError;
 
@@ -20,37 +24,64 @@ pub struct LeftOver {
 
 /// Looks at what is left in a store's folder, and changes nothing.
 pub fn left_over(folder: &Path) -> Result<LeftOver, CoreError> {
-    let store = open(folder)?;
+    preview_recovery(folder, RecoverOptions::default()).map(|(left, _)| left)
+}
+
+/// [`left_over`], and the reason why a recovery would refuse this machine's clock, if there is one.
+pub fn preview_recovery(
+    folder: &Path,
+    options: RecoverOptions,
+) -> Result<(LeftOver, Option<ClockError>), CoreError> {
+    must_be_store(folder)?;
+    let store = ReadOnlyStore::open(folder).map_err(|error| CoreError::store(folder, error))?;
+    let store = NodeStore::in_memory(Arc::new(store));
     let remains = rebuild::remains(&store).map_err(|error| failed(folder, &error))?;
     let nodes = remains.map().map(|map| map.nodes.clone());
-    Ok(LeftOver {
+    let left = LeftOver {
         nodes: nodes.unwrap_or_default(),
         newest_ms: remains.newest_ms(),
         untold: remains.untold(),
-    })
+    };
+    Ok((left, remains.incarnation(&options.now()).err()))
 }
 
-/// Makes a cluster of one node from what is left in a store's folder. Whoever is interrupted begins again. Returns the new map.
+/// Makes a single-node cluster from a store, as a new incarnation of its cluster, and returns the new map. After an interruption, call it
+/// again before a node starts on the store.
 pub async fn recover(folder: &Path, node: NodeInfo) -> Result<ClusterMap, CoreError> {
-    let store = open(folder)?;
-    let map = rebuild::rebuild(&store, node).await;
+    recover_with(folder, node, RecoverOptions::default()).await
+}
+
+/// [`recover`] with options.
+pub async fn recover_with(
+    folder: &Path,
+    node: NodeInfo,
+    options: RecoverOptions,
+) -> Result<ClusterMap, CoreError> {
+    must_be_store(folder)?;
+    let store = NodeStore::open(folder, &StoreOptions::default());
+    let store = store.map_err(|error| CoreError::store(folder, error))?;
+    let map = rebuild::rebuild_with(&store, node, options).await;
     map.map_err(|error| failed(folder, &error))
 }
 
-fn open(folder: &Path) -> Result<NodeStore, CoreError> {
-    // To open a folder makes a store of it.
-    if !is_store(folder) {
-        return Err(CoreError::Store {
+/// Opening any other directory would create a store in it.
+fn must_be_store(folder: &Path) -> Result<(), CoreError> {
+    match is_store(folder) {
+        true => Ok(()),
+        false => Err(CoreError::Store {
             path: folder.to_owned(),
             reason: "there is none".to_owned(),
-        });
+        }),
     }
-    NodeStore::open(folder, &StoreOptions::default()).map_err(|error| CoreError::store(folder, error))
 }
 
 fn failed(folder: &Path, error: &std::io::Error) -> CoreError {
-    CoreError::Store {
-        path: folder.to_owned(),
-        reason: error.to_string(),
+    let path = folder.to_owned();
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => CoreError::DiskFull { path },
+        _ => CoreError::Store {
+            path,
+            reason: error.to_string(),
+        },
     }
 }

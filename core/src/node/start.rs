@@ -111,6 +111,7 @@ pub(super) async fn start(
 
 fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
     Context {
+        counter_pacing: tokio::sync::Mutex::default(),
         cluster,
         feeds,
         presence: Presence::default(),

@@ -107,7 +107,7 @@ pub fn counted(key: &[u8]) -> Option<Counted> {
 }
 
 pub(crate) const MAP: u8 = 0x01;
-const CLUSTER_KEY: u8 = 0x02;
+pub(crate) const CLUSTER_KEY: u8 = 0x02;
 const APP: u8 = 0x03;
 pub(crate) const LEASE_HEAD: u8 = 0x04;
 pub(crate) const LEASE: u8 = 0x05;

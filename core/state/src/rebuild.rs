@@ -1,47 +1,75 @@
 //! Disaster recovery: rewrites the records of a cluster's last surviving node, or of a backup.
 //!
 //! The latest commands may be lost while others still remember their results: clients hold message positions,
-//! edges hold grants, and shards hold records from each other. All counters therefore advance far beyond any
-//! value that may have been lost, so no identifier is reused. Logs get a new epoch, which makes clients
-//! discard their cached entries.
+//! edges hold grants, and shards hold records from each other. All counters therefore restart at a new
+//! [`incarnation`], which is derived from the wall clock, so no identifier is reused. Logs get a new epoch, which
+//! makes clients discard their cached entries.
 //!
-//! The rewrite is pure and takes two passes over all records: [`Remains::add`], then [`Rebuild::record`].
+//! The rewrite is pure and takes two passes over all records: [`Remains::add`], then [`Rebuild::record`]. It sets
+//! absolute values, so it can be repeated after an interruption.
+
+pub mod incarnation;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, ShardId};
 use throng_protocol::model::Level;
-use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey};
+use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey, Plane};
 
+use self::incarnation::{ClockError, HighWater, Incarnation};
 use crate::codec::DecodeError;
-use crate::command::MessageCommand;
+use crate::command::{ClusterKey, MessageCommand};
 use crate::effect::Effects;
 use crate::message::open::empty_tail;
 use crate::outbox::Delivery;
 use crate::record::{
-    ChannelCounterRecord, ChannelRecord, FencesRecord, GoneGroupRecord, GroupRecord, InboxRecord,
-    LeaseHeadRecord, LogRecord, MapRecord, NumberStockRecord, OutboxRecord, OutgoingRecord, Record as _,
-    TailRecord,
+    ChannelCounterRecord, ChannelRecord, ClusterKeyRecord, FencesRecord, GoneGroupRecord, GroupRecord,
+    InboxRecord, LeaseHeadRecord, LogRecord, MapRecord, NumberStockRecord, OutboxRecord, OutgoingRecord,
+    Record as _, TailRecord,
 };
 use crate::{ApplyError, Command, Effect, keys};
 
-/// Groups go on from the next multiple of this version. A group that changes a thousand times a second takes weeks for as many.
-const VERSIONS: u64 = 1 << 32;
+/// The ticks that [`Remains::rebuild`] skips for lack of a clock.
+const BLIND_TICKS: u64 = 4_096;
 
-/// By how much the numbers of users go on later.
-const USERS: u64 = 1 << 32;
+/// The usual step of the map version.
+const MAP_STEP_MAX: u64 = 100;
 
-/// By how much those of channels do, of each management shard.
-const CHANNELS: u64 = 1 << 20;
+/// The map versions that Raft member ids have room for. They are too few to follow the clock.
+const MAP_VERSIONS: u64 = 2_048;
 
-/// By how much the epochs of logs do: a channel that is deleted and made anew takes one.
-const EPOCHS: u32 = 1_000;
+/// The inputs of a recovery that a pure function cannot obtain by itself.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Recovery {
+    /// The wall clock, Unix milliseconds.
+    pub now_ms: u64,
+    /// Accept a clock that contradicts the data.
+    pub trust_clock: bool,
+    /// The cluster key to add. Its id is replaced by the incarnation.
+    key: ClusterKey,
+    /// A new secret for the first cluster key, from which the cluster id is derived.
+    first: Option<ClusterKey>,
+}
 
-/// By how much the version of the map does.
-const MAPS: u64 = 100;
+impl Recovery {
+    /// A recovery at a time, with a random secret for its cluster key.
+    pub fn new(now_ms: u64, secret: [u8; 32]) -> Self {
+        Self {
+            now_ms,
+            trust_clock: false,
+            key: ClusterKey { id: 0, secret },
+            first: None,
+        }
+    }
 
-/// With what a log begins that is lost as a whole: later than any epoch it can have had.
-const ANEW: Epoch = Epoch(2 * EPOCHS);
+    /// Makes the result another cluster, whose id is derived from this random secret.
+    #[must_use]
+    pub fn as_new_cluster(self, secret: [u8; 32]) -> Self {
+        let first = Some(ClusterKey { id: 0, secret });
+        Self { first, ..self }
+    }
+}
 
 /// From one shard to another.
 type Way = (ShardId, ShardId);
@@ -50,8 +78,11 @@ type Way = (ShardId, ShardId);
 #[derive(Debug, Clone, Default)]
 pub struct Remains {
     map: Option<ClusterMap>,
-    /// The highest version of any group.
-    version: u64,
+    high_water: HighWater,
+    /// The id of the first cluster key.
+    first_key: Option<u32>,
+    /// Channels that management knows.
+    channels: BTreeSet<ChannelNumber>,
     outboxes: BTreeMap<Way, OutboxRecord>,
     inboxes: BTreeMap<Way, u64>,
     /// Groups that management knows, and those that message shards know.
@@ -66,19 +97,38 @@ pub struct Remains {
 impl Remains {
     /// Takes a record of a shard into account.
     pub fn add(&mut self, shard: ShardId, key: &[u8], value: &[u8]) -> Result<(), ApplyError> {
+        let high = &mut self.high_water;
         match keys::table(key) {
             keys::MAP => self.map = Some(MapRecord::decode(key, value)?.map),
+            keys::CLUSTER_KEY => {
+                let id = ClusterKeyRecord::decode(key, value)?.key.id;
+                self.first_key = Some(self.first_key.map_or(id, |first| first.min(id)));
+                high.add_key(id);
+            }
+            keys::LEASE_HEAD => high.add_counter(LeaseHeadRecord::decode(key, value)?.next),
+            keys::NUMBER_STOCK => high.add_counter(NumberStockRecord::decode(key, value)?.end),
+            keys::CHANNEL_COUNTER => high.add_channel(ChannelCounterRecord::decode(key, value)?.last),
+            keys::CHANNEL => {
+                self.channels
+                    .insert(ChannelRecord::decode(key, value)?.info.number);
+            }
             keys::GROUP => {
-                self.version = self.version.max(GroupRecord::decode(key, value)?.version);
+                let group = GroupRecord::decode(key, value)?;
+                high.add_counter(group.version);
+                high.add_epoch(group.epoch);
                 self.managed.extend(keys::group_of(key));
             }
             keys::GONE_GROUP => {
-                self.version = self.version.max(GoneGroupRecord::decode(key, value)?.version);
+                let gone = GoneGroupRecord::decode(key, value)?;
+                high.add_counter(gone.version);
+                high.add_epoch(gone.epoch);
                 self.managed.extend(keys::group_of(key));
             }
             keys::FENCES => self.heard_of.extend(keys::group_of(key)),
             keys::LOG => {
-                let info = LogRecord::decode(key, value)?.info;
+                let LogRecord { info, epoch, .. } = LogRecord::decode(key, value)?;
+                high.add_epoch(epoch);
+                high.add_channel(info.number.0);
                 self.logs.insert(info.number);
                 self.heard_of.insert((info.app, info.group));
             }
@@ -138,13 +188,43 @@ impl Remains {
         lost.sum()
     }
 
-    /// How the cluster goes on with one node; `None` without a map.
+    /// The incarnation that a recovery would start, or why its clock cannot be used.
+    pub fn incarnation(&self, recovery: &Recovery) -> Result<Incarnation, ClockError> {
+        let mut high = self.high_water;
+        high.add_event(self.newest_ms);
+        high.next(recovery.now_ms, recovery.trust_clock)
+    }
+
+    /// Plans a new incarnation of the cluster with one node; `None` without a map.
+    pub fn recover(self, node: NodeInfo, recovery: &Recovery) -> Result<Option<Rebuild>, ClockError> {
+        let incarnation = self.incarnation(recovery)?;
+        let id = incarnation.number();
+        let mut keys = vec![ClusterKey { id, ..recovery.key }];
+        let first = self.first_key.zip(recovery.first.as_ref());
+        keys.extend(first.map(|(id, key)| ClusterKey { id, ..*key }));
+        Ok(self.plan(node, incarnation, keys))
+    }
+
+    /// Like [`Self::recover`] without a clock and a new key: counters only move above those in the data, so two recoveries of one backup
+    /// issue the same numbers. `None` without a map.
     pub fn rebuild(self, node: NodeInfo) -> Option<Rebuild> {
+        let incarnation = self.high_water.skip(BLIND_TICKS)?;
+        self.plan(node, incarnation, Vec::new())
+    }
+
+    fn plan(self, node: NodeInfo, incarnation: Incarnation, keys: Vec<ClusterKey>) -> Option<Rebuild> {
         let mut map = self.map?.with_nodes(vec![node]);
-        map.version += MAPS;
+        // The step shrinks with the versions that are left, so that repeated recoveries do not use them up.
+        map.version += (MAP_VERSIONS.saturating_sub(map.version) / 16).min(MAP_STEP_MAX);
+        let obsolete: BTreeSet<_> = self.logs.difference(&self.channels).copied().collect();
         let mut rebuild = Rebuild {
             map,
-            version: (self.version / VERSIONS + 1) * VERSIONS,
+            incarnation,
+            version: incarnation.first_counter(),
+            epoch: Epoch(incarnation.number() + u32::from(!obsolete.is_empty())),
+            obsolete,
+            first_key: self.first_key,
+            keys,
             outboxes: self.outboxes,
             inboxes: self.inboxes,
             unmanaged: self.heard_of.difference(&self.managed).cloned().collect(),
@@ -160,7 +240,16 @@ impl Remains {
 #[derive(Debug, Clone)]
 pub struct Rebuild {
     map: ClusterMap,
+    incarnation: Incarnation,
+    /// The version of every group.
     version: u64,
+    /// The epoch of every group and channel.
+    epoch: Epoch,
+    /// Logs of channels that management has deleted or lost. They get the epoch before, because a channel may succeed them by name.
+    obsolete: BTreeSet<ChannelNumber>,
+    first_key: Option<u32>,
+    /// The cluster keys to write.
+    keys: Vec<ClusterKey>,
     outboxes: BTreeMap<Way, OutboxRecord>,
     inboxes: BTreeMap<Way, u64>,
     /// Groups that only message shards know.
@@ -174,6 +263,24 @@ impl Rebuild {
     /// The map from now on.
     pub fn map(&self) -> &ClusterMap {
         &self.map
+    }
+
+    /// The new incarnation.
+    pub fn incarnation(&self) -> Incarnation {
+        self.incarnation
+    }
+
+    /// When the clock reaches the new counters, Unix milliseconds. The recovery must not finish earlier, or the next one could pick the
+    /// same tick.
+    pub fn due_ms(&self) -> u64 {
+        incarnation::start_ms(self.epoch.0.into())
+    }
+
+    fn epoch_of(&self, log: ChannelNumber) -> Epoch {
+        match self.obsolete.contains(&log) {
+            true => Epoch(self.incarnation.number()),
+            false => self.epoch,
+        }
     }
 
     /// Has both ends of each way between shards agree on what was told.
@@ -214,9 +321,12 @@ impl Rebuild {
                     map: self.map.clone(),
                 },
             ),
-            keys::LEASE_HEAD => {
-                let next = LeaseHeadRecord::decode(key, value)?.next.saturating_add(USERS);
-                put.put(key, &LeaseHeadRecord { next });
+            keys::CLUSTER_KEY => {
+                // The first key identifies the cluster. Those of earlier recoveries are superseded.
+                let id = ClusterKeyRecord::decode(key, value)?.key.id;
+                if Some(id) != self.first_key && !self.keys.is_empty() {
+                    put.delete(key);
+                }
             }
             // A shard may ask again with the number of a request that was answered to another one.
             keys::LEASE => put.delete(key),
@@ -232,15 +342,10 @@ impl Rebuild {
                     self.begun.push(channel);
                 }
             }
-            keys::CHANNEL_COUNTER => {
-                let counter = ChannelCounterRecord::decode(key, value)?;
-                let last = counter.last.saturating_add(CHANNELS);
-                put.put(key, &ChannelCounterRecord { last, ..counter });
-            }
             keys::LOG => {
                 let log = LogRecord::decode(key, value)?;
                 put.put(keys::fences(&log.info.app, &log.info.group), &self.all_void());
-                let epoch = later(log.epoch);
+                let epoch = self.epoch_of(log.info.number);
                 put.put(key, &LogRecord { epoch, ..log });
             }
             keys::FENCES => put.put(key, &self.all_void()),
@@ -266,9 +371,8 @@ impl Rebuild {
 
     /// A group, there or gone, goes on from a version and an epoch that nobody can have heard of.
     fn group(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<(), ApplyError> {
-        let version = self.version;
+        let (version, epoch) = (self.version, self.epoch);
         if keys::table(key) == keys::GONE_GROUP {
-            let epoch = later(GoneGroupRecord::decode(key, value)?.epoch);
             effects.put(key, &GoneGroupRecord { version, epoch });
             return Ok(());
         }
@@ -276,7 +380,7 @@ impl Rebuild {
         let group = GroupRecord {
             version,
             fenced: version,
-            epoch: later(group.epoch),
+            epoch,
             ..group
         };
         effects.put(key, &group);
@@ -286,7 +390,9 @@ impl Rebuild {
     /// Has what waits to be told say the numbers of from now on. Tells whether there are any.
     fn raise(&self, delivery: &mut Delivery) -> bool {
         match delivery {
-            Delivery::OpenChannel { epoch, floor, .. } => (*epoch, *floor) = (later(*epoch), self.version),
+            Delivery::OpenChannel {
+                info, epoch, floor, ..
+            } => (*epoch, *floor) = (self.epoch_of(info.number), self.version),
             Delivery::DeleteGroup { version, .. } => *version = self.version,
             _ => return false,
         }
@@ -307,6 +413,7 @@ impl Rebuild {
     /// What a shard has besides, whatever was there before: what it has told others and heard of them, and what only others know.
     pub fn added(&self, level: Level, shard: ShardId) -> Vec<Effect> {
         let mut effects = Effects::at(level);
+        self.put_counters(shard, &mut effects);
         for ((source, target), outbox) in &self.outboxes {
             if *source == shard {
                 effects.put(keys::outbox(*target), outbox);
@@ -323,7 +430,7 @@ impl Rebuild {
         };
         for (app, group) in self.unmanaged.iter().filter(|(app, group)| is_of(app, group)) {
             // One that is made anew under the name goes on from there.
-            let (version, epoch) = (self.version, ANEW);
+            let (version, epoch) = (self.version, self.epoch);
             effects.put(keys::gone_group(app, group), &GoneGroupRecord { version, epoch });
         }
         for channel in self.begun.iter().filter(|channel| channel.info.shard == shard) {
@@ -331,7 +438,7 @@ impl Rebuild {
             effects.put(keys::fences(&info.app, &info.group), &self.all_void());
             effects.put(keys::tail(info.number), &empty_tail(level));
             let log = LogRecord {
-                epoch: ANEW,
+                epoch: self.epoch,
                 archived: channel.archived,
                 retention: channel.retention,
                 private: channel.access.private,
@@ -343,8 +450,23 @@ impl Rebuild {
         }
         effects.into_changes()
     }
-}
 
-fn later(epoch: Epoch) -> Epoch {
-    Epoch(epoch.0.saturating_add(EPOCHS))
+    /// Writes the counters of a shard, also those that it has never used, and the cluster keys.
+    fn put_counters(&self, shard: ShardId, effects: &mut Effects) {
+        let info = self.map.shards.iter().find(|info| info.id == shard);
+        match info.map(|info| info.plane) {
+            Some(Plane::Meta) => {
+                let next = self.incarnation.first_counter();
+                effects.put(keys::lease_head(), &LeaseHeadRecord { next });
+                for key in &self.keys {
+                    effects.put(keys::cluster_key(key.id), &ClusterKeyRecord { key: key.clone() });
+                }
+            }
+            Some(Plane::Management) => {
+                let (issuer, last) = (shard, self.incarnation.channel_counter());
+                effects.put(keys::channel_counter(), &ChannelCounterRecord { issuer, last });
+            }
+            _ => {}
+        }
+    }
 }

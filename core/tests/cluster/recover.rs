@@ -1,7 +1,7 @@
 //! A cluster of which one node is left.
 
 use throng_core::{left_over, recover};
-use throng_protocol::cluster::{FenceRequest, GroupRequest, NodesChange, Reply};
+use throng_protocol::cluster::{AccessChange, FenceRequest, GroupRequest, NodesChange, Reply};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, UserNumber};
 use throng_protocol::placement::NodeInfo;
@@ -117,4 +117,67 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
     cluster.ready().await;
     cluster.kill(2).await;
     assert_eq!(edge.history(&hall).await.len(), 31);
+}
+
+/// Creates a group that the backup lacks and recreates a channel in it as fast as possible. Returns the epochs and numbers issued.
+async fn issue_numbers(cluster: &TestCluster, place: usize, name: &str) -> Vec<[u64; 3]> {
+    let (edge, admin) = (
+        cluster.edge(),
+        cluster.peer(throng_protocol::cluster::PeerId::Admin),
+    );
+    let (edge, admin) = (edge.beginning_at(place), admin.beginning_at(place));
+    let creator = edge.create_group("village", name).await;
+    let mut issued = Vec::new();
+    for round in 0..3 {
+        let square = edge.create_channel("village", "square", creator).await;
+        let grant = edge.grant("village", name, creator).await.unwrap();
+        let appended = edge.append(&square, &grant, round + 1, "hello").await.unwrap();
+        issued.push([appended.epoch.0.into(), square.number.0, creator.0]);
+        if round < 2 {
+            let (channel, number) = (square.channel, square.number);
+            let change = AccessChange::DeleteChannel { channel, number };
+            let request = FenceRequest::ChangeAccess { change, by: None }.of(&app(), &group("village"));
+            admin.ask(&request).await.unwrap();
+        }
+    }
+    issued
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn two_recoveries_of_one_state_issue_different_numbers_and_accept_no_older_grant() {
+    let mut cluster = TestCluster::start().await;
+    for shard in cluster.edge().map().await.shards {
+        cluster.settled(shard.id).await;
+    }
+    for place in 0..3 {
+        cluster.kill(place).await;
+    }
+    // The stores of two nodes are two copies of one state.
+    let (mut issued, mut grant) = (Vec::new(), None);
+    for (place, name) in [(0, "eve"), (1, "bob")] {
+        let config = cluster.configs[place].clone();
+        let me = NodeInfo {
+            id: config.id,
+            address: config.listen.to_string(),
+        };
+        recover(&cluster.closed_store(place).await, me).await.unwrap();
+        cluster.start_node(place).await;
+        cluster.ready().await;
+        issued.extend(issue_numbers(&cluster, place, name).await);
+        let edge = cluster.edge().beginning_at(place);
+        let number = edge.user(name).await;
+        let square = edge.create_channel("village", "square", number).await;
+        if let Some(older) = grant.replace(edge.grant("village", name, number).await.unwrap()) {
+            let refused = edge
+                .ask_leader(&crate::support::append(&square, &older, 9, "old"))
+                .await;
+            assert_eq!(refused, Err(throng_protocol::cluster::Refusal::GrantStale));
+        }
+        cluster.kill(place).await;
+    }
+    assert!(
+        issued.is_sorted_by(|a, b| a[0] < b[0] && a[1] < b[1]),
+        "{issued:?}"
+    );
+    assert_ne!(issued[0][2], issued[3][2]);
 }

@@ -1,7 +1,7 @@
 //! Verifies a backup or the store of a stopped node.
 //!
 //! Checks every LMDB page, then reads every record in bounded batches instead of loading the store into memory. The WAL is replayed
-//! into LMDB, as at every start. Nothing is repaired: a damaged node gets its data back from the other replicas.
+//! in memory. Nothing is written or repaired: a damaged node gets its data back from the other replicas.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,8 @@ use throng_state::keys::{self, Counted};
 use throng_state::record::{MapRecord, Record as _};
 
 use crate::backup::inspect::{self, InspectError, LogEntry};
-use crate::lmdb::{HeedStore, MAP_BYTES};
+use crate::lmdb::closed;
+use crate::lmdb::read_only::ReadOnlyStore;
 use crate::store::folder::{FORMAT_FILE, OpenError};
 use crate::store::{Reads, Store as _, StoreFailure};
 
@@ -84,11 +85,20 @@ pub fn is_store(dir: &Path) -> bool {
 
 /// Reads everything in the folder of a store that nobody has open.
 pub fn verify(dir: &Path) -> Result<Holding, VerifyError> {
-    // To open a folder makes a store of it.
+    verify_with(dir, closed::refuse_damaged)
+}
+
+/// Like [`verify`](fn@verify), but accepts a store whose WAL is damaged or missing. It then lacks the writes since its last checkpoint,
+/// which only a disaster recovery can make safe.
+pub fn verify_without_wal(dir: &Path) -> Result<Holding, VerifyError> {
+    verify_with(dir, closed::refuse_damaged_checkpoint)
+}
+
+fn verify_with(dir: &Path, check: closed::Check) -> Result<Holding, VerifyError> {
     if !is_store(dir) {
         return Err(VerifyError::NoStore(dir.to_owned()));
     }
-    let store = HeedStore::open_checked(dir, MAP_BYTES)?;
+    let store = ReadOnlyStore::open_with(dir, check)?;
     let mut found = Ok(Holding::default());
     let read = store.read(&mut |reads| {
         found = check_shards(reads);

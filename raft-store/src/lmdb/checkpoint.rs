@@ -25,8 +25,8 @@ use super::{Db, Tables, WAL_LEVEL, failure, full, wal_position};
 use crate::store::folder::Folder;
 use crate::store::group_commit::Medium;
 use crate::store::{FailureKind, LateChanges, OnDurable, Op, StoreFailure, Table, closed};
-use crate::wal::Wal;
 use crate::wal::memtable::{Change, Layer, Memtable};
+use crate::wal::{self, Wal};
 
 /// The longest time between a WAL write and the start of its checkpoint. A hot key is written to LMDB once per interval, and a restart
 /// replays no more than that.
@@ -116,7 +116,9 @@ impl Disk {
     fn open_wal(&self) -> io::Result<()> {
         let mut wal = self.wal.lock();
         if wal.is_none() && self.folder.level() >= WAL_LEVEL {
-            let (table, last) = wal_position::open(&self.env).map_err(io::Error::other)?;
+            let failed =
+                |error| full::cause(&error, self.env.path()).unwrap_or_else(|| io::Error::other(error));
+            let (table, last) = wal_position::open(&self.env).map_err(failed)?;
             self.progress.lock().checkpointed = last.lsn;
             *wal = Some(OpenWal {
                 wal: Wal::open(self.folder.dir(), last.salt)?,
@@ -126,6 +128,20 @@ impl Disk {
             self.has_wal.store(true, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// Marks the store as cleanly closed if LMDB has every WAL record. Nothing may be written afterwards.
+    fn close_wal(&self) {
+        let Some(last) = self.wal.lock().as_ref().map(|open| open.last.lsn) else {
+            return;
+        };
+        let is_clean = {
+            let progress = self.progress.lock();
+            progress.failure.is_none() && progress.checkpointed >= last
+        };
+        if is_clean && let Err(error) = wal::mark_clean(self.folder.dir()) {
+            tracing::warn!(%error, "cannot mark the store as cleanly closed; keep its WAL files");
+        }
     }
 
     pub fn folder(&self) -> &Folder {
@@ -472,13 +488,14 @@ impl DiskWriter {
 impl Medium for DiskWriter {
     fn hold(&mut self, level: Level) -> Result<(), StoreFailure> {
         let held = self.disk.folder.hold(level);
-        held.and_then(|()| self.disk.open_wal()).map_err(|error| {
-            let kind = match error.kind() {
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FailureKind::Full,
-                _ => FailureKind::Io,
-            };
-            StoreFailure::new(kind, format!("its format cannot be raised to {level}: {error}"))
-        })
+        held.and_then(|()| self.disk.open_wal())
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => full::failure(&error),
+                _ => StoreFailure::new(
+                    FailureKind::Io,
+                    format!("its format cannot be raised to {level}: {error}"),
+                ),
+            })
     }
 
     fn commit(&mut self, ops: &mut dyn Iterator<Item = &Op>) -> Result<(), StoreFailure> {
@@ -503,5 +520,6 @@ impl Drop for DiskWriter {
         {
             tracing::error!("the checkpoint thread panicked; the WAL will be replayed at the next start");
         }
+        self.disk.close_wal();
     }
 }

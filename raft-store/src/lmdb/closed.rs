@@ -38,7 +38,7 @@ impl ClosedStore {
 
     /// Reads all that is there, and says what is damaged.
     pub fn check(&self) -> Result<Option<Damage>, OpenError> {
-        check(&self.dir)
+        check(&self.dir, false)
     }
 }
 
@@ -58,8 +58,16 @@ impl fmt::Display for Damage {
     }
 }
 
-/// Looks through a store, whose lock the caller has.
-fn check(dir: &Path) -> Result<Option<Damage>, OpenError> {
+/// An integrity check that runs under the store's lock before it is opened.
+pub(crate) type Check = fn(&Path) -> Result<(), OpenError>;
+
+/// Describes the WAL files that a store lacks although it was not closed cleanly; `None` if there are none. Reads no data.
+pub fn missing_wal(dir: &Path) -> Option<String> {
+    wal::missing(dir)
+}
+
+/// Looks through a store, whose lock the caller has. `without_wal` accepts a damaged WAL.
+fn check(dir: &Path, without_wal: bool) -> Result<Option<Damage>, OpenError> {
     let data = dir.join(folder::DATA);
     let pages = |reason: String| Ok(Some(Damage::Pages(reason)));
     match folder::read_format(dir) {
@@ -71,6 +79,7 @@ fn check(dir: &Path) -> Result<Option<Damage>, OpenError> {
     match pages::check(&data) {
         Ok(checked) => {
             if let Some(WalPosition { lsn, salt }) = checked.wal
+                && !without_wal
                 && let Some(reason) = wal::recover(dir, &salt, lsn)?.damage
             {
                 return pages(reason);
@@ -88,8 +97,14 @@ fn check(dir: &Path) -> Result<Option<Damage>, OpenError> {
 
 /// Refuses a store that is not whole. Whoever calls this has its lock.
 pub(crate) fn refuse_damaged(dir: &Path) -> Result<(), OpenError> {
-    match check(dir)? {
-        None => Ok(()),
-        Some(damage) => Err(OpenError::damaged(dir, damage.to_string())),
-    }
+    refuse(dir, check(dir, false)?)
+}
+
+/// Like [`refuse_damaged`], but accepts a damaged WAL.
+pub(crate) fn refuse_damaged_checkpoint(dir: &Path) -> Result<(), OpenError> {
+    refuse(dir, check(dir, true)?)
+}
+
+fn refuse(dir: &Path, damage: Option<Damage>) -> Result<(), OpenError> {
+    damage.map_or(Ok(()), |damage| Err(OpenError::damaged(dir, damage.to_string())))
 }

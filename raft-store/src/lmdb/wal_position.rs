@@ -43,6 +43,22 @@ pub(super) fn open(env: &Env<WithoutTls>) -> heed::Result<(Db, WalPosition)> {
     Ok((table, first))
 }
 
+/// Reads the position without writing; `None` if the store never had a WAL.
+pub(super) fn stored(env: &Env<WithoutTls>) -> heed::Result<Option<WalPosition>> {
+    let opened = env.open_databases_and_commit(env.read_txn()?, |opener, txn| {
+        let table = opener.open_database::<Raw, Raw>(txn, Some(TABLE))?;
+        Ok::<_, heed::Error>(table.map_or(CommitOrAbort::Abort(()), CommitOrAbort::Commit))
+    })?;
+    let CommitOrAbort::Commit(table) = opened else {
+        return Ok(None);
+    };
+    let txn = env.read_txn()?;
+    let position = table
+        .get(&txn, KEY)?
+        .map(|value| read(KEY, value).ok_or(heed::MdbError::Corrupted));
+    Ok(position.transpose()?)
+}
+
 pub(super) fn put(txn: &mut RwTxn<'_>, table: &Db, position: WalPosition) -> heed::Result<()> {
     let value = [&position.lsn.to_be_bytes()[..], &position.salt].concat();
     table.put(txn, KEY, &record::seal(KEY, &value))

@@ -2,13 +2,15 @@
 //!
 //! 1. Apply every entry in the logs, since some were probably acknowledged.
 //! 2. Scan all records and advance the counters whose old values clients or nodes may remember (`throng_state::rebuild`).
-//! 3. Restart each log far above its old index and term, with this node as the only member of each Raft group.
+//! 3. Restart each log at the index and term of the new incarnation, with this node as the only member of each Raft group, and write the
+//!    new map and cluster key.
 //!
 //! Step 3 is one transaction. Until it commits the groups keep their old members, so an interrupted recovery is simply run again.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -19,7 +21,8 @@ use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
 use throng_state::Effect;
-use throng_state::rebuild::{Rebuild, Remains};
+use throng_state::rebuild::incarnation::{Incarnation, SKEW_MS_MAX};
+use throng_state::rebuild::{Rebuild, Recovery, Remains};
 
 use crate::log::{decode_meta, load_meta, put_meta};
 use crate::node::NodeStore;
@@ -32,11 +35,39 @@ use crate::store::keys::{self, Meta};
 use crate::store::record;
 use crate::store::{Batch, Limit, Table, submit_and_wait};
 
-/// How far the new logs begin after the old ones: more than was ever in them.
-const ENTRIES: u64 = 1 << 32;
+/// Raft terms per tick of the clock: more than a second has elections.
+const TERMS_PER_TICK: u64 = 1_000;
 
-/// By how much the terms go on later: whoever voted elsewhere has seen fewer.
-const TERMS: u64 = 1_000;
+/// The longest wait for the clock to reach the new counters: the allowed skew and two ticks. Only a clock that was
+/// [trusted](RecoverOptions::trust_clock) against the data is further behind.
+const WAIT_MS_MAX: u64 = SKEW_MS_MAX + 2_000;
+
+/// The choices of a recovery.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecoverOptions {
+    /// Give the result a new cluster id, as for a clone in staging.
+    pub new_cluster: bool,
+    /// Accept a clock that is behind the data, or years ahead of it.
+    pub trust_clock: bool,
+}
+
+impl RecoverOptions {
+    /// A recovery with these options, the system clock and random secrets.
+    pub fn now(self) -> Recovery {
+        let mut recovery = Recovery::new(now_ms(), rand::random());
+        recovery.trust_clock = self.trust_clock;
+        match self.new_cluster {
+            true => recovery.as_new_cluster(rand::random()),
+            false => recovery,
+        }
+    }
+}
+
+fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
 
 /// Records looked at together.
 const PAGE: Limit = Limit {
@@ -82,11 +113,20 @@ pub fn remains(store: &NodeStore) -> io::Result<Remains> {
 
 /// Has the store be that of a cluster with this one node, which nobody else may have open. Returns the map.
 pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap> {
+    rebuild_with(store, node, RecoverOptions::default()).await
+}
+
+/// [`rebuild`] with options.
+pub async fn rebuild_with(
+    store: &NodeStore,
+    node: NodeInfo,
+    options: RecoverOptions,
+) -> io::Result<ClusterMap> {
     let id = node.id;
     let mut remains = Remains::default();
     let meta = apply_log(store, META_SHARD, Plane::Meta).await?;
     add_all(store, META_SHARD, &meta.applied, &mut remains)?;
-    let mut ends = vec![meta];
+    let mut ends = Vec::new();
     for (shard, plane) in shards_of(remains.map())? {
         if shard != META_SHARD {
             let end = apply_log(store, shard, plane).await?;
@@ -94,17 +134,25 @@ pub async fn rebuild(store: &NodeStore, node: NodeInfo) -> io::Result<ClusterMap
             ends.push(end);
         }
     }
-    let mut rebuild = remains.rebuild(node).ok_or_else(no_map)?;
-    for end in &ends {
-        change_all(store, end, &mut rebuild).await?;
-    }
+    let rebuild = remains.recover(node, &options.now()).map_err(invalid)?;
+    let mut rebuild = rebuild.ok_or_else(no_map)?;
     let member = Member::added(id, rebuild.map().version);
     let member =
         member.ok_or_else(|| invalid("no member ids are left: the cluster map has changed too often"))?;
-    let mut batch = Batch::new();
+    for end in &ends {
+        let rest = change_all(store, end, &mut rebuild, PAGE.bytes).await?;
+        submit_and_wait(store.store(), rest).await?;
+    }
+    let mut batch = change_all(store, &meta, &mut rebuild, usize::MAX).await?;
     // Older releases know a replica by its node alone.
     batch.needs(Level::SECOND);
-    ends.iter().for_each(|end| reset_log(&mut batch, end, member));
+    for end in ends.iter().chain([&meta]) {
+        reset_log(&mut batch, end, member, rebuild.incarnation());
+    }
+    let wait = rebuild.due_ms().saturating_sub(now_ms());
+    if wait <= WAIT_MS_MAX {
+        tokio::time::sleep(Duration::from_millis(wait + 1)).await;
+    }
     submit_and_wait(store.store(), batch).await?;
     Ok(rebuild.map().clone())
 }
@@ -213,11 +261,10 @@ fn add_log(store: &NodeStore, shard: ShardId, applied: &Applied, remains: &mut R
     }
 }
 
-async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild) -> io::Result<()> {
+/// Rewrites the records of a shard in batches of about `bytes`. Returns the last batch, which the caller submits.
+async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild, bytes: usize) -> io::Result<Batch> {
     let (shard, generation) = (end.shard, end.applied.generation);
-    let level = end.level;
-    let write = async |effects: Vec<Effect>| -> io::Result<()> {
-        let mut batch = Batch::new();
+    let add = |batch: &mut Batch, effects: Vec<Effect>| {
         for effect in effects {
             match effect {
                 Effect::Put { key, value } => {
@@ -229,25 +276,29 @@ async fn change_all(store: &NodeStore, end: &End, rebuild: &mut Rebuild) -> io::
                 _ => {}
             }
         }
-        Ok(submit_and_wait(store.store(), batch).await?)
     };
+    let mut batch = Batch::new();
     for page in pages(store, shard, &end.applied) {
-        let mut effects = Vec::new();
         for (key, value) in page? {
-            effects.extend(rebuild.record(level, shard, &key, &value).map_err(invalid)?);
+            add(
+                &mut batch,
+                rebuild.record(end.level, shard, &key, &value).map_err(invalid)?,
+            );
         }
-        if !effects.is_empty() {
-            write(effects).await?;
+        if batch.bytes() >= bytes {
+            submit_and_wait(store.store(), std::mem::take(&mut batch)).await?;
         }
     }
-    write(rebuild.added(level, shard)).await
+    add(&mut batch, rebuild.added(end.level, shard));
+    Ok(batch)
 }
 
 /// Empties a shard's log, as after a snapshot of its state, in a group of one.
-fn reset_log(batch: &mut Batch, end: &End, member: Member) {
+fn reset_log(batch: &mut Batch, end: &End, member: Member, incarnation: Incarnation) {
     let shard = end.shard;
-    let index = end.applied.log_id.map_or(0, |at| at.index) + ENTRIES;
-    let term = end.term + TERMS;
+    let index = end.applied.log_id.map_or(0, |at| at.index);
+    let index = incarnation.first_counter().max(index + 1);
+    let term = (u64::from(incarnation.number()) * TERMS_PER_TICK).max(end.term + 1);
     let at = log_id(term, index);
     let members = Membership::new_with_defaults(vec![BTreeSet::from([member.id()])], []);
     let applied = Applied {

@@ -5,7 +5,7 @@
 //! | `LOCK` | locked exclusively while the store is open |
 //! | `FORMAT` | the highest cluster version (level) whose data the directory may hold; raised before any such data is written |
 //! | `DAMAGED` | describes corruption that was detected while the store was open |
-//! | `data/` | the LMDB environment |
+//! | `data/` | the LMDB environment, and `UNCLEAN` while the WAL may hold writes that LMDB lacks |
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -194,6 +194,21 @@ pub(crate) fn lock(dir: &Path) -> Result<File, OpenError> {
         Ok(()) => Ok(file),
         Err(fs::TryLockError::WouldBlock) => Err(OpenError::Locked { dir: dir.to_owned() }),
         Err(fs::TryLockError::Error(error)) => Err(io_error(error)),
+    }
+}
+
+/// Keeps writers out of a directory without writing to it. `None` if it has no lock file, and so no writer, or if its file system has
+/// no locks, as some read-only shares.
+pub(crate) fn lock_shared(dir: &Path) -> Result<Option<File>, OpenError> {
+    let file = match File::open(dir.join(LOCK_FILE)) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(OpenError::io(dir, error)),
+    };
+    match file.try_lock_shared() {
+        Ok(()) => Ok(Some(file)),
+        Err(fs::TryLockError::WouldBlock) => Err(OpenError::Locked { dir: dir.to_owned() }),
+        Err(fs::TryLockError::Error(_)) => Ok(None),
     }
 }
 

@@ -12,7 +12,9 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use throng_protocol::model::Level;
 use throng_raft_store::store::{LateChanges, Limit, settle, submit_and_wait};
-use throng_raft_store::{Batch, FailureKind, HeedStore, OpenError, Store as _, StoreFailure, Table, record};
+use throng_raft_store::{
+    Batch, FailureKind, HeedStore, OpenError, ReadOnlyStore, Store, StoreFailure, Table, record,
+};
 
 use crate::support::MAP;
 
@@ -67,7 +69,7 @@ async fn write(store: &HeedStore, random: &mut StdRng, batches: usize, expected:
     }
 }
 
-fn records(store: &HeedStore) -> Records {
+fn records(store: &impl Store) -> Records {
     let mut all = Records::new();
     for table in TABLES {
         let found = store.scan(table, b"0", b"9", Limit::records(usize::MAX)).unwrap();
@@ -226,6 +228,71 @@ async fn a_missing_journal_is_noticed_and_a_store_that_has_to_go_on_without_it_d
     write(&store, &mut random, 30, &mut kept).await;
     kill(store);
     assert!(records(&HeedStore::open_checked(folder.path(), MAP).unwrap()) == kept);
+}
+
+#[tokio::test]
+async fn a_crashed_store_needs_each_wal_file_and_a_cleanly_closed_one_needs_none() {
+    let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let (dir, mut expected) = (folder.path(), Records::new());
+    let store = open(dir).await;
+    write(&store, &mut random, 5, &mut expected).await;
+    kill(store);
+    let saved = FILES.map(|name| fs::read(dir.join(name)).unwrap());
+    // Every subset of the files, removed or truncated.
+    for (subset, truncates) in (1..8).flat_map(|subset| [(subset, false), (subset, true)]) {
+        let lost = || (0..3).filter(move |file| subset >> file & 1 == 1);
+        for path in lost().map(|file| dir.join(FILES[file])) {
+            match truncates {
+                true => fs::write(path, []).unwrap(),
+                false => fs::remove_file(path).unwrap(),
+            }
+        }
+        let refused = HeedStore::open_checked(dir, MAP).unwrap_err();
+        for file in lost() {
+            assert!(
+                matches!(&refused, OpenError::Damaged { reason, .. } if reason.contains(FILES[file])),
+                "{refused}"
+            );
+            fs::write(dir.join(FILES[file]), &saved[file]).unwrap();
+        }
+    }
+    drop(HeedStore::open_checked(dir, MAP).unwrap());
+    for name in FILES {
+        fs::remove_file(dir.join(name)).unwrap();
+    }
+    assert!(records(&HeedStore::open_checked(dir, MAP).unwrap()) == expected);
+}
+
+/// The contents of all files below a directory.
+fn files(dir: &Path) -> BTreeMap<std::path::PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let below = |path: std::path::PathBuf| match path.is_dir() {
+        true => files(&path),
+        false => BTreeMap::from([(path.clone(), fs::read(path).unwrap())]),
+    };
+    paths.flat_map(below).collect()
+}
+
+#[tokio::test]
+async fn a_read_only_store_replays_the_wal_in_memory_and_changes_no_file() {
+    let (folder, mut random) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(seed()));
+    let (dir, mut expected) = (folder.path(), Records::new());
+    for life in 0..4 {
+        let store = open(dir).await;
+        assert!(matches!(ReadOnlyStore::open(dir), Err(OpenError::Locked { .. })));
+        write(&store, &mut random, 30, &mut expected).await;
+        kill(store);
+        for lock in ["LOCK", "data/lock.mdb"] {
+            fs::remove_file(dir.join(lock)).unwrap();
+        }
+        let before = files(dir);
+        assert!(
+            records(&ReadOnlyStore::open(dir).unwrap()) == expected,
+            "seed {}, life {life}",
+            seed()
+        );
+        assert!(files(dir) == before);
+    }
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
-use throng_core::{Holding, STORE_FOLDER, is_store};
+use throng_core::{Holding, STORE_FOLDER, is_store, missing_wal, verify_without_wal};
 
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
@@ -22,6 +22,9 @@ pub struct VerifyArgs {
     /// Check a single store in this process
     #[arg(long, hide = true)]
     here: bool,
+    /// Accept a store that has lost its write-ahead log
+    #[arg(long, hide = true, requires = "here")]
+    without_wal: bool,
 }
 
 /// What was found in a store.
@@ -61,6 +64,11 @@ impl fmt::Display for Found {
         let store = self.store.display();
         match (&self.damage, &self.holds) {
             (None, Some(holds)) => write!(f, "{store} is intact: {}", Counts(holds)),
+            (Some(damage), _) if missing_wal(&self.store).is_some() => write!(
+                f,
+                "{store} is corrupt: {damage}\n  Put the files `journal-*` back. If they are lost, a node with healthy peers rebuilds \
+                 itself at its start; without peers, `throng ctl recover` continues without the last writes."
+            ),
             (damage, _) => write!(
                 f,
                 "{store} is corrupt: {}\n  Do not start a node on it. Rebuild the node by starting it on an empty data directory, or take \
@@ -74,7 +82,7 @@ impl fmt::Display for Found {
 /// Looks at every store of a folder.
 pub fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     if args.here {
-        tell::say(serde_json::to_string(&here(&args.folder)?).unwrap_or_default());
+        tell::say(serde_json::to_string(&here(&args.folder, args.without_wal)?).unwrap_or_default());
         return Ok(Exit::Holds);
     }
     let mut exit = Exit::Holds;
@@ -117,7 +125,7 @@ fn stores(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(found)
 }
 
-/// What a store holds that has to be whole.
+/// The contents of a store that is to be recovered. It must be intact, except that it may have lost its WAL files.
 pub fn whole_store(store: &Path) -> Result<Holding, Failure> {
     let place = store.display().to_string();
     if !is_store(store) {
@@ -127,7 +135,7 @@ pub fn whole_store(store: &Path) -> Result<Holding, Failure> {
             "pass a backup with --copy, or correct `data` and --id",
         ));
     }
-    let Found { damage, holds, .. } = apart(store)?;
+    let Found { damage, holds, .. } = in_child(store, missing_wal(store).is_some())?;
     holds.ok_or_else(|| {
         let why = damage.unwrap_or_default();
         let next = "use another node's data, or pass a backup with --copy";
@@ -137,11 +145,16 @@ pub fn whole_store(store: &Path) -> Result<Holding, Failure> {
 
 /// Verifies a store in a child process, because a corrupt file can crash its reader.
 pub fn apart(store: &Path) -> Result<Found, Failure> {
+    in_child(store, false)
+}
+
+fn in_child(store: &Path, without_wal: bool) -> Result<Found, Failure> {
     let failed = |error: std::io::Error| Failure::io("verifying the store", store, &error);
     let program = std::env::current_exe().map_err(failed)?;
     let mut command = Command::new(program);
     let output = command
         .args(["ctl", "verify", "--here"])
+        .args(without_wal.then_some("--without-wal"))
         .arg(store)
         .output()
         .map_err(failed)?;
@@ -155,7 +168,10 @@ pub fn apart(store: &Path) -> Result<Found, Failure> {
             Some(why) => why.to_owned(),
             None => format!("{} (exit code {code})", said.trim()),
         };
-        let next = "stop the node first, or verify a backup: `throng ctl backup` works while the node runs";
+        let next = match why.contains("in use by another process") {
+            true => "stop the node first, or verify a backup: `throng ctl backup` works while the node runs",
+            false => "fix the reported error and retry",
+        };
         let failure = Failure::new("the store cannot be verified", store.display().to_string(), next);
         return Err(failure.because(why));
     }
@@ -166,13 +182,17 @@ pub fn apart(store: &Path) -> Result<Found, Failure> {
     })
 }
 
-fn here(store: &Path) -> Result<Found, Failure> {
+fn here(store: &Path, without_wal: bool) -> Result<Found, Failure> {
     let found = |damage, holds| Found {
         store: store.to_owned(),
         damage,
         holds,
     };
-    match throng_core::verify(store) {
+    let verified = match without_wal {
+        true => verify_without_wal(store),
+        false => throng_core::verify(store),
+    };
+    match verified {
         Ok(holding) => Ok(found(None, Some(holding))),
         Err(error) if error.is_damage() => Ok(found(Some(error.to_string()), None)),
         Err(error) => Err(Failure::new(

@@ -26,6 +26,24 @@ impl Others {
     /// Authenticates with the certificate of the configured node.
     pub fn of(file: &CoreFile) -> Result<Self, Failure> {
         let files = tls::node(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster)?;
+        Self::with(file, &files)
+    }
+
+    /// Like [`Self::of`], but writes no file. `None` if the development CA has not issued this node's certificate yet.
+    pub fn read_only(file: &CoreFile) -> Result<Option<Self>, Failure> {
+        let tls::Source::DevelopmentCa(dir) = tls::node_source(&file.tls)? else {
+            return Self::of(file).map(Some);
+        };
+        let files = tls::Files {
+            ca: dir.join("ca.pem"),
+            cert: dir.join(format!("core-{}.pem", file.id)),
+            key: dir.join(format!("core-{}.key", file.id)),
+        };
+        // An expired certificate counts as none, because the CA would replace it.
+        Ok(Self::with(file, &files).ok())
+    }
+
+    fn with(file: &CoreFile, files: &tls::Files) -> Result<Self, Failure> {
         let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, &file.cluster);
         let endpoint = ClusterEndpoint::outgoing(&tls.map_err(|error| tls::failure(&error))?);
         let endpoint = endpoint.map_err(|error| {

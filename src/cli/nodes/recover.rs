@@ -2,11 +2,15 @@
 //! a backup.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::MetadataExt as _;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use throng_core::{LeftOver, PeerReport, STORE_FOLDER, left_over, recover};
+use throng_core::{
+    ClockError, LeftOver, PeerReport, RecoverOptions, STORE_FOLDER, missing_wal, preview_recovery,
+    recover_with,
+};
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::NodeInfo;
 
@@ -24,6 +28,12 @@ const HALF: &str = "store.recovering";
 /// The name of a backup while it is copied into the data directory.
 const COPYING: &str = "store.copying";
 
+/// Marks an unfinished store that came from a backup, so that it may be replaced by a new copy.
+const RESTORED: &str = "RESTORED";
+
+/// Lock files and temporary files of a store, which are not copied.
+const TRANSIENT: [&str; 3] = ["LOCK", "lock.mdb", "spool"];
+
 /// The arguments of `throng ctl recover`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct RecoverArgs {
@@ -38,19 +48,41 @@ pub struct RecoverArgs {
     /// Confirm that the other core nodes will never start again with their old data
     #[arg(long)]
     others_are_lost: bool,
+    /// Give the result a new cluster id, to clone a backup into another environment such as staging
+    #[arg(long)]
+    new_cluster: bool,
+    /// Accept this machine's clock although it is behind the data, or more than 5 years ahead of it
+    #[arg(long)]
+    trust_clock: bool,
+}
+
+impl RecoverArgs {
+    fn options(&self) -> RecoverOptions {
+        let mut options = RecoverOptions::default();
+        (options.new_cluster, options.trust_clock) = (self.new_cluster, self.trust_clock);
+        options
+    }
 }
 
 /// Refuses to start a node on a data directory in which a recovery was interrupted.
 pub fn refuse_half(data: &Path) -> Result<(), Failure> {
-    let half = data.join(HALF);
-    match half.exists() {
-        false => Ok(()),
-        true => Err(Failure::usage(
-            "a recovery of this core node was interrupted",
-            half.display().to_string(),
-            "run `throng ctl recover` again to resume it",
-        )),
-    }
+    let (half, copying) = (data.join(HALF), data.join(COPYING));
+    let (place, next) = match (
+        half.exists(),
+        copying.exists() && !data.join(STORE_FOLDER).exists(),
+    ) {
+        (true, _) => (half, "run `throng ctl recover` again to resume it"),
+        (false, true) => (
+            copying,
+            "run `throng ctl recover --copy` again, or remove that directory to start without data",
+        ),
+        (false, false) => return Ok(()),
+    };
+    Err(Failure::usage(
+        "a recovery of this core node was interrupted",
+        place.display().to_string(),
+        next,
+    ))
 }
 
 /// Makes a cluster of one node.
@@ -63,26 +95,22 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
         refuse_foreign(&data)?;
     }
     Owner::of(&file).check(&data)?;
-    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
-    let found = match &args.copy {
-        Some(_) if store.exists() || half.exists() => {
-            return Err(Failure::usage(
-                "this core node has data, which the backup would replace",
-                data.display().to_string(),
-                "first move away the directories whose names begin with `store`, or omit --copy to recover from the existing data",
-            ));
-        }
-        Some(copy) => copy,
-        None if half.exists() => &half,
-        None => &store,
+    let found = source(&args, &data)?;
+    // Until the recovery is confirmed nothing is written, not even a certificate.
+    let client = match args.others_are_lost && !args.dry_run {
+        true => Some(Others::of(&file)?),
+        false => Others::read_only(&file)?,
     };
     // If others go on, nothing is to be recovered, whatever is here.
     let others: BTreeMap<u64, String> = file.nodes.iter().map(|node| (node.id, node.address())).collect();
-    let mut silent = silent_ones(&file, &others).await?;
-    let left = tell_what_is_left(found, &ports)?;
+    let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
+    let left = tell_what_is_left(&found, args.options(), &ports)?;
     let known = left.nodes.iter().map(|node| (node.id.0, node.address.clone()));
     let unnamed = known.filter(|(id, _)| !others.contains_key(id));
-    silent.extend(silent_ones(&file, &unnamed.collect()).await?);
+    silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect()).await?);
+    if client.is_none() && !silent.is_empty() {
+        tell::note("the other core nodes were not queried, because this node has no valid certificate yet");
+    }
     if args.dry_run {
         tell::say("nothing was changed");
         return Ok(Exit::Holds);
@@ -97,26 +125,58 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
             "make sure that this cannot happen, and pass --others-are-lost",
         ));
     }
-    let failed = |error: std::io::Error| Failure::io("preparing the recovery", &data, &error);
+    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
+    let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
     match &args.copy {
         Some(copy) => take(copy, &data).map_err(failed)?,
         None if half.exists() => {}
-        None => fs::rename(&store, &half).map_err(failed)?,
+        None => rename(&store, &half, &data).map_err(failed)?,
     }
     let node = NodeInfo {
         id: NodeId(file.id),
         address: me.address(),
     };
-    let map = recover(&half, node).await;
+    let map = recover_with(&half, node, args.options()).await;
     map.map_err(|error| core_failure(&error, &ports))?;
-    fs::rename(&half, &store).map_err(failed)?;
     Owner::of(&file).claim(&data)?;
+    finish(&data).map_err(failed)?;
     tell::say(format!(
         "core-{} is now a single-node cluster. Next:\n  1. start it\n  2. start the others on empty data directories, never on their old ones, and \
          add each with `throng ctl node add`",
         file.id
     ));
     Ok(Exit::Holds)
+}
+
+/// The store to recover from: the backup, an unfinished recovery, or the node's own.
+fn source(args: &RecoverArgs, data: &Path) -> Result<PathBuf, Failure> {
+    let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
+    let has_data = store.exists() || half.exists() && !half.join(RESTORED).exists();
+    match &args.copy {
+        Some(_) if has_data => Err(Failure::usage(
+            "this core node has data, which the backup would replace",
+            data.display().to_string(),
+            "first move away the directories whose names begin with `store`, or omit --copy to recover from the existing data",
+        )),
+        Some(copy) if is_unfinished(copy, data) => Err(Failure::usage(
+            "this directory is an unfinished recovery, not a backup",
+            copy.display().to_string(),
+            "pass the backup, or omit --copy to resume the recovery",
+        )),
+        Some(copy) => Ok(copy.clone()),
+        None if half.exists() => Ok(half),
+        None => refuse_half(data).map(|()| store),
+    }
+}
+
+/// Whether `copy` is one of the directories that [`take`] replaces.
+fn is_unfinished(copy: &Path, data: &Path) -> bool {
+    let real = |path: &Path| path.canonicalize().ok();
+    real(copy).is_some_and(|copy| {
+        [HALF, COPYING]
+            .iter()
+            .any(|name| real(&data.join(name)).as_ref() == Some(&copy))
+    })
 }
 
 /// Refuses to write into another user's data directory: the node could not read the files.
@@ -146,10 +206,10 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
     ))
 }
 
-/// Prints the contents of a store, and which data may be missing.
-fn tell_what_is_left(found: &Path, ports: &Ports) -> Result<LeftOver, Failure> {
+/// Prints the contents of a store, and which data may be missing. Refuses a clock that contradicts the store.
+fn tell_what_is_left(found: &Path, options: RecoverOptions, ports: &Ports) -> Result<LeftOver, Failure> {
     let holds = whole_store(found)?;
-    let left = left_over(found).map_err(|error| core_failure(&error, ports))?;
+    let (left, clock) = preview_recovery(found, options).map_err(|error| core_failure(&error, ports))?;
     let nodes: Vec<String> = left
         .nodes
         .iter()
@@ -174,14 +234,56 @@ fn tell_what_is_left(found: &Path, ports: &Ports) -> Result<LeftOver, Failure> {
             left.untold
         ));
     }
-    Ok(left)
+    if let Some(missing) = missing_wal(found) {
+        tell::say(format!(
+            "the writes of the last second are lost, because {missing}"
+        ));
+    }
+    clock.map_or(Ok(left), |error| Err(clock_failure(error)))
+}
+
+fn clock_failure(error: ClockError) -> Failure {
+    let now = |ms| format!("the clock of this machine, {},", when::moment(ms));
+    let (what, next) = match error {
+        ClockError::Behind { now_ms, data_ms } => (
+            format!("{} is behind the data, {}", now(now_ms), when::moment(data_ms)),
+            "correct the clock; if it is right and the data was written with a wrong one, pass --trust-clock",
+        ),
+        ClockError::Ahead { now_ms, data_ms } => (
+            format!(
+                "{} is more than 5 years ahead of the data, {}",
+                now(now_ms),
+                when::moment(data_ms)
+            ),
+            "correct the clock; if it is right and the data is that old, pass --trust-clock",
+        ),
+        ClockError::OutOfRange { at_ms } => (
+            format!(
+                "the clock of this machine or the data is at {}, and epochs end in 2084",
+                when::moment(at_ms)
+            ),
+            "correct the clock, or use another backup",
+        ),
+        other => (other.to_string(), "correct the clock"),
+    };
+    let why =
+        "a recovery derives epochs, user numbers and channel numbers from the clock; nothing was changed";
+    Failure::new(what, "this machine", next).because(why)
 }
 
 /// The unreachable ones among the other `nodes`. Fails if one is running and has data.
-async fn silent_ones(file: &CoreFile, nodes: &BTreeMap<u64, String>) -> Result<Vec<String>, Failure> {
-    let (mut silent, others) = (Vec::new(), Others::of(file)?);
+async fn silent_ones(
+    file: &CoreFile,
+    client: Option<&Others>,
+    nodes: &BTreeMap<u64, String>,
+) -> Result<Vec<String>, Failure> {
+    let mut silent = Vec::new();
     for (&id, address) in nodes.iter().filter(|(id, _)| **id != file.id) {
-        match others.look(NodeId(id), address).await {
+        let report = match client {
+            Some(client) => client.look(NodeId(id), address).await,
+            None => PeerReport::Unreachable,
+        };
+        match report {
             PeerReport::Groups(groups) if !groups.holds => {}
             PeerReport::Unreachable => silent.push(format!("core-{id}")),
             // One that answers has data most likely.
@@ -199,26 +301,92 @@ async fn silent_ones(file: &CoreFile, nodes: &BTreeMap<u64, String>) -> Result<V
     Ok(silent)
 }
 
-/// Copies a backup into the data directory.
-fn take(copy: &Path, data: &Path) -> std::io::Result<()> {
-    let copying = data.join(COPYING);
+/// Copies a backup into the data directory, in place of an earlier attempt.
+fn take(copy: &Path, data: &Path) -> io::Result<()> {
+    let (copying, half) = (data.join(COPYING), data.join(HALF));
+    fs::create_dir_all(data)?;
     if copying.exists() {
         fs::remove_dir_all(&copying)?;
     }
+    if half.exists() {
+        // Renamed first, so that a partly removed store is never resumed.
+        rename(&half, &copying, data)?;
+        fs::remove_dir_all(&copying)?;
+    }
     copy_folder(copy, &copying)?;
-    fs::rename(&copying, data.join(HALF))
+    File::create(copying.join(RESTORED))?;
+    sync(&copying)?;
+    rename(&copying, &half, data)
 }
 
-fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
-    fs::create_dir_all(to)?;
-    fs::set_permissions(to, fs::metadata(from)?.permissions())?;
+/// Gives the recovered store its final name.
+fn finish(data: &Path) -> io::Result<()> {
+    let half = data.join(HALF);
+    match fs::remove_file(half.join(RESTORED)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => sync(&half)?,
+    }
+    rename(&half, &data.join(STORE_FOLDER), data)
+}
+
+/// Copies durably. The copies are private and writable, whatever the modes of the backup are.
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let to = to.join(entry.file_name());
-        match entry.file_type()?.is_dir() {
-            true => copy_folder(&entry.path(), &to)?,
-            false => drop(fs::copy(entry.path(), to)?),
+        let (name, from) = (entry.file_name(), entry.path());
+        if TRANSIENT.iter().any(|transient| name == *transient) {
+            continue;
         }
+        if from.is_dir() {
+            copy_folder(&from, &to.join(name))?;
+            continue;
+        }
+        let mut file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(to.join(name))?;
+        io::copy(&mut File::open(from)?, &mut file)?;
+        file.sync_all()?;
     }
-    Ok(())
+    sync(to)
+}
+
+/// Renames durably within the data directory.
+fn rename(from: &Path, to: &Path, data: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    sync(data)
+}
+
+fn sync(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    #[test]
+    fn no_node_starts_on_an_unfinished_restore_and_a_repeat_replaces_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (backup, data) = (dir.path().join("backup"), dir.path().join("data"));
+        fs::create_dir(&backup).expect("created");
+        fs::write(backup.join("FORMAT"), "of the backup").expect("written");
+        fs::set_permissions(backup.join("FORMAT"), fs::Permissions::from_mode(0o444)).expect("set");
+        fs::create_dir_all(data.join(COPYING)).expect("created");
+        for _ in 0..2 {
+            assert!(refuse_half(&data).is_err());
+            take(&backup, &data).expect("copied");
+            let copied = data.join(HALF).join("FORMAT");
+            assert_eq!(fs::read_to_string(&copied).expect("read"), "of the backup");
+            assert_eq!(fs::metadata(&copied).expect("exists").mode() & 0o777, 0o600);
+            fs::write(&copied, "half recovered").expect("written");
+        }
+        finish(&data).expect("renamed");
+        refuse_half(&data).expect("finished");
+        assert!(!data.join(STORE_FOLDER).join(RESTORED).exists());
+    }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use throng_core::{
     ClosedStore, CoreError, CoreNode, Damage, DiscardBlocker, OpenError, STORE_FOLDER, discard_blocker,
+    missing_wal,
 };
 
 use throng_protocol::ids::NodeId;
@@ -27,6 +28,10 @@ pub const ASIDE: &str = "store.damaged";
 
 /// Between two looks at the others, or at this node.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// The remedy for lost WAL files if no peers can replace the store.
+const WITHOUT_WAL: &str = "put the files `journal-*` back; if they are lost, stop all core nodes and run `throng ctl recover` on the one \
+                           with the newest data, which continues without the writes of the last second";
 
 /// Reading a store of this size takes seconds, which is told.
 const LARGE: u64 = 1_000_000_000;
@@ -62,6 +67,12 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
         return Ok(None);
     };
     tracing::error!(%damage, "the store of this node is damaged");
+    let lacks_wal = missing_wal(&store).is_some();
+    if is_alone(file) && lacks_wal {
+        // To continue would give the positions of acknowledged messages to new ones.
+        let failure = Failure::new("the store is damaged", store.display().to_string(), WITHOUT_WAL);
+        return Err(failure.because(damage.to_string()));
+    }
     if is_alone(file) {
         tracing::error!(
             "no other core node has the data, so this one goes on with the damage, and may lack records: go back to a copy with \
@@ -84,6 +95,11 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
                     "this node goes on with the damage, as it is needed until {nodes}, and refuses the records that it cannot read"
                 );
                 return Ok(Some(damage.to_string()));
+            }
+            (DiscardBlocker::NoMajority(nodes), _) if lacks_wal && said.as_ref() != Some(&lack) => {
+                tracing::warn!(
+                    "waiting until {nodes}, to rebuild from the peers. If that cannot be, {WITHOUT_WAL}"
+                );
             }
             (DiscardBlocker::NoMajority(nodes), Damage::Pages(_)) if said.as_ref() != Some(&lack) => {
                 tracing::warn!(

@@ -60,6 +60,9 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
         "{told}"
     );
     assert!(!data(1).join("store").exists());
+    for written in ["journal-0", "data/lock.mdb", "spool"] {
+        assert!(!Path::new(&copy).join(written).exists(), "{written}");
+    }
     let refused = throng().run(&with_copy).expect("it runs");
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(said.contains("no answer from core-2, core-3"), "{said}");
@@ -67,8 +70,15 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     assert!(told.contains("core-1 is now a single-node cluster"), "{told}");
     nodes.start_core(1).expect("it serves");
     // Each message is in its place. Its id has the log's epoch, by which clients learn that the log was made anew.
-    let before = before.replace("-1-", "-3e9-");
-    assert_eq!(exported(&nodes.cluster(), "town"), before);
+    let after = exported(&nodes.cluster(), "town");
+    let id = &after[before.find("-1-").expect("a message id") + 1..];
+    let epoch = id.split('-').next().expect("an epoch");
+    assert!(
+        u32::from_str_radix(epoch, 16).expect("hexadecimal") > 1_000,
+        "{epoch}"
+    );
+    let before = before.replace("-1-", &format!("-{epoch}-"));
+    assert_eq!(after, before);
     // The edge and its clients go on.
     chat(
         dir.path(),

@@ -1,9 +1,13 @@
 //! A cluster of which one node is left, whose shards have lost different last commands.
 
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{Epoch, NodeId, ShardId};
+use throng_protocol::model::AccessChange;
 use throng_protocol::placement::{META_SHARD, NodeInfo, Plane};
-use throng_state::rebuild::Remains;
-use throng_state::record::{FencesRecord, OutgoingRecord, Record as _};
+use throng_state::rebuild::incarnation::{ClockError, Incarnation};
+use throng_state::rebuild::{Rebuild, Recovery, Remains};
+use throng_state::record::{
+    ChannelCounterRecord, FencesRecord, GroupRecord, LogRecord, OutgoingRecord, Record as _,
+};
 use throng_state::testing::MapView;
 use throng_state::{Effect, Reply, keys, query};
 
@@ -33,7 +37,16 @@ fn carry_out(shard: &mut MapView, effects: Vec<Effect>) {
     }
 }
 
+/// 2027-01-15, at the start of a second.
+const TODAY: u64 = 1_800_000_000_000;
+
+const YEAR: u64 = 365 * 86_400_000;
+
 fn rebuild(shards: &mut [(ShardId, &mut MapView)]) {
+    recover(shards, &Recovery::new(TODAY, [2; 32])).expect("the clock is right");
+}
+
+fn recover(shards: &mut [(ShardId, &mut MapView)], recovery: &Recovery) -> Result<Rebuild, ClockError> {
     let mut remains = Remains::default();
     for (id, shard) in shards.iter() {
         for (key, value) in &shard.records {
@@ -44,7 +57,7 @@ fn rebuild(shards: &mut [(ShardId, &mut MapView)]) {
         id: NodeId(9),
         address: "127.0.0.1:9".to_owned(),
     };
-    let mut rebuild = remains.rebuild(node).expect("there is a map");
+    let mut rebuild = remains.recover(node, recovery)?.expect("there is a map");
     for (id, shard) in shards.iter_mut() {
         let level = query::level(&**shard).expect("readable");
         for (key, value) in shard.records.clone() {
@@ -53,6 +66,158 @@ fn rebuild(shards: &mut [(ShardId, &mut MapView)]) {
         }
         carry_out(shard, rebuild.added(level, *id));
     }
+    Ok(rebuild)
+}
+
+/// The management shard of the map of these tests.
+const IN_MAP: ShardId = ShardId(1);
+
+/// A backup with a group, and without users' numbers and channels.
+#[derive(Clone)]
+struct Backup {
+    meta: MapView,
+    management: MapView,
+    message: MapView,
+}
+
+impl Backup {
+    fn new() -> Self {
+        let [mut meta, mut management, message] =
+            [Plane::Meta, Plane::Management, Plane::Message].map(MapView::new);
+        meta.run(&bootstrap(1));
+        management.run(&create_group("g", 1));
+        Self {
+            meta,
+            management,
+            message,
+        }
+    }
+
+    fn recover(&mut self, recovery: &Recovery) -> Result<Rebuild, ClockError> {
+        let mut shards = [
+            (META_SHARD, &mut self.meta),
+            (IN_MAP, &mut self.management),
+            (MESSAGE, &mut self.message),
+        ];
+        recover(&mut shards, recovery)
+    }
+
+    fn recover_at(&mut self, now_ms: u64) -> Result<Rebuild, ClockError> {
+        self.recover(&Recovery::new(now_ms, [2; 32]))
+    }
+
+    fn group(&self) -> GroupRecord {
+        let key = keys::group(&app(), &group("g"));
+        GroupRecord::decode(&key, &self.management.records[&key]).expect("readable")
+    }
+
+    /// The next epoch, group version, user number and channel counter.
+    fn counters(&self) -> [u64; 4] {
+        let Reply::Leased { start, .. } = self.meta.clone().reply(&lease(1, 10, 1)) else {
+            panic!("no lease");
+        };
+        let key = keys::channel_counter();
+        let channels = ChannelCounterRecord::decode(&key, &self.management.records[&key]).expect("readable");
+        [
+            self.group().epoch.0.into(),
+            self.group().version,
+            start,
+            channels.last,
+        ]
+    }
+}
+
+#[test]
+fn recoveries_of_one_backup_without_a_pause_share_no_number() {
+    let (mut now, mut before) = (TODAY + 400, [0; 4]);
+    for _ in 0..3 {
+        let mut backup = Backup::new();
+        now = backup.recover_at(now).expect("recovered").due_ms();
+        let counters = backup.counters();
+        assert!(
+            counters.iter().zip(before).all(|(new, old)| *new > old),
+            "{counters:?}"
+        );
+        before = counters;
+    }
+}
+
+#[test]
+fn the_first_key_stays_unless_a_new_cluster_is_made_and_the_last_is_the_incarnation() {
+    let mut backup = Backup::new();
+    let keys = |backup: &Backup| query::cluster_keys(&backup.meta).expect("readable");
+    assert_eq!(Incarnation::of(&keys(&backup)), None);
+    // More than the map versions would allow at their usual step, and within one tick.
+    let mut before = None;
+    for _ in 0..8 {
+        for _ in 0..8 {
+            let now = before.map_or(TODAY, |(_, due)| due - 1_000);
+            let rebuild = backup.recover_at(now).expect("recovered");
+            assert!(
+                before.is_none_or(|(last, _)| last < rebuild.incarnation()) && rebuild.map().version < 2_048
+            );
+            before = Some((rebuild.incarnation(), rebuild.due_ms()));
+        }
+        let found = keys(&backup);
+        assert_eq!(Incarnation::of(&found), before.map(|(last, _)| last));
+        assert_eq!(found.iter().map(|key| key.secret[0]).collect::<Vec<_>>(), [1, 2]);
+    }
+    let clone = Recovery::new(TODAY + YEAR, [3; 32]).as_new_cluster([4; 32]);
+    backup.recover(&clone).expect("recovered");
+    assert_eq!(
+        keys(&backup).iter().map(|key| key.secret[0]).collect::<Vec<_>>(),
+        [4, 3]
+    );
+}
+
+#[test]
+fn a_clock_that_contradicts_the_data_is_refused_unless_it_is_trusted() {
+    let mut backup = Backup::new();
+    assert!(matches!(backup.recover_at(0), Err(ClockError::Behind { .. })));
+    backup.recover_at(TODAY).expect("recovered");
+    assert!(matches!(
+        backup.recover_at(TODAY - 60_000),
+        Err(ClockError::Behind { .. })
+    ));
+    assert!(matches!(
+        backup.recover_at(TODAY + 6 * YEAR),
+        Err(ClockError::Ahead { .. })
+    ));
+    let trusted = |now_ms| {
+        let mut recovery = Recovery::new(now_ms, [2; 32]);
+        recovery.trust_clock = true;
+        recovery
+    };
+    for now in [TODAY - YEAR, TODAY + 57 * YEAR] {
+        let before = backup.counters();
+        backup.recover(&trusted(now)).expect("recovered");
+        assert!(backup.counters().iter().zip(before).all(|(new, old)| *new > old));
+    }
+    let [epoch, version, user, channels] = backup.counters();
+    assert!(epoch < 1 << 31 && version.max(user) < 1 << 53 && channels < 1 << 40);
+    for now in [TODAY + 58 * YEAR, u64::MAX] {
+        assert!(matches!(
+            backup.recover(&trusted(now)),
+            Err(ClockError::OutOfRange { .. })
+        ));
+    }
+}
+
+#[test]
+fn a_log_that_awaits_deletion_gets_a_lower_epoch_than_a_successor_of_its_name() {
+    let mut backup = Backup::new();
+    let Reply::Channel { info, .. } = backup.management.reply(&create_channel("g", "a", 1)) else {
+        panic!("no channel");
+    };
+    hand_over(&mut backup.management, &mut backup.message, 10);
+    let (channel, number) = (info.channel, info.number);
+    backup
+        .management
+        .run(&access(AccessChange::DeleteChannel { channel, number }));
+    let incarnation = backup.recover_at(TODAY).expect("recovered").incarnation();
+    let key = keys::log(number);
+    let log = LogRecord::decode(&key, &backup.message.records[&key]).expect("readable");
+    assert!(log.epoch == Epoch(incarnation.number()) && log.epoch < backup.group().epoch);
 }
 
 #[test]

@@ -1,0 +1,146 @@
+//! A closed store opened for reading only: no file is created or changed, so it works on read-only media.
+//!
+//! WAL records that are not checkpointed are replayed into a memtable instead of LMDB.
+
+use std::fmt;
+use std::fs::File;
+use std::path::Path;
+
+use heed::{CommitOrAbort, Env, EnvFlags, MdbError, WithoutTls};
+use throng_protocol::model::Level;
+use tokio::sync::watch;
+
+use super::reads::HeedReads;
+use super::{MAP_BYTES, Raw, Tables, closed, failure, open_env_with, wal_position};
+use crate::store::folder::{self, OpenError};
+use crate::store::metrics::StoreMetrics;
+use crate::store::{Batch, FailureKind, OnDurable, Op, Reads, Store, StoreFailure, StoreFuture};
+use crate::wal::memtable::Memtable;
+use crate::wal::{self, WalRecord};
+
+/// A [`Store`] that refuses every batch. No node can open its directory while it lives.
+pub struct ReadOnlyStore {
+    env: Env<WithoutTls>,
+    tables: Tables,
+    memtable: Memtable,
+    level: Level,
+    metrics: StoreMetrics,
+    failure: watch::Sender<Option<StoreFailure>>,
+    _lock: Option<File>,
+}
+
+impl fmt::Debug for ReadOnlyStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadOnlyStore")
+            .field("path", &self.env.path())
+            .finish_non_exhaustive()
+    }
+}
+
+impl ReadOnlyStore {
+    /// Opens a store without an integrity check. Of a damaged WAL it has the records before the damage.
+    pub fn open(dir: &Path) -> Result<Self, OpenError> {
+        Self::open_with(dir, |_| Ok(()))
+    }
+
+    /// Opens a store that passes `check`, which runs under the lock.
+    pub(crate) fn open_with(dir: &Path, check: closed::Check) -> Result<Self, OpenError> {
+        let lock = folder::lock_shared(dir)?;
+        let level = folder::read_format(dir)?;
+        let level = level.ok_or_else(|| OpenError::damaged(dir, "its FORMAT file is missing".to_owned()))?;
+        check(dir)?;
+        let data = dir.join(folder::DATA);
+        let heed_error = |error| match error {
+            heed::Error::Io(error) if !folder::is_damage(&error) => OpenError::io(&data, error),
+            error => OpenError::heed(&data, &error),
+        };
+        let env =
+            open_env_with(&data, MAP_BYTES, EnvFlags::READ_ONLY | EnvFlags::NO_LOCK).map_err(heed_error)?;
+        let store = Self {
+            tables: open_tables(&env).map_err(heed_error)?,
+            env,
+            memtable: Memtable::default(),
+            level,
+            metrics: StoreMetrics::default(),
+            failure: watch::Sender::new(None),
+            _lock: lock,
+        };
+        if let Some(position) = wal_position::stored(&store.env).map_err(heed_error)? {
+            let records = wal::recover(dir, &position.salt, position.lsn)?.records;
+            let replayed = store.replay(records);
+            replayed.map_err(|failure| OpenError::damaged(dir, failure.to_string()))?;
+        }
+        Ok(store)
+    }
+
+    /// Each change gets a version of its own, so that a range delete sees all changes before it.
+    fn replay(&self, records: Vec<WalRecord>) -> Result<(), StoreFailure> {
+        for (version, op) in (1..).zip(records.into_iter().flat_map(|record| record.ops)) {
+            let changes = match op {
+                Op::Put { table, key, value } => vec![(table, key, Some(value))],
+                Op::Delete { table, key } => vec![(table, key, None)],
+                Op::DeleteRange { table, from, to } => {
+                    let keys = self.reads()?.keys(table, &from, &to, usize::MAX)?;
+                    keys.into_iter().flatten().map(|key| (table, key, None)).collect()
+                }
+            };
+            self.memtable.add(version, changes.into_iter());
+        }
+        Ok(())
+    }
+
+    fn reads(&self) -> Result<HeedReads<'_>, StoreFailure> {
+        let (memtable, txn) = self.memtable.view(|| self.env.read_txn());
+        Ok(HeedReads {
+            txn: txn.map_err(|error| failure(&error))?,
+            tables: self.tables,
+            memtable,
+        })
+    }
+}
+
+fn open_tables(env: &Env<WithoutTls>) -> heed::Result<Tables> {
+    let (log, meta, state) = env
+        .open_databases_and_commit(env.read_txn()?, |opener, txn| {
+            let open = |name| {
+                let table = opener.open_database::<Raw, Raw>(txn, Some(name))?;
+                table.ok_or(heed::Error::Mdb(MdbError::Corrupted))
+            };
+            Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit((
+                open("log")?,
+                open("meta")?,
+                open("state")?,
+            )))
+        })?
+        .unwrap_commit();
+    Ok(Tables { log, meta, state })
+}
+
+impl Store for ReadOnlyStore {
+    fn read(&self, work: &mut dyn FnMut(&dyn Reads) -> Result<(), StoreFailure>) -> Result<(), StoreFailure> {
+        work(&self.reads()?)
+    }
+
+    fn submit(&self, _: Batch, on_durable: OnDurable) {
+        on_durable(Err(StoreFailure::new(
+            FailureKind::Closed,
+            "it is open for reading only",
+        )));
+    }
+
+    fn level(&self) -> Level {
+        self.level
+    }
+
+    fn room(&self) -> StoreFuture<'_> {
+        Box::pin(std::future::ready(()))
+    }
+
+    fn failure(&self) -> watch::Receiver<Option<StoreFailure>> {
+        self.failure.subscribe()
+    }
+
+    fn metrics(&self) -> &StoreMetrics {
+        &self.metrics
+    }
+}
