@@ -56,11 +56,26 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a complete cluster on this machine
-    Up(up::UpArgs),
+    Up {
+        #[command(flatten)]
+        args: up::UpArgs,
+        #[command(flatten)]
+        log: log::LogArgs,
+    },
     /// Run a core node
-    Core(nodes::NodeArgs),
+    Core {
+        #[command(flatten)]
+        args: nodes::NodeArgs,
+        #[command(flatten)]
+        log: log::LogArgs,
+    },
     /// Run an edge
-    Gateway(nodes::NodeArgs),
+    Gateway {
+        #[command(flatten)]
+        args: nodes::NodeArgs,
+        #[command(flatten)]
+        log: log::LogArgs,
+    },
     /// Print an example configuration, or check one
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -98,8 +113,11 @@ pub fn run() -> ExitCode {
         Ok(cli) => cli,
         Err(explained) => return end(explain(&explained)),
     };
-    log::to_stderr();
-    let is_node = matches!(cli.command, Command::Core(_) | Command::Gateway(_));
+    log::to_stderr(match &cli.command {
+        Command::Up { log, .. } | Command::Core { log, .. } | Command::Gateway { log, .. } => log.log_format,
+        _ => log::Format::Text,
+    });
+    let is_node = matches!(cli.command, Command::Core { .. } | Command::Gateway { .. });
     let mut runtime = match threads() {
         // One thread has nobody to share tasks with, and is spared the bookkeeping for that.
         Ok(Some(1)) if is_node => tokio::runtime::Builder::new_current_thread(),
@@ -149,7 +167,7 @@ fn end(outcome: Result<Exit, Failure>) -> ExitCode {
     match tell::outcome(outcome) {
         Ok(exit) => ExitCode::from(exit as u8),
         Err(failure) => {
-            tell::note(&failure);
+            tell::failure(&failure);
             ExitCode::from(failure.exit as u8)
         }
     }
@@ -157,9 +175,9 @@ fn end(outcome: Result<Exit, Failure>) -> ExitCode {
 
 async fn dispatch(command: Command) -> Result<Exit, Failure> {
     match command {
-        Command::Up(args) => up::run(args).await,
-        Command::Core(args) => nodes::core(args).await,
-        Command::Gateway(args) => nodes::gateway(args).await,
+        Command::Up { args, .. } => up::run(args).await,
+        Command::Core { args, .. } => nodes::core(args).await,
+        Command::Gateway { args, .. } => nodes::gateway(args).await,
         Command::Config(command) => config::run(command),
         Command::Manual { dir } => manual::run(&dir, Cli::command()).map(|()| Exit::Holds),
         Command::Ctl(command) => ctl::run(command).await,

@@ -1,9 +1,14 @@
-//! Logging to stderr, filtered by `RUST_LOG`.
+//! Logging to stderr as text or JSON, filtered by `RUST_LOG`.
+
+pub mod json;
 
 use std::ffi::OsStr;
 use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::tell;
 
@@ -15,14 +20,49 @@ const USUAL: &str = "warn,openraft=error,throng=info,throng_core=info,throng_gat
 /// What modules that log anything begin with; other words in `RUST_LOG` are meant for levels.
 const MODULES: [&str; 6] = ["throng", "openraft", "quinn", "rustls", "hyper", "tokio"];
 
+/// The variable that selects the format, by which `throng up` also passes it to its nodes.
+pub const FORMAT_VARIABLE: &str = "THRONG_LOG_FORMAT";
+
+/// Set at startup if stderr is to carry nothing but JSON.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// The format of log lines.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    #[default]
+    Text,
+    Json,
+}
+
+/// The logging arguments of the server commands.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct LogArgs {
+    /// Format of the log on stderr; json writes one object per line
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t, env = FORMAT_VARIABLE, ignore_case = true)]
+    pub log_format: Format,
+}
+
+/// Whether stderr carries JSON lines.
+pub fn is_json() -> bool {
+    IS_JSON.load(Ordering::Relaxed)
+}
+
 /// Begins to log.
-pub fn to_stderr() {
+pub fn to_stderr(format: Format) {
+    IS_JSON.store(format == Format::Json, Ordering::Relaxed);
     let chosen = std::env::var_os("RUST_LOG");
     let filter = chosen.map_or_else(|| Ok(EnvFilter::new(USUAL)), |chosen| filter(&chosen));
     let filter = filter.unwrap_or_else(|why| {
         tell::note(format_args!("ignoring RUST_LOG: {why}"));
         EnvFilter::new(USUAL)
     });
+    if is_json() {
+        json::log_panics();
+        return tracing_subscriber::registry()
+            .with(filter)
+            .with(json::JsonLayer)
+            .init();
+    }
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)

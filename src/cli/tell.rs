@@ -11,13 +11,25 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::sync::OnceLock;
 
 use super::failure::{Exit, Failure};
+use super::log;
 
 /// Why stdout did not take what was said, the first time.
 static LOST: OnceLock<(io::ErrorKind, String)> = OnceLock::new();
 
 /// A line on stderr. One that cannot be written is dropped: a full disk must not end what reports it.
 pub fn note(line: impl fmt::Display) {
+    if log::is_json() {
+        return log::json::note(line);
+    }
     let _ = writeln!(io::stderr().lock(), "{line}");
+}
+
+/// The error that ends the command, on stderr.
+pub fn failure(failure: &Failure) {
+    match log::is_json() {
+        true => log::json::failure(failure),
+        false => note(failure),
+    }
 }
 
 /// A line of a command's result, on stdout, at once. If it cannot be written, the command fails in the end.
@@ -29,9 +41,20 @@ pub fn say(line: impl fmt::Display) {
 }
 
 /// A line on stdout of a process that serves: dropped when it cannot be written, since whoever listened is gone and clients
-/// are not.
+/// are not. If stdout is redirected into a JSON log, the line becomes a log line.
 pub fn announce(line: impl fmt::Display) {
+    if log::is_json() && is_stdout_the_log() {
+        return note(line);
+    }
     let _ = write(line);
+}
+
+fn is_stdout_the_log() -> bool {
+    let file = |fd: BorrowedFd<'_>| {
+        let metadata = File::from(fd.try_clone_to_owned().ok()?).metadata().ok()?;
+        Some((metadata.dev(), metadata.ino()))
+    };
+    file(io::stdout().as_fd()).is_some_and(|stdout| Some(stdout) == file(io::stderr().as_fd()))
 }
 
 fn write(line: impl fmt::Display) -> io::Result<()> {

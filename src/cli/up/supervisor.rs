@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use crate::cli::THREADS;
 use crate::cli::config::is_for_nodes;
 use crate::cli::failure::Failure;
+use crate::cli::log::{FORMAT_VARIABLE, is_json};
 
 /// How long a child that died stays down: long enough that a crash loop does not eat the machine,
 /// and that clients are seen to move (design, command line).
@@ -196,6 +197,7 @@ fn start(plan: &Plan) -> Result<(Child, Option<ChildStdin>), Failure> {
         command.env_remove(name);
     }
     command.env(THREADS, plan.threads.to_string());
+    command.env(FORMAT_VARIABLE, if is_json() { "json" } else { "text" });
     let mut child = command
         .args(&plan.args)
         .stdin(Stdio::piped())
