@@ -28,6 +28,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has stopped replicas"
           description: "Read the node's log. The cause is usually a disk error; fix it and restart the node."
+      - alert: ThrongReplicaStalled
+        expr: |-
+          throng_core_stalled_shards > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} do not advance"
+          description: "Stop no other core node. Run throng ctl status, and check this node's disk and network."
+      - alert: ThrongNodeHalted
+        expr: |-
+          throng_core_halted == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has halted, because its data must not be served"
+          description: "Its /readyz and its log name the cause and the remedy. The node keeps its data."
       - alert: ThrongShardsOutOfReach
         expr: |-
           throng_gateway_unreached_shards > 0
@@ -44,8 +61,44 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} cannot reach a core node"
-          description: "If no edge reaches the node, start it. If only this edge is affected, fix the network between the two."
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.core }}"
+          description: "If no edge reaches {{ $labels.core }}, start or replace it. If only this edge is affected, fix the network between the two."
+      - alert: ThrongDiskNearlyFull
+        expr: |-
+          throng_core_disk_free_bytes / throng_core_disk_size_bytes < 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space"
+          description: "Free space or enlarge the disk. The node stops serving when it is full."
+      - alert: ThrongStoreNearlyFull
+        expr: |-
+          throng_core_store_size_bytes / throng_core_store_size_max_bytes > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the store of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its size limit"
+          description: "Shorten retention or delete channels: a store holds at most 1 TiB."
+      - alert: ThrongBackupOld
+        expr: |-
+          time() - (max by (job) (throng_core_last_backup_timestamp_seconds) > 0) > 26 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: "Run throng ctl backup, and check why the scheduled backup fails."
+      - alert: ThrongNoBackup
+        expr: |-
+          max by (job) (throng_core_last_backup_timestamp_seconds) == 0 and on (job) max by (job) (throng_level) >= 3
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has never been backed up"
+          description: "Run throng ctl backup, and schedule it daily."
       - alert: ThrongDiskSlow
         expr: |-
           rate(throng_core_store_synced_seconds_total[5m]) / rate(throng_core_store_synced_transactions_total[5m]) > 0.05

@@ -127,8 +127,9 @@ impl Cluster {
 
     /// The shards that this node leads with a quorum.
     pub fn leads(&self) -> Vec<ShardId> {
-        let serves =
-            |replica: &Arc<Replica>| replica.leader() == Some(self.id()) && replica.failure().is_none();
+        let serves = |replica: &Arc<Replica>| {
+            replica.leader() == Some(self.id()) && replica.failure().is_none() && !replica.is_transfer_only()
+        };
         self.replicas()
             .filter(serves)
             .map(|replica| replica.shard())

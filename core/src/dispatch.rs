@@ -8,6 +8,7 @@ mod authorization;
 mod changes;
 mod channel;
 mod context;
+mod digest;
 mod fences;
 pub(crate) mod forward;
 mod grant;
@@ -64,6 +65,9 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
             matches!(peer, PeerId::Core(_))
         }
         Request::Node(NodeRequest::Nodes(_)) => peer == PeerId::Admin,
+        Request::Node(
+            NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
+        ) => peer == PeerId::Admin,
         // An edge is ready when it reaches who leads.
         Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
@@ -320,6 +324,7 @@ mod tests {
         for (request, may) in [
             (put, [false, false, true]),
             (Request::Node(NodeRequest::Status), [false, false, true]),
+            (Request::Node(NodeRequest::RecordBackup), [false, false, true]),
             (
                 Request::Node(NodeRequest::Leaders { hand_over: None }),
                 [false, false, true],

@@ -244,6 +244,14 @@ pub const PROMOTION_LAG_MAX: u64 = 1_000;
 /// nothing commits until it has caught up. This is more than a busy follower ever lags, and takes a second or two to catch up.
 pub const FAR_BEHIND: u64 = 5_000;
 
+/// How long a replica may be behind without any progress before it counts as stalled: longer than [`APPEND_TIMEOUT`], after which
+/// a lost append is sent again. Longer election timeouts extend it.
+pub const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(6);
+
+/// How long the traffic counters of a disconnected edge are kept. Edges are not in the cluster map, so only their absence shows that
+/// they were removed.
+pub const DEPARTED_EDGE_KEPT: Duration = Duration::from_secs(600);
+
 /// How long a leader may have messages for a later life of a node's disk alone until this one counts as replaced: several heartbeats.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_secs(5);
 

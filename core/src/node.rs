@@ -191,8 +191,8 @@ impl CoreNode {
         Readiness::of(&self.cluster).missing()
     }
 
-    /// Waits until the cluster has a map and every shard of this node has a leader that a quorum follows. Replicas that have
-    /// stopped are not waited for.
+    /// Waits until the cluster has a map and every shard of this node has a leader that a quorum follows, and has caught up with
+    /// it. Replicas that have stopped are not waited for.
     pub async fn ready(&self) {
         let mut metadata = self.cluster.metadata.subscribe();
         // Fails only if the node is gone, which `self` rules out.

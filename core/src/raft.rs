@@ -21,12 +21,14 @@ mod reconfiguration;
 mod server;
 mod ticks;
 mod transport;
+mod watchdog;
 
 pub(crate) use handle::{GroupParts, Leadership, ProposeError, ShardHandle};
 pub(crate) use lanes::{NODE_HEARTBEAT_LANE, VOTE_LANE, is_raft_lane};
 pub(crate) use liveness::leaderless_timeout;
 pub(crate) use server::RaftServer;
 pub(crate) use transport::{SendError, Transport};
+pub(crate) use watchdog::Position;
 
 /// A shard's Raft group.
 pub(crate) type Raft = openraft::Raft<throng_raft_store::TypeConfig, throng_raft_store::StateMachine>;

@@ -8,10 +8,12 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::registry::Registry;
+use throng_transport::Lifetime;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::metrics;
+use crate::reload::CLIENTS;
 use crate::shared::Shared;
 use crate::workers::Workers;
 
@@ -57,7 +59,20 @@ pub(crate) fn missing(shared: &Shared) -> Option<String> {
     if shared.drain.borrow().is_some() {
         return Some("the edge is draining".to_owned());
     }
-    shared.upstream.missing()
+    let expired = || {
+        expired(
+            &shared.certificates.lifetimes(),
+            shared.clock.again().now_ms() / 1_000,
+        )
+    };
+    shared.upstream.missing().or_else(expired)
+}
+
+/// No client accepts an expired certificate. One that the edge renews itself expires only by a wrong clock.
+fn expired(certificates: &[Lifetime], now_s: u64) -> Option<String> {
+    let is_expired = |one: &Lifetime| one.purpose == CLIENTS && !one.renews_itself && one.ends_s < now_s;
+    let text = "the certificate for clients has expired: replace its files, and send this edge a SIGHUP";
+    certificates.iter().any(is_expired).then(|| text.to_owned())
 }
 
 async fn metrics(State(observed): State<Arc<Observed>>) -> Response {
@@ -81,5 +96,26 @@ async fn metrics(State(observed): State<Arc<Observed>>) -> Response {
             ([(header::CONTENT_TYPE, kind)], text).into_response()
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edge_whose_certificate_for_clients_has_expired_is_not_ready() {
+        let is_reported = |purpose, ends_s, renews_itself| {
+            let certificate = Lifetime {
+                purpose,
+                ends_s,
+                renews_itself,
+            };
+            expired(&[certificate], 100).is_some()
+        };
+        assert!(is_reported(CLIENTS, 99, false));
+        assert!(!is_reported(CLIENTS, 100, false));
+        assert!(!is_reported(CLIENTS, 99, true));
+        assert!(!is_reported("cluster", 99, false));
     }
 }

@@ -11,6 +11,7 @@ mod access;
 mod arrival;
 mod backup;
 mod codes;
+mod digest;
 mod fence;
 mod grant;
 mod leaders;
@@ -46,6 +47,7 @@ pub use access::{
 };
 pub use arrival::{Arrival, FoundChannel};
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
+pub use digest::DigestReply;
 pub use fence::{FenceAt, FenceTable, Fenced};
 pub use grant::{By, Grant};
 pub use leaders::{LeaderNode, LeadersStatus, TooFar};

@@ -113,6 +113,7 @@ pub use replica::state_machine::{Notice, Observer, StateMachine};
 pub use sim_disk::SimDisk;
 pub use snapshot::{SnapshotChunks, SnapshotData, SnapshotReceiver, SpooledSnapshot};
 pub use state::UNFLUSHED_BYTES_MAX;
+pub use state::digest::DigestOutcome;
 pub use store::folder::OpenError;
 pub use store::keys::STATE_KEY_BYTES_MAX;
 pub use store::metrics::StoreMetrics;

@@ -9,6 +9,7 @@
 //! overlay only under the write lock.
 
 pub(crate) mod cache;
+pub(crate) mod digest;
 mod overlay;
 pub(crate) mod view;
 
@@ -25,6 +26,7 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::Plane;
 use tokio::sync::watch;
 
+use self::digest::Digests;
 use self::overlay::{Overlay, Records};
 use self::view::LiveView;
 use crate::log::{decode_meta, load_meta, put_meta};
@@ -152,6 +154,7 @@ pub(crate) struct ShardState {
     pub spool: Spool,
     pub live: Arc<RwLock<Live>>,
     pub flushed: watch::Sender<Flushed>,
+    pub digests: Digests,
     /// The last batch that is durable, whose records may leave the overlay.
     durable: Arc<AtomicU64>,
     /// Serialises flushes, so that batches reach the writer in order.
@@ -188,6 +191,7 @@ impl ShardState {
                 applied,
                 ..Live::default()
             })),
+            digests: Digests::default(),
             durable: Arc::default(),
             flush_order: Mutex::default(),
         })

@@ -1,6 +1,7 @@
 //! The admin client: cluster wire requests, authenticated with the operator's certificate.
 
 mod access;
+mod digest;
 mod nodes;
 mod upgrade;
 

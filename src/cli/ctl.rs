@@ -45,7 +45,7 @@ pub enum CtlCommand {
     Backup(backup::BackupArgs),
     /// Download a backup from an S3-compatible store and verify it
     Fetch(fetch::FetchArgs),
-    /// Check the integrity of a backup or of a stopped node's data
+    /// Check the integrity of a backup or of a stopped node's data, or compare the replicas of a running cluster
     Verify(verify::VerifyArgs),
     /// Disaster recovery: create a single-node cluster from a backup or from a surviving core node
     Recover(nodes::RecoverArgs),
@@ -171,7 +171,7 @@ pub async fn run(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Upgrade(args) => upgrade::run(args).await,
         CtlCommand::Backup(args) => backup::run(args).await,
         CtlCommand::Fetch(args) => fetch::run(args).await,
-        CtlCommand::Verify(args) => verify::run(&args),
+        CtlCommand::Verify(args) => verify::run(&args).await,
         CtlCommand::Recover(args) => nodes::recover::run(args).await,
         CtlCommand::ApiKey(command) => api_key(command).await,
         CtlCommand::Api(args) => api::run(args).await,

@@ -157,9 +157,9 @@ impl Seen {
         }
     }
 
-    /// The problems that make it unsafe to stop a core node, each with a suggested fix.
-    pub fn core_problems(&self) -> Vec<String> {
-        let cores = self.cores.iter();
+    /// The problems of the other core nodes that make it unsafe to stop `node`, each with a suggested fix.
+    pub fn core_problems(&self, node: u64) -> Vec<String> {
+        let cores = self.cores.iter().filter(|core| core.id != node);
         cores
             .flat_map(|core| [waits(core), stopped(core), self.behind(core)])
             .flatten()

@@ -96,6 +96,9 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             .filter(|replica| due && replica.handle().leadership().leads)
             .collect();
         if due {
+            cluster
+                .replicas()
+                .for_each(|replica| replica.handle().sample_progress());
             let leads = led.iter().map(|replica| replica.shard()).collect();
             on_round(&cluster, leads);
         }

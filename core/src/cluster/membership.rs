@@ -76,8 +76,9 @@ async fn newest_version(cluster: &Cluster) -> Option<u64> {
 /// The Raft groups of this node, and whether it has data and votes in all of them.
 pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
     let holds = |stand| stand == Stand::Holds;
-    let takes_part =
-        |replica: Arc<Replica>| replica.handle().wait_reason().is_none() && replica.failure().is_none();
+    let takes_part = |replica: Arc<Replica>| {
+        replica.handle().wait_reason().is_none() && replica.failure().is_none() && replica.stall().is_none()
+    };
     NodeGroups {
         takes_part: cluster.replicas().all(takes_part) && cluster.missing_replicas().is_empty(),
         holds: cluster.replicas().any(|replica| holds(replica.handle().stand())),

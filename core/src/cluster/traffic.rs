@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use throng_protocol::cluster::PeerId;
 use throng_transport::{ClusterConnection, PathStats};
+use tokio::time::Instant;
 
 use crate::cluster::Cluster;
-use crate::limits::TRAFFIC_PEERS_MAX;
+use crate::limits::{DEPARTED_EDGE_KEPT, TRAFFIC_PEERS_MAX};
 
 /// The open inbound connections of each peer, and the byte totals of its closed ones.
 #[derive(Debug, Default)]
@@ -22,6 +23,8 @@ struct Connections {
     open: Vec<ClusterConnection>,
     /// Bytes of those that have ended.
     before: PathStats,
+    /// When the last one ended.
+    closed: Option<Instant>,
 }
 
 impl Connections {
@@ -52,6 +55,7 @@ impl Drop for TrafficGuard<'_> {
         if let Some(place) = connections.open.iter().position(same) {
             let ended = connections.open.remove(place).path();
             connections.before = sum_bytes(connections.before, ended);
+            connections.closed = Some(Instant::now());
         }
     }
 }
@@ -71,14 +75,26 @@ impl PeerTraffic {
     }
 
     /// The traffic with each peer over connections in both directions, and the round-trip time to those that are connected.
+    /// Omits core nodes that are not in the cluster, and edges that have been disconnected for long.
     pub fn paths(&self, cluster: &Cluster) -> BTreeMap<Option<PeerId>, PathStats> {
-        let known = self.known.lock();
+        let others = cluster.others();
+        let is_outsider =
+            |peer: &Option<PeerId>| matches!(peer, Some(PeerId::Core(node)) if !others.contains(node));
+        let mut known = self.known.lock();
+        known.retain(|peer, connections| {
+            let has_departed = matches!(peer, Some(PeerId::Edge(_)))
+                && connections
+                    .closed
+                    .is_some_and(|at| at.elapsed() > DEPARTED_EDGE_KEPT);
+            !connections.open.is_empty() || !(has_departed || is_outsider(peer))
+        });
         let mut paths: BTreeMap<_, _> = known
             .iter()
+            .filter(|(peer, _)| !is_outsider(peer))
             .map(|(peer, connections)| (*peer, connections.path()))
             .collect();
         drop(known);
-        for node in cluster.others() {
+        for node in others {
             let Some(ours) = cluster.peers.path(node) else {
                 continue;
             };

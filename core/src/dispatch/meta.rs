@@ -55,6 +55,15 @@ async fn change(ctx: &Context, command: MetaCommand) -> Answer {
     }
 }
 
+/// Records the time of a completed backup. Older cluster versions cannot store it, which must not fail the backup.
+pub(super) async fn record_backup(ctx: &Context) -> Answer {
+    if !ctx.cluster.level().records_backups() {
+        return Ok(Reply::Done);
+    }
+    let proposed_ms = ctx.cluster.now_ms();
+    change(ctx, MetaCommand::RecordBackup { proposed_ms }).await
+}
+
 /// Leases a range of user numbers to a management shard.
 pub(super) async fn lease(ctx: &Context, shard: ShardId, count: u32, request: u64) -> Answer {
     if ctx.cluster.state()?.map.shard(shard).is_none() {

@@ -3,7 +3,7 @@
 use throng_protocol::cluster::{Answer, NodeRequest, Reply};
 
 use super::Context;
-use super::{leaders, message, meta, upgrade};
+use super::{digest, leaders, message, meta, upgrade};
 use crate::cluster::membership;
 
 pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
@@ -20,6 +20,9 @@ pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
             count,
             request,
         } => meta::lease(ctx, shard, count, request).await,
+        NodeRequest::StartDigest { shard } => digest::start(ctx, shard).await,
+        NodeRequest::Digest { shard, index } => digest::get(ctx, shard, index),
+        NodeRequest::RecordBackup => meta::record_backup(ctx).await,
         NodeRequest::Clock => Ok(Reply::Clock(ctx.cluster.now_ms())),
         NodeRequest::Leads => Ok(Reply::Leads(ctx.cluster.leads())),
         NodeRequest::Leaders { hand_over } => Ok(Reply::Leaders(leaders::answer(ctx, hand_over).await)),

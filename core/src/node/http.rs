@@ -1,5 +1,6 @@
 //! The monitoring endpoints: `/healthz`, `/readyz` and `/metrics`.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
@@ -8,6 +9,8 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::registry::Registry;
+use throng_protocol::placement::META_SHARD;
+use throng_state::query;
 use throng_transport::CertificatesInUse;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +25,8 @@ pub(super) struct Monitored {
     pub cluster: Arc<Cluster>,
     pub traffic: Arc<PeerTraffic>,
     pub certificates: Arc<CertificatesInUse>,
+    /// The store's directory.
+    pub store: PathBuf,
     pub metrics: Metrics,
     pub registry: Registry,
 }
@@ -54,9 +59,19 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
         cluster,
         traffic,
         certificates,
+        store,
         metrics,
         registry,
     } = &*monitored;
+    let (storage, store) = (metrics.storage.clone(), store.clone());
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || storage.observe_disk(&store)).await {
+        tracing::debug!(%error, "cannot measure the store");
+    }
+    if let Some(meta) = cluster.shards.get(META_SHARD)
+        && let Ok(Some(completed_ms)) = meta.read(query::last_backup_ms)
+    {
+        metrics.storage.observe_backup(completed_ms);
+    }
     let gauges: Vec<_> = cluster.replicas().map(|replica| replica.gauges()).collect();
     metrics.observe(&gauges);
     for shard in cluster.missing_replicas().into_keys() {
@@ -66,7 +81,7 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     metrics.observe_certificates(&certificates.lifetimes());
     metrics.observe_traffic(&traffic.paths(cluster));
     metrics.observe_level(cluster.level());
-    metrics.observe_ready(Readiness::of(cluster).missing().is_empty());
+    metrics.observe_readiness(&Readiness::of(cluster));
     match metrics::render(registry) {
         Ok(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";

@@ -2,6 +2,7 @@
 //! that all processes share.
 
 mod certificates;
+mod storage;
 mod traffic;
 
 use std::collections::BTreeMap;
@@ -20,8 +21,10 @@ use throng_raft_store::StoreMetrics;
 use throng_transport::{Lifetime, PathStats};
 
 use crate::counters::{Counters, Labels};
+use crate::node::readiness::Readiness;
 use crate::shard::replica::ReplicaGauges;
 use certificates::Certificates;
+use storage::StorageMetrics;
 use traffic::TrafficMetrics;
 
 /// All metrics of a node: the shared counters, and gauges that are sampled at each scrape.
@@ -36,6 +39,9 @@ pub(super) struct Metrics {
     certificates: Certificates,
     traffic: TrafficMetrics,
     store: StoreCounts,
+    pub storage: StorageMetrics,
+    halted: Gauge,
+    stalled_shards: Gauge,
     ready: Gauge,
     leader_shards: Gauge,
     failed_shards: Gauge,
@@ -74,6 +80,7 @@ impl Metrics {
         };
         self.leader_shards.set(count(|replica| replica.leads));
         self.failed_shards.set(count(|replica| replica.failed));
+        self.stalled_shards.set(count(|replica| replica.stalled));
         for replica in replicas {
             let labels = vec![("shard".to_owned(), replica.shard.to_string())];
             let gauge = |index: u64| i64::try_from(index).unwrap_or(i64::MAX);
@@ -142,9 +149,10 @@ impl Metrics {
         self.level.set(level.number().into());
     }
 
-    /// Sets whether the node can serve.
-    pub fn observe_ready(&self, ready: bool) {
-        self.ready.set(ready.into());
+    /// Sets whether the node can serve, and whether it has halted.
+    pub fn observe_readiness(&self, readiness: &Readiness) {
+        self.ready.set(readiness.missing().is_empty().into());
+        self.halted.set(readiness.halted.is_some().into());
     }
 
     /// A registry with everything in it.
@@ -155,6 +163,8 @@ impl Metrics {
         self.register_feeds(&mut registry);
         self.register_store(&mut registry);
         self.register_replicas(&mut registry);
+        self.register_faults(&mut registry);
+        self.storage.register(&mut registry);
         self.traffic.register(&mut registry);
         self.certificates.register(&mut registry);
         registry
@@ -330,6 +340,24 @@ impl Metrics {
         );
     }
 
+    fn register_faults(&self, r: &mut Registry) {
+        r.register(
+            "throng_core_failed_shards",
+            "Replicas that have stopped",
+            self.failed_shards.clone(),
+        );
+        r.register(
+            "throng_core_stalled_shards",
+            "Replicas that have entries to commit or apply and do not advance",
+            self.stalled_shards.clone(),
+        );
+        r.register(
+            "throng_core_halted",
+            "Whether the node has stopped serving because its data must not be served: 1 or 0",
+            self.halted.clone(),
+        );
+    }
+
     fn register_replicas(&self, r: &mut Registry) {
         let m = self;
         r.register(
@@ -341,11 +369,6 @@ impl Metrics {
             "throng_core_leader_shards",
             "Shards this node leads",
             m.leader_shards.clone(),
-        );
-        r.register(
-            "throng_core_failed_shards",
-            "Replicas that have stopped",
-            m.failed_shards.clone(),
         );
         r.register(
             "throng_core_applied_index",

@@ -1,7 +1,7 @@
 //! Readiness: whether a node can serve, and the reasons that `/readyz` reports if it cannot.
 //!
-//! A node can serve a shard if it knows a leader that has a quorum, on this node or another. An ordinary election does not affect
-//! readiness; see [`crate::limits::LEASES_WITHOUT_LEADER`].
+//! A node can serve a shard if it knows a leader that has a quorum, on this node or another, and its own replica advances. An
+//! ordinary election does not affect readiness; see [`crate::limits::LEASES_WITHOUT_LEADER`].
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,9 @@ use throng_protocol::ids::{NodeId, ShardId};
 use crate::cluster::Cluster;
 use crate::limits::FAR_BEHIND;
 use crate::text::{NAMED_MAX, list};
+
+const CATCHING_UP: &str =
+    "the replica is catching up after its start: stop no other core node until it is ready";
 
 /// A snapshot of the facts that decide a node's readiness.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,7 +26,7 @@ pub(crate) struct Readiness {
     pub has_map: bool,
     /// Replicas that serve nothing any more, and why.
     pub stopped: Vec<(ShardId, String)>,
-    /// The replicas that are not voters yet, by wait reason.
+    /// The replicas that are not voters yet, are stalled, or are catching up after their start, by reason.
     pub waiting: BTreeMap<String, Vec<ShardId>>,
     /// The shards on which this node lags far behind, and the largest lag in entries.
     pub behind: (Vec<ShardId>, u64),
@@ -60,9 +63,11 @@ impl Readiness {
                     readiness.stopped.push((replica.shard(), text));
                 }
                 None if let Some(what) = replica.handle().wait_reason() => {
-                    readiness.waiting.entry(what).or_default().push(replica.shard());
+                    readiness.waits(&what, replica.shard())
                 }
+                None if let Some(stall) = replica.stall() => readiness.waits(stall, replica.shard()),
                 None if !replica.handle().has_leader() => readiness.leaderless.push(replica.shard()),
+                None if !replica.handle().has_caught_up() => readiness.waits(CATCHING_UP, replica.shard()),
                 None => {
                     let lag = replica.handle().lag();
                     if lag > FAR_BEHIND {
@@ -77,6 +82,10 @@ impl Readiness {
         let unreachable = |node: &NodeId| !cluster.peers.is_alive(*node, cluster.peer_timeout);
         readiness.unreachable = others.into_iter().filter(unreachable).collect();
         readiness
+    }
+
+    fn waits(&mut self, reason: &str, shard: ShardId) {
+        self.waiting.entry(reason.to_owned()).or_default().push(shard);
     }
 
     /// Whether every shard that this node can serve is led.

@@ -159,10 +159,12 @@ impl CoreNode {
         if let Some(listener) = observe {
             let metrics = Metrics::new(self.cluster.counters().clone());
             metrics.identify(config.id, config.leaders.regions.get(&config.id));
+            metrics.storage.set_limit(config.store_bytes_max());
             let monitored = Monitored {
                 cluster: cluster(),
                 traffic,
                 certificates: Arc::clone(&self.certificates),
+                store: config.data.join(STORE_FOLDER),
                 registry: metrics.registry(),
                 metrics,
             };

@@ -1,7 +1,7 @@
 //! The handle to a shard's Raft group: proposals, linearizable reads and leadership, without openraft's types.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ use super::liveness::Liveness;
 use super::network::NetworkFactory;
 use super::pre_vote::TieBreaker;
 use super::ticks::Ticks;
+use super::watchdog::{Position, Watchdog};
 use super::{Raft, Transport};
 use crate::limits::{
     LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, LOW_PROPOSALS_IN_FLIGHT_MAX,
@@ -94,8 +95,7 @@ pub(crate) struct ShardHandle {
     accepted: Arc<Mutex<Instant>>,
     /// Whether a replica of a later disk has its place.
     is_replaced: Arc<AtomicBool>,
-    /// The last entry that a leader has said to be committed.
-    committed: Arc<AtomicU64>,
+    watchdog: Arc<Watchdog>,
     leadership: watch::Receiver<Leadership>,
     proposals: Arc<GroupCommit>,
     in_flight: Arc<Semaphore>,
@@ -156,7 +156,7 @@ impl ShardHandle {
             may_stand: Arc::new(AtomicBool::new(true)),
             accepted: Arc::new(Mutex::new(Instant::now())),
             is_replaced: Arc::default(),
-            committed: Arc::default(),
+            watchdog: Arc::new(Watchdog::new(timing)),
             leadership,
             proposals: Arc::default(),
             in_flight: Arc::new(Semaphore::new(PROPOSAL_KIB_IN_FLIGHT_MAX as usize)),
@@ -267,13 +267,32 @@ impl ShardHandle {
 
     /// The number of committed entries that this replica lacks.
     pub fn lag(&self) -> u64 {
-        let committed = self.committed.load(Ordering::Relaxed);
-        committed.saturating_sub(self.status().last_log)
+        self.watchdog.committed().saturating_sub(self.status().last_log)
     }
 
-    /// Records the leader's commit index.
-    pub(super) fn on_leader_commit(&self, index: u64) {
-        self.committed.fetch_max(index, Ordering::Relaxed);
+    pub(super) fn watchdog(&self) -> &Watchdog {
+        &self.watchdog
+    }
+
+    fn position(&self) -> Position {
+        let (leads, status) = (self.leadership().leads, self.status());
+        self.watchdog.position(leads, status.last_log, status.applied)
+    }
+
+    /// Samples the replica's progress for [`Self::stalled`]. Called with every round of heartbeats.
+    pub fn sample_progress(&self) {
+        let position = self.has_live_leader().then(|| self.position());
+        self.watchdog.sample(position, Instant::now());
+    }
+
+    /// The position of a replica that has been behind without progress for too long.
+    pub fn stalled(&self) -> Option<Position> {
+        self.watchdog.stalled()
+    }
+
+    /// Whether the replica has caught up with its shard since it started.
+    pub fn has_caught_up(&self) -> bool {
+        self.watchdog.has_caught_up(self.position())
     }
 
     /// A leader has addressed a later incarnation of this node's disk. If it sends nothing to this one for a while, this replica
@@ -290,8 +309,14 @@ impl ShardHandle {
         self.liveness.on_group_message(self.leadership().term);
     }
 
-    /// Whether a leader that a quorum follows is known, or was a moment ago.
+    /// Whether the shard has a leader that can serve. A leader whose quorum answers heartbeats but stores no entries cannot; it stops
+    /// claiming the shard, so that followers and edges report it too.
     pub fn has_leader(&self) -> bool {
+        self.has_live_leader() && !self.stalled().is_some_and(|position| position.leads)
+    }
+
+    /// Whether a leader that a quorum follows is known, or was a moment ago.
+    fn has_live_leader(&self) -> bool {
         if self.leadership().leads
             && let Some(group) = self.group.get()
         {

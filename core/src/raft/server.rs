@@ -118,7 +118,12 @@ impl Group {
         heartbeat_timeout: Duration,
     ) -> Result<RaftAnswer, String> {
         let raft = &self.member(life)?.raft;
-        let committed = request.leader_commit.map_or(0, |id| id.index);
+        // Before the response, which a hanging disk withholds. The commit index of a deposed leader is valid too.
+        if let Some(committed) = request.leader_commit {
+            self.handle.watchdog().on_commit(committed.index);
+        }
+        let last = request.entries.last().map(|entry| entry.log_id);
+        let last = last.or(request.prev_log_id).map_or(0, |id| id.index);
         // Raft has the request from here on; it is only its answer that a held disk keeps, and
         // by then the leader has given the call up. What waits on must not fill the lane.
         let limit = if request.entries.is_empty() {
@@ -132,7 +137,9 @@ impl Group {
         let answer = answer.map_err(text)?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.handle.on_leader_message();
-            self.handle.on_leader_commit(committed);
+        }
+        if matches!(answer, AppendEntriesResponse::Success) {
+            self.handle.watchdog().on_acknowledged(last);
         }
         Ok(RaftAnswer::Append(answer))
     }

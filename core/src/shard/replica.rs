@@ -9,13 +9,13 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{Plane, ShardInfo};
-use throng_raft_store::StateReader;
+use throng_raft_store::{DigestOutcome, StateReader};
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 
 use super::observer::Observed;
 use crate::counters::Counters;
-use crate::raft::{ProposeError, ShardHandle};
+use crate::raft::{Position, ProposeError, ShardHandle};
 use crate::refusal::refused;
 use crate::shard::change_log::ChangeLog;
 use crate::shard::outbox::OutboxSignals;
@@ -42,6 +42,7 @@ pub(crate) struct ReplicaGauges {
     pub purged: u64,
     pub leads: bool,
     pub failed: bool,
+    pub stalled: bool,
 }
 
 /// A command in its log encoding.
@@ -291,8 +292,30 @@ impl Replica {
             applied: status.applied,
             failed: self
                 .failure()
-                .or_else(|| self.handle.wait_reason().map(|what| ShardStatus::waiting(&what))),
+                .or_else(|| self.handle.wait_reason().map(|what| ShardStatus::waiting(&what)))
+                .or_else(|| self.stall().map(ShardStatus::waiting)),
         }
+    }
+
+    /// The symptom and the remedy, if the replica runs but does not advance.
+    pub fn stall(&self) -> Option<&'static str> {
+        let Position { leads, .. } = self.handle.stalled().filter(|_| self.failure().is_none())?;
+        Some(match leads {
+            true => {
+                "the log does not advance, because this leader cannot commit: check the disks and logs of all core nodes, and stop \
+                 none of them"
+            }
+            false => {
+                "the replica does not advance although its leader has newer entries: stop no other core node. Unless it is receiving \
+                 a snapshot, check this node's disk and network; if its data directory was restored from an older copy, start it on an \
+                 empty one"
+            }
+        })
+    }
+
+    /// The digest that the `Digest` command at `index` has started, unless it was skipped or evicted.
+    pub fn digest(&self, index: u64) -> Option<DigestOutcome> {
+        self.reader.digest(index)
     }
 
     /// The recent changes.
@@ -325,6 +348,7 @@ impl Replica {
             purged: self.handle.status().purged,
             leads: self.handle.leadership().leads,
             failed: self.failure().is_some(),
+            stalled: self.stall().is_some(),
         }
     }
 

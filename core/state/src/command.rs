@@ -41,6 +41,9 @@ pub enum Command {
         /// The number of the level.
         level: u16,
     },
+    /// To any shard: changes nothing, and makes every replica compute a [digest](crate::digest) of its state at this entry. Answer:
+    /// [`Digesting`](crate::reply::Reply::Digesting).
+    Digest,
 }
 
 impl Command {
@@ -53,6 +56,7 @@ impl Command {
             Self::Session(
                 SessionCommand::Read { .. } | SessionCommand::ReadAll { .. } | SessionCommand::Keep { .. },
             ) => Level::SECOND,
+            Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
             _ => Level::FIRST,
         }
     }
@@ -164,6 +168,11 @@ pub enum MetaCommand {
         app: AppId,
         /// The id of the key.
         kid: String,
+    },
+    /// Records that a backup was completed. Answer: `Done`.
+    RecordBackup {
+        /// The leader's clock when it proposed this, Unix milliseconds.
+        proposed_ms: u64,
     },
 }
 

@@ -52,6 +52,8 @@ pub enum Effect {
     },
     /// An outbox record was added; the leader sends it until it is acknowledged.
     Outbox(Outgoing),
+    /// Compute a [digest](crate::digest) of the state as of this command.
+    Digest,
 }
 
 /// What changes in the lists of a group's members apart from what comes to channels that they are in.

@@ -83,6 +83,7 @@ records! {
     ApiKeysRecord: FIRST 1;
     LeaseHeadRecord: FIRST 1;
     LeaseRecord: FIRST 1;
+    BackupRecord: THIRD 1;
     NumberStockRecord: FIRST 1;
     UserRecord: FIRST 1;
     GroupRecord: FIRST 6;

@@ -11,6 +11,7 @@
 //! | 0x04 | meta       |                              | `LeaseHeadRecord`       | the first user number not leased |
 //! | 0x05 | meta       | shard u32                    | `LeaseRecord`           | the last lease of a management shard |
 //! | 0x06 | meta       | app                          | `ApiKeysRecord`         | keys of the Server API |
+//! | 0x0c | meta       |                              | `BackupRecord`          | the last completed backup |
 //! | 0x20 | management |                              | `NumberStockRecord`     | leased numbers not issued yet |
 //! | 0x21 | management | app, user                    | `UserRecord`            | the user directory |
 //! | 0x22 | management | app, group                   | `GroupRecord`           | groups |
@@ -112,6 +113,7 @@ const APP: u8 = 0x03;
 pub(crate) const LEASE_HEAD: u8 = 0x04;
 pub(crate) const LEASE: u8 = 0x05;
 const API_KEYS: u8 = 0x06;
+const LAST_BACKUP: u8 = 0x0c;
 pub(crate) const NUMBER_STOCK: u8 = 0x20;
 const USER: u8 = 0x21;
 pub(crate) const GROUP: u8 = 0x22;

@@ -7,6 +7,7 @@
 
 pub mod codec;
 pub mod command;
+pub mod digest;
 pub mod effect;
 pub mod format;
 pub mod keys;
@@ -90,6 +91,10 @@ pub fn apply_within(
             management::raise(view, index, *to, &mut effects)
         }
         (_, Command::Raise { level: to }) => level::raise(index, level, *to, &mut effects),
+        (_, Command::Digest) => {
+            effects.push(Effect::Digest);
+            Ok(Reply::Digesting { index })
+        }
         (Plane::Meta, Command::Meta(command)) => meta::apply(view, command, &mut effects),
         (Plane::Management, Command::Management(command)) => {
             management::apply(view, bounds, command, &mut effects)

@@ -3,6 +3,7 @@
 
 mod api_keys;
 mod app;
+mod backup;
 mod bootstrap;
 mod lease;
 
@@ -19,6 +20,7 @@ pub(crate) fn apply(view: &dyn View, command: &MetaCommand, effects: &mut Effect
         MetaCommand::PutApp { app, keys } => Ok(app::put_app(app, keys, effects)),
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
+        MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),
         MetaCommand::LeaseNumbers {
             shard,
             count,

@@ -132,6 +132,11 @@ pub enum Reply {
     },
     /// To `Read`, in its order: the places that hold.
     Read(Vec<ReadUpTo>),
+    /// To `Digest`.
+    Digesting {
+        /// The log index of the command.
+        index: u64,
+    },
 }
 
 impl Reply {

@@ -81,7 +81,8 @@ impl MapView {
             | Effect::Advanced { .. }
             | Effect::Fenced { .. }
             | Effect::Listed { .. }
-            | Effect::Outbox(_) => {}
+            | Effect::Outbox(_)
+            | Effect::Digest => {}
         }
     }
 

@@ -16,7 +16,7 @@ use throng_state::keys;
 use throng_state::record::{MapRecord, Record as _};
 
 use crate::emptied::Writer;
-use crate::support::{TestCluster, until, until_async};
+use crate::support::{TestCluster, http, until, until_async};
 
 impl TestCluster {
     pub fn new_node(&self, place: usize) -> NewNode {
@@ -102,6 +102,10 @@ async fn a_node_comes_and_another_goes_while_people_write() {
 
     // The leader of a shard goes like any other.
     let gone = cluster.leader_of(writer.hall.shard).await;
+    let scraped = cluster.node((gone + 1) % 4).observe_address().unwrap();
+    let series = format!("peer=\"core-{}\"", cluster.configs[gone].id);
+    let is_exported = async || http(scraped, "/metrics").await.1.contains(&series);
+    assert!(is_exported().await);
     cluster
         .change_and_wait(NodesChange::Remove(cluster.configs[gone].id), false)
         .await;
@@ -109,6 +113,7 @@ async fn a_node_comes_and_another_goes_while_people_write() {
         says(&cluster, gone, "was removed")
     })
     .await;
+    until_async("its metrics are gone", async || !is_exported().await).await;
     writer.write(10).await;
     cluster.kill(gone).await;
     // As long as the groups of others need its vote it has to start, and says what it is.

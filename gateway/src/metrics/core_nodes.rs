@@ -1,7 +1,9 @@
 //! Metrics of the link to each core node: reachability, round-trip time and traffic.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -18,13 +20,25 @@ pub(super) struct CoreNodes {
     round_trip: Family<Labels, Gauge<f64, AtomicU64>>,
     sent: Family<Labels, Counter>,
     received: Family<Labels, Counter>,
+    /// The labels of the nodes that have series.
+    exported: Arc<Mutex<Vec<Labels>>>,
 }
 
 impl CoreNodes {
-    /// Takes over how the ways are now.
+    /// Updates the series of these nodes, and removes those of nodes that have left the cluster.
     pub fn observe(&self, ways: &[Way]) {
+        let labels_of = |way: &Way| vec![("core".to_owned(), format!("core-{}", way.node))];
+        let current: Vec<Labels> = ways.iter().map(labels_of).collect();
+        let mut exported = self.exported.lock();
+        for labels in exported.iter().filter(|labels| !current.contains(labels)) {
+            self.reached.remove(labels);
+            self.round_trip.remove(labels);
+            self.sent.remove(labels);
+            self.received.remove(labels);
+        }
+        *exported = current;
         for way in ways {
-            let labels = vec![("core".to_owned(), format!("core-{}", way.node))];
+            let labels = labels_of(way);
             self.reached.get_or_create(&labels).set(way.reached.into());
             match way.path.round_trip.filter(|_| way.reached) {
                 Some(round_trip) => {
@@ -112,5 +126,13 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("core_round_trip_seconds{"), "{text}");
+
+        way.node = NodeId(4);
+        metrics.observe_core_nodes(&[way]);
+        let text = render(&registry).unwrap();
+        assert!(
+            text.contains("core-4") && !text.contains("core-3"),
+            "replaced: {text}"
+        );
     }
 }

@@ -228,6 +228,8 @@ pub enum Reply {
     Stretch(Stretch),
     /// To `Pages`, in the order of the questions; a channel may be none of the shard.
     Pages(Vec<Result<PageAnswer, Refusal>>),
+    /// To `StartDigest` and `Digest`.
+    Digest(super::DigestReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -641,6 +641,20 @@ pub enum NodeRequest {
     Upgrade(UpgradeRequest),
     /// Which core nodes there are, and changes of that.
     Nodes(NodesRequest),
+    /// Makes all replicas of a shard compute a digest of their state at one log index. For the leader of `shard`. Admin only.
+    StartDigest {
+        /// The shard.
+        shard: ShardId,
+    },
+    /// The digest of this node's replica. Admin only.
+    Digest {
+        /// The shard.
+        shard: ShardId,
+        /// The log index that `StartDigest` returned.
+        index: u64,
+    },
+    /// Records that a backup was completed and verified. For the leader of the meta shard. Admin only.
+    RecordBackup,
 }
 
 impl From<NodeRequest> for Request {

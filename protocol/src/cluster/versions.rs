@@ -6,7 +6,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, ChannelRequest, ClusterDecodeError, FeedEvent, Request, ShardRequest, wire8};
+use super::{
+    Answer, ChannelRequest, ClusterDecodeError, FeedEvent, NodeRequest, Request, ShardRequest, wire8,
+};
 use crate::encoding;
 use crate::model::Level;
 
@@ -99,6 +101,9 @@ impl Request {
                 request: ShardRequest::Pages { .. },
                 ..
             } => Some(PAGES_SINCE),
+            Self::Node(
+                NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
+            ) => Some(THIRD_LEVEL_SINCE),
             _ => None,
         }
     }

@@ -42,6 +42,18 @@ impl Level {
         self.0 >= Self::SECOND.0
     }
 
+    /// Whether replicas compute digests of their state on request.
+    #[inline]
+    pub fn computes_digests(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
+    /// Whether the meta shard records the time of the last backup.
+    #[inline]
+    pub fn records_backups(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether shards track changes to users' channel lists.
     #[inline]
     pub fn tracks_lists(self) -> bool {

@@ -39,6 +39,17 @@ pub fn add(samples: &mut Samples) {
     });
     samples.answers(upgrades(), |reply| Ok(Reply::Upgrade(reply)));
     samples.answers(nodes(), |reply| Ok(Reply::Nodes(reply)));
+    let digests = vec![
+        DigestReply::Started(20),
+        DigestReply::Behind(19),
+        DigestReply::Running,
+        DigestReply::Done {
+            records: 3,
+            hash: [7; 32],
+        },
+        DigestReply::Missed("why".to_owned()),
+    ];
+    samples.answers(digests, |reply| Ok(Reply::Digest(reply)));
 }
 
 fn meta() -> Vec<Reply> {
@@ -109,6 +120,7 @@ fn node() -> Vec<Reply> {
         }),
         Reply::Upgrade(UpgradeReply::Held),
         Reply::Nodes(NodesReply::MapVersion(3)),
+        Reply::Digest(DigestReply::Running),
     ]
 }
 

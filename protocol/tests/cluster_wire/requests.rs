@@ -479,6 +479,12 @@ fn node() -> Vec<NodeRequest> {
         },
         NodeRequest::Upgrade(UpgradeRequest::Level),
         NodeRequest::Nodes(NodesRequest::Look),
+        NodeRequest::StartDigest { shard: SHARD },
+        NodeRequest::Digest {
+            shard: SHARD,
+            index: 20,
+        },
+        NodeRequest::RecordBackup,
     ]
 }
 

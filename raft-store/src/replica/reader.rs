@@ -9,6 +9,7 @@ use throng_state::{View, ViewError};
 use crate::raft::member::Member;
 use crate::snapshot::SnapshotReceiver;
 use crate::state::ShardState;
+use crate::state::digest::DigestOutcome;
 
 /// A cheap handle that reads what a replica has applied, durable or not. It says nothing about
 /// other replicas: whoever needs a linearizable answer asks Raft first.
@@ -53,6 +54,12 @@ impl StateReader {
     /// is of. `apply` of this shard waits meanwhile: keep it short.
     pub fn read<R>(&self, work: impl FnOnce(&dyn View, u64) -> R) -> R {
         self.state.with_view(|view| work(view, view.index()))
+    }
+
+    /// The digest that the `Digest` command at `index` has started. `None` if the replica has not applied that entry since it was
+    /// opened, or has started several digests since.
+    pub fn digest(&self, index: u64) -> Option<DigestOutcome> {
+        self.state.digests.get(index)
     }
 
     /// Why the replica has stopped because of damaged records or a failed store, if it has.

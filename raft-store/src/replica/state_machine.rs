@@ -175,6 +175,7 @@ impl StateMachine {
             self.cache.change(key, value);
             live.change(key, value);
         };
+        let mut wants_digest = false;
         for effect in effects {
             match effect {
                 Effect::Put { key, value } => change(&key, Some(&value)),
@@ -186,7 +187,11 @@ impl StateMachine {
                     pass.notices.push(Notice::Listed { app, group, change })
                 }
                 Effect::Outbox(outgoing) => pass.notices.push(Notice::Outbox(outgoing)),
+                Effect::Digest => wants_digest = true,
             }
+        }
+        if wants_digest {
+            self.state.start_digest(live, entry.log_id.index);
         }
         if let EntryPayload::Membership(membership) = &entry.payload {
             live.applied.membership = StoredMembership::new(Some(entry.log_id), membership.clone());

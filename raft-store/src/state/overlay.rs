@@ -11,7 +11,7 @@ use crate::store::merged::{Item, Merged};
 
 pub(crate) use records::Records;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Overlay {
     active: Records,
     /// By their numbers, the newest at the end.

@@ -9,6 +9,7 @@ mod backup;
 mod contract;
 mod crash_points;
 mod damage;
+mod digest;
 mod inspect;
 mod journal;
 mod openraft_suite;

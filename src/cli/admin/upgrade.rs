@@ -122,6 +122,18 @@ impl Admin {
         ends
     }
 
+    /// Records a completed backup in the cluster, for its metrics. Does not wait long: a backup is valid without a quorum too.
+    pub async fn record_backup(&self) -> Result<(), String> {
+        let recorded = self.ask_patiently(Request::Node(NodeRequest::RecordBackup));
+        match tokio::time::timeout(ANSWER_TIMEOUT, recorded).await {
+            Ok(Ok(_)) => Ok(()),
+            // Older releases have no such metric.
+            Ok(Err(failure)) if failure == Failure::older(&*failure.place) => Ok(()),
+            Ok(Err(failure)) => Err(failure.what),
+            Err(_) => Err("the leader of the meta shard did not respond".to_owned()),
+        }
+    }
+
     /// Has a node send a copy of its store.
     pub async fn backup(&self, node: NodeId) -> Result<BackupLane, Failure> {
         let place = format!("core-{node}");

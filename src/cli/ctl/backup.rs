@@ -79,6 +79,11 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
         None => copy(&admin, NodeId(args.node), &args.folder).await?,
         Some((place, object)) => copy_away(&admin, NodeId(args.node), place, &object).await?,
     };
+    if let Err(why) = admin.record_backup().await {
+        tell::note(format_args!(
+            "the backup is complete, but the cluster's backup metric was not updated: {why}"
+        ));
+    }
     match args.json {
         true => tell::say(serde_json::to_string(&copied).unwrap_or_default()),
         false => tell::say(copied),

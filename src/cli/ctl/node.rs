@@ -1,6 +1,7 @@
 //! `throng ctl node`: online membership changes and draining of core nodes.
 
 mod file;
+mod spare;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -303,7 +304,7 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     if let Some((what, next)) = hindrance(&seen, node) {
         return Err(Failure::usage(what, name, next));
     }
-    let problems = super::look(&file, &admin).await.core_problems();
+    let problems = spare::problems(&file, &admin, args.node).await;
     if !problems.is_empty() {
         return Err(Failure::usage(
             format!("the cluster cannot spare this node now: {}", problems.join("; ")),

@@ -1,4 +1,6 @@
-//! `throng ctl verify`: an offline integrity check of a backup or of a stopped node's store.
+//! `throng ctl verify`: an offline integrity check of a backup or of a stopped node's store; [`live`] checks a running cluster.
+
+mod live;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,9 +16,15 @@ use crate::cli::tell;
 #[derive(Debug, Clone, clap::Args)]
 pub struct VerifyArgs {
     /// A backup, the data directory of a stopped node, or the directory of `throng up`
-    #[arg(value_name = "DIR")]
-    folder: PathBuf,
-    /// Print one JSON object per store
+    #[arg(value_name = "DIR", required_unless_present = "cluster")]
+    folder: Option<PathBuf>,
+    /// Compare the replicas of a running cluster instead, by digests of their state at one log index
+    #[arg(long, conflicts_with = "here")]
+    live: bool,
+    /// With --live: the directory that contains cluster.json
+    #[arg(long, value_name = "DIR", conflicts_with = "folder")]
+    cluster: Option<PathBuf>,
+    /// Print one JSON object per store; with --live, one for the cluster
     #[arg(long)]
     json: bool,
     /// Check a single store in this process
@@ -79,14 +87,25 @@ impl fmt::Display for Found {
     }
 }
 
-/// Looks at every store of a folder.
-pub fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
+/// Verifies every store of a directory, or a running cluster.
+pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
+    let folder = match (args.live, &args.folder, &args.cluster) {
+        (true, Some(cluster), _) | (true, _, Some(cluster)) => return live::run(cluster, args.json).await,
+        (false, Some(folder), _) => folder,
+        (_, None, _) => {
+            return Err(Failure::usage(
+                "--cluster needs --live",
+                "the command line",
+                "add --live to compare the replicas of a running cluster, or pass the directory of a backup or a stopped node",
+            ));
+        }
+    };
     if args.here {
-        tell::say(serde_json::to_string(&here(&args.folder, args.without_wal)?).unwrap_or_default());
+        tell::say(serde_json::to_string(&here(folder, args.without_wal)?).unwrap_or_default());
         return Ok(Exit::Holds);
     }
     let mut exit = Exit::Holds;
-    for store in stores(&args.folder)? {
+    for store in stores(folder)? {
         let found = apart(&store)?;
         if found.holds.is_none() {
             exit = Exit::Broken;

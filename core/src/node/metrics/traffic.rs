@@ -1,8 +1,9 @@
 //! Per-peer metrics: round-trip time, and bytes sent and received.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -13,12 +14,14 @@ use throng_transport::PathStats;
 use super::Labels;
 
 /// Figures by peer, of which at most [`TRAFFIC_PEERS_MAX`](crate::limits::TRAFFIC_PEERS_MAX) are told apart.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(super) struct TrafficMetrics {
     /// Of peers that are connected.
     round_trip: Family<Labels, Gauge<f64, AtomicU64>>,
     sent: Family<Labels, Counter>,
     received: Family<Labels, Counter>,
+    /// The peers that have series.
+    exported: Mutex<BTreeSet<Option<PeerId>>>,
 }
 
 /// What operators call a peer.
@@ -32,8 +35,16 @@ fn name(peer: Option<PeerId>) -> String {
 }
 
 impl TrafficMetrics {
-    /// Takes over how they are now.
+    /// Updates the series of these peers, and removes all others.
     pub fn observe(&self, paths: &BTreeMap<Option<PeerId>, PathStats>) {
+        let mut exported = self.exported.lock();
+        for peer in exported.iter().filter(|peer| !paths.contains_key(peer)) {
+            let labels = vec![("peer".to_owned(), name(*peer))];
+            self.round_trip.remove(&labels);
+            self.sent.remove(&labels);
+            self.received.remove(&labels);
+        }
+        *exported = paths.keys().copied().collect();
         for (peer, path) in paths {
             let labels = vec![("peer".to_owned(), name(*peer))];
             // Tools come and go, from anywhere.

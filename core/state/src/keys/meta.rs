@@ -25,6 +25,11 @@ pub fn app(app: &AppId) -> Key {
     Parts::new(APP).name(app.as_str()).done()
 }
 
+/// The last completed backup.
+pub fn last_backup() -> Key {
+    Parts::new(LAST_BACKUP).done()
+}
+
 /// The first user number not leased.
 pub fn lease_head() -> Key {
     Parts::new(LEASE_HEAD).done()

@@ -5,7 +5,7 @@ use throng_protocol::model::{ApiKey, AppKey};
 use throng_protocol::placement::ClusterMap;
 
 use crate::command::ClusterKey;
-use crate::record::{ApiKeysRecord, AppRecord, ClusterKeyRecord, MapRecord, Record, read};
+use crate::record::{ApiKeysRecord, AppRecord, BackupRecord, ClusterKeyRecord, MapRecord, Record, read};
 use crate::{ApplyError, View, keys};
 
 /// Most cluster keys that are read: the current one, those of the last rotations, and slack.
@@ -14,6 +14,11 @@ const CLUSTER_KEYS_MAX: usize = 64;
 /// The cluster's map; `None` before it was bootstrapped.
 pub fn cluster_map(view: &dyn View) -> Result<Option<ClusterMap>, ApplyError> {
     Ok(read::<MapRecord>(view, &keys::map())?.map(|record| record.map))
+}
+
+/// When the last backup was completed, in Unix milliseconds; `None` if none was recorded.
+pub fn last_backup_ms(view: &dyn View) -> Result<Option<u64>, ApplyError> {
+    Ok(read::<BackupRecord>(view, &keys::last_backup())?.map(|record| record.completed_ms))
 }
 
 /// The keys that seal grants, ascending by id; the last one seals new grants.

@@ -33,6 +33,13 @@ pub struct ApiKeysRecord {
     pub keys: Vec<ApiKey>,
 }
 
+/// Meta: the last completed backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupRecord {
+    /// Unix milliseconds.
+    pub completed_ms: u64,
+}
+
 /// Meta: where the next lease begins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseHeadRecord {

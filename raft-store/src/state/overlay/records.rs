@@ -22,7 +22,7 @@ const RUN_PREFIX: usize = 9;
 const CHUNK_BYTES: usize = 32 * 1024;
 
 /// Records by their keys, also deleted ones.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Records {
     runs: BTreeMap<u128, SmallVec<[Slot; 1]>>,
     chunks: Chunks,
@@ -85,7 +85,7 @@ struct Slot {
 }
 
 /// Keys and values in the order in which they came, also those that were replaced.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Chunks(Vec<Vec<u8>>);
 
 impl Chunks {

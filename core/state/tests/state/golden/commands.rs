@@ -28,6 +28,7 @@ fn name(command: &Command) -> String {
             format!("session keep {}", kept_name(change))
         }
         Command::Raise { .. } => "raise".to_owned(),
+        Command::Digest => "digest".to_owned(),
     }
 }
 
@@ -45,6 +46,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::PutApp { .. } => "put app",
         MetaCommand::LeaseNumbers { .. } => "lease numbers",
         MetaCommand::PutMap { .. } => "put map",
+        MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::AddApiKey { .. } => "add api key",
         MetaCommand::RemoveApiKey { .. } => "remove api key",
     }
@@ -115,6 +117,8 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain(message().into_iter().map(Command::Message));
     let commands = commands.chain(session().into_iter().map(Command::Session));
     let commands = commands.chain([Command::Raise { level: 2 }]);
+    let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
+    let commands = commands.chain([Command::Digest, backup]);
     commands.map(|command| (name(&command), command)).collect()
 }
 

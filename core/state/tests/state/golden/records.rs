@@ -68,6 +68,7 @@ fn meta() -> Vec<Sample> {
             keys: vec![words::api_key()],
         }),
         of(LeaseHeadRecord { next: 1_001 }),
+        of(throng_state::record::BackupRecord { completed_ms: 1_000 }),
         of(LeaseRecord {
             request: 2,
             range: range(),

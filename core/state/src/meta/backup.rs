@@ -1,0 +1,11 @@
+//! The time of the last completed backup, for monitoring.
+
+use crate::effect::Effects;
+use crate::record::BackupRecord;
+use crate::{Reply, keys};
+
+/// Replaces the time even with an earlier one: a clock that was once ahead must not silence the alert.
+pub(super) fn record(completed_ms: u64, effects: &mut Effects) -> Reply {
+    effects.put(keys::last_backup(), &BackupRecord { completed_ms });
+    Reply::Done
+}
