@@ -87,6 +87,19 @@ bugs_processes() (
     rm -rf "$scratch"
 )
 
+# Only for releases: a node that never recovers is waited for in vain.
+bugs_wrong_disks() (
+    with_bugs
+    local scratch="$CARGO_TARGET_DIR/scratch"
+    rm -rf "$scratch" && mkdir -p "$scratch"
+    cargo build --locked --workspace --bin throng --bin throng-cluster
+    unnoticed stale_store_trusted 'has not resynced|"falsely_ready":[1-9]' \
+        "$debug/throng-cluster" crash --rounds 3 --fault stale-disk --json --dir "$scratch/stale"
+    unnoticed foreign_store_trusted 'has not refused|has discarded|"falsely_ready":[1-9]' \
+        "$debug/throng-cluster" crash --rounds 2 --fault foreign-disk --json --dir "$scratch/foreign"
+    rm -rf "$scratch"
+)
+
 bugs_tests() (
     with_bugs
     # Always all of them together: one alone has other features of its dependencies, which are built again. Other tests than these

@@ -93,6 +93,12 @@ pub struct Report {
     pub emptied_disks: u64,
     /// Bits of disks flipped.
     pub flipped_bits: u64,
+    /// Nodes started on an older copy of their data directory.
+    pub stale_disks: u64,
+    /// Nodes started on the data directory of another cluster.
+    pub foreign_disks: u64,
+    /// Nodes on such a directory that were ready although they could not serve.
+    pub falsely_ready: u64,
     /// Packets that were lost on purpose.
     pub packets_lost: u64,
     /// Writes acked.
@@ -122,11 +128,23 @@ pub struct Report {
 }
 
 impl Report {
+    fn count(&mut self, struck: Struck) {
+        self.kills += struck.kills;
+        self.pauses += struck.pauses;
+        self.partitions += struck.partitions;
+        self.held_disks += struck.held;
+        self.emptied_disks += struck.emptied;
+        self.flipped_bits += struck.flipped;
+        self.stale_disks += struck.stale;
+        self.foreign_disks += struck.foreign;
+        self.falsely_ready += struck.falsely_ready;
+    }
+
     /// Whether everything was done that was asked for, and every promise kept.
     pub fn holds(&self, asked: usize) -> bool {
         self.rounds == asked
             && self.violations.is_empty()
-            && self.lost + self.doubled + self.divergent == 0
+            && self.lost + self.doubled + self.divergent + self.falsely_ready == 0
             && self.acked > 0
             && self.entries_compared > 0
             && self.states_compared > 0
@@ -252,20 +270,7 @@ impl Run {
             struck: Struck::default(),
         };
         let struck = strike.strike(fault).await;
-        let Struck {
-            kills,
-            pauses,
-            partitions,
-            held,
-            emptied,
-            flipped,
-        } = strike.struck;
-        self.report.kills += kills;
-        self.report.pauses += pauses;
-        self.report.partitions += partitions;
-        self.report.held_disks += held;
-        self.report.emptied_disks += emptied;
-        self.report.flipped_bits += flipped;
+        self.report.count(strike.struck);
         let recovered = match struck.and_then(|()| system.await_cores()) {
             Ok(()) => load.served(random.random_range(1..=MOMENT_MAX), PATIENCE).await,
             Err(error) => Err(format!("{error:#}")),
@@ -363,7 +368,8 @@ mod tests {
     fn a_report_holds_only_if_everything_was_done_and_nothing_is_wrong() {
         assert!(report().holds(3));
         assert!(!report().holds(4));
-        let broken: [fn(&mut Report); 8] = [
+        let broken: [fn(&mut Report); 9] = [
+            |r| r.falsely_ready = 1,
             |r| r.lost = 1,
             |r| r.doubled = 1,
             |r| r.divergent = 1,

@@ -11,9 +11,10 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use throng_protocol::ids::ShardId;
-use throng_raft_store::HeedStore;
 use throng_raft_store::heed_store::MAP_BYTES;
 use throng_raft_store::inspect::{self, Replica};
+use throng_raft_store::store::submit_and_wait;
+use throng_raft_store::{Batch, HeedStore, Table};
 
 pub use self::held::ReplicaWrites;
 
@@ -48,6 +49,17 @@ fn read_one(folder: &Path) -> Result<Vec<Replica>> {
     let store =
         HeedStore::open(folder, MAP_BYTES).with_context(|| format!("opening {}", folder.display()))?;
     inspect::replicas(&store).with_context(|| format!("reading {}", folder.display()))
+}
+
+/// Makes a replica of a stopped node diverge, by a record with a valid checksum that no log entry has written.
+pub async fn diverge(folder: &Path, shard: ShardId) -> Result<()> {
+    let store = HeedStore::open(folder, MAP_BYTES)?;
+    let replicas = inspect::replicas(&store)?;
+    let replica = replicas.iter().find(|replica| replica.shard == shard);
+    let (key, record) = replica.context("no such shard")?.framed(&[0xee], b"extra");
+    let mut batch = Batch::new();
+    batch.put(Table::State, key, record);
+    Ok(submit_and_wait(&store, batch).await?)
 }
 
 /// Compares the replicas of every shard with each other.

@@ -119,6 +119,11 @@ impl Running {
         Ok(())
     }
 
+    /// Whether it has exited.
+    pub fn has_exited(&mut self) -> Result<bool> {
+        Ok(self.child.try_wait().context("waiting")?.is_some())
+    }
+
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let pid = Pid::from_raw(self.pid() as i32).ok_or_else(|| anyhow!("no pid"))?;

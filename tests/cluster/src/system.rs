@@ -429,22 +429,43 @@ impl System {
     }
 
     fn disk_of(&self, id: usize) -> (PathBuf, PathBuf) {
-        let data = self.dir.join(format!("core-{id}"));
+        let data = self.data(id);
         (data.join("store"), data.join("store-lost"))
     }
 
     /// Whether a core node says that it can serve.
     pub async fn is_ready(&self, id: usize) -> bool {
+        matches!(self.readyz(id).await, Some((true, _)))
+    }
+
+    /// Whether a core node's `/readyz` succeeds, and its text; `None` if the node does not answer.
+    pub async fn readyz(&self, id: usize) -> Option<(bool, String)> {
+        self.observe(id, "/readyz").await
+    }
+
+    /// The same for any path of its `observe` address.
+    pub async fn observe(&self, id: usize, path: &str) -> Option<(bool, String)> {
         let asked = async {
             let mut stream = TcpStream::connect(self.places.observe_core(id)).await?;
-            let request = b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-            stream.write_all(request).await?;
+            let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+            stream.write_all(request.as_bytes()).await?;
             let mut answer = String::new();
             stream.read_to_string(&mut answer).await?;
-            std::io::Result::Ok(answer.starts_with("HTTP/1.1 200"))
+            std::io::Result::Ok(answer)
         };
-        // One that does not answer is not ready.
-        matches!(timeout(Duration::from_secs(2), asked).await, Ok(Ok(true)))
+        let answer = timeout(Duration::from_secs(2), asked).await.ok()?.ok()?;
+        let (head, text) = answer.split_once("\r\n\r\n")?;
+        Some((head.starts_with("HTTP/1.1 200"), text.to_owned()))
+    }
+
+    /// The data directory of a core node.
+    pub fn data(&self, id: usize) -> PathBuf {
+        self.dir.join(format!("core-{id}"))
+    }
+
+    /// Whether a core node that was started has exited by itself.
+    pub fn has_exited(&mut self, id: usize) -> Result<bool> {
+        self.core(id)?.has_exited()
     }
 
     /// Raises the cluster to the level that this release brings.

@@ -26,6 +26,7 @@ mod memberships;
 mod mentions;
 mod message_options;
 mod metrics;
+mod monitoring;
 mod names;
 mod nodes;
 mod observed;

@@ -33,6 +33,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls a health check before a deadline, as a load balancer does",
     ),
     (
+        "tests/cluster/whole/monitoring.rs",
+        "polls metrics before a deadline, as Prometheus does",
+    ),
+    (
         "tests/cluster/whole/phone.rs",
         "that a client in the background sends nothing is no event",
     ),

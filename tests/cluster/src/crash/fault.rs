@@ -36,11 +36,15 @@ pub enum Fault {
     /// One bit of a node's disk is not what was written when the node starts; another one is killed as soon as all say that they are
     /// ready.
     FlippedBit,
+    /// A node starts on an older copy of its own data directory; it must resync by itself, and not be ready before.
+    StaleDisk,
+    /// A node starts on the data directory of another cluster with the same name and CA; it must refuse it and keep it.
+    ForeignDisk,
 }
 
 impl Fault {
     /// Every kind.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::KillOne,
         Self::KillTwo,
         Self::KillAll,
@@ -54,6 +58,8 @@ impl Fault {
         Self::EmptyDisk,
         Self::EmptyTwo,
         Self::FlippedBit,
+        Self::StaleDisk,
+        Self::ForeignDisk,
     ];
 
     /// Its name on the command line and in reports.
@@ -72,6 +78,8 @@ impl Fault {
             Self::EmptyDisk => "empty-disk",
             Self::EmptyTwo => "empty-two",
             Self::FlippedBit => "flipped-bit",
+            Self::StaleDisk => "stale-disk",
+            Self::ForeignDisk => "foreign-disk",
         }
     }
 }
@@ -112,7 +120,7 @@ mod tests {
 
     #[test]
     fn every_kind_comes_equally_often_and_the_seed_decides_the_order() {
-        let plan_of = |seed| plan(&Fault::ALL, 39, seed);
+        let plan_of = |seed| plan(&Fault::ALL, 3 * Fault::ALL.len(), seed);
         for kind in Fault::ALL {
             assert_eq!(
                 plan_of(1).iter().filter(|fault| **fault == kind).count(),

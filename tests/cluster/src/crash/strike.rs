@@ -1,5 +1,7 @@
 //! How each fault is done.
 
+mod wrong_disk;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -62,6 +64,12 @@ pub struct Struck {
     pub emptied: u64,
     /// Bits flipped.
     pub flipped: u64,
+    /// Nodes started on an older copy of their data directory.
+    pub stale: u64,
+    /// Nodes started on the data directory of another cluster.
+    pub foreign: u64,
+    /// Nodes that were ready although they could not serve.
+    pub falsely_ready: u64,
 }
 
 /// A system in the middle of a round.
@@ -93,6 +101,8 @@ impl Strike<'_> {
             Fault::EmptyDisk => self.empty_disk().await?,
             Fault::EmptyTwo => self.empty_two().await?,
             Fault::FlippedBit => self.flipped_bit().await?,
+            Fault::StaleDisk => self.stale_disk().await?,
+            Fault::ForeignDisk => self.foreign_disk().await?,
         }
         self.system.net.calm();
         for id in (1..=CORES)
@@ -140,7 +150,12 @@ impl Strike<'_> {
         self.kill(id)?;
         self.others_serve(MISSED).await?;
         self.system.spawn_core(id)?;
-        self.system.await_core(id)?;
+        // Until it listens: once it is ready, it has caught up.
+        let until = Instant::now() + PATIENCE;
+        while self.system.readyz(id).await.is_none() {
+            ensure!(Instant::now() < until, "core node {id} does not start");
+            lasts(LOOK).await;
+        }
         self.wait(CATCHING_UP_MS).await;
         self.kill(id)
     }

@@ -1,0 +1,171 @@
+//! The signals that operators watch: stalled and diverged replicas, storage and backup metrics, and JSON logs.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use throng_cluster::logs;
+use throng_cluster::status::Status;
+use throng_cluster::system::{CORES, Shape, System, blocking};
+use throng_protocol::ids::ShardId;
+
+use crate::{SERVES, START, throng};
+
+const SHAPE: Shape = Shape {
+    edges: 1,
+    regions: 0,
+    management: 1,
+    message: 1,
+    snapshot_every: 20_000,
+    log_keep: 2_000,
+    settings: "",
+};
+
+const LAST_BACKUP: &str = "throng_core_last_backup_timestamp_seconds";
+
+/// The exit code of a `ctl` command, and its stdout and stderr.
+fn ctl(system: &System, args: &[&str]) -> (Option<i32>, String) {
+    let cluster = system.cluster().display().to_string();
+    let args = [&["ctl"], args, &["--cluster", &cluster]].concat();
+    let output = blocking(|| throng().run(args)).expect("it runs");
+    let text = String::from_utf8([output.stdout, output.stderr].concat());
+    (output.status.code(), text.expect("text"))
+}
+
+async fn metric(system: &System, id: usize, name: &str) -> Option<u64> {
+    let (_, text) = system.observe(id, "/metrics").await?;
+    let value = text
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value?.parse().ok()
+}
+
+async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    let deadline = Instant::now() + START;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "never: {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_and_stalled_and_diverged_replicas_are_reported() {
+    if !throng_tools::on_linux("LD_PRELOAD") {
+        return;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut system = System::start(&throng(), dir.path(), 1, SHAPE)
+        .await
+        .expect("it starts");
+    system.finish_upgrade().expect("finished");
+    let (code, text) = ctl(&system, &["verify", "--live"]);
+    assert!(
+        code == Some(0) && text.starts_with("all replicas agree"),
+        "{text}"
+    );
+    let backed_up = a_backup_is_recorded(&system).await;
+    a_stalled_replica_blocks_the_drain_of_another_node(&system).await;
+
+    system.stop_core(2).expect("stopped");
+    let diverged = logs::diverge(&system.stores()[1], ShardId(101)).await;
+    diverged.expect("written");
+    system.spawn_core(2).expect("started");
+    system.await_core(2).expect("ready");
+    assert!(metric(&system, 2, LAST_BACKUP).await >= Some(backed_up));
+    let (code, text) = ctl(&system, &["verify", "--live", "--json"]);
+    let report: Value = serde_json::from_str(text.lines().next().expect("a line")).expect("JSON");
+    assert_eq!((code, &report["consistent"]), (Some(1), &json!(false)), "{text}");
+    for shard in report["shards"].as_array().expect("shards") {
+        let expected = if shard["shard"] == 101 {
+            json!(["core-2"])
+        } else {
+            json!([])
+        };
+        assert_eq!(shard["divergent"], expected, "{text}");
+    }
+    assert!(text.contains("shard 101: the state of core-2 differs"), "{text}");
+}
+
+/// Returns a time before the backup.
+async fn a_backup_is_recorded(system: &System) -> u64 {
+    let value = async |name| metric(system, 1, name).await.expect("exported");
+    assert_eq!(value(LAST_BACKUP).await, 0);
+    let (size, free) = (
+        value("throng_core_store_size_bytes").await,
+        value("throng_core_disk_free_bytes").await,
+    );
+    assert!(size > 0 && size < value("throng_core_store_size_max_bytes").await);
+    assert!(free > 0 && free < value("throng_core_disk_size_bytes").await);
+    let before = SystemTime::UNIX_EPOCH.elapsed().expect("a clock").as_secs() - 1;
+    let backup = system.dir().join("backup").display().to_string();
+    let (code, text) = ctl(system, &["backup", "core-3", &backup]);
+    assert_eq!(code, Some(0), "{text}");
+    until("another node exports the time", async || {
+        value(LAST_BACKUP).await >= before
+    })
+    .await;
+    before
+}
+
+async fn a_stalled_replica_blocks_the_drain_of_another_node(system: &System) {
+    let status = Status::ask(&throng(), &system.cluster()).expect("a status");
+    let leader = status.leader(0).expect("the meta shard has a leader") as usize;
+    let stalled = leader % CORES + 1;
+    system.disks[stalled - 1].hold().expect("held");
+    // One log entry.
+    assert_eq!(ctl(system, &["api-key", "add", "second"]).0, Some(0));
+    until("the replica is stalled", async || {
+        metric(system, stalled, "throng_core_stalled_shards").await > Some(0)
+    })
+    .await;
+    let (is_ready, text) = system.readyz(stalled).await.expect("it answers");
+    assert!(!is_ready && text.contains("does not advance"), "{text}");
+    assert!(system.is_ready(leader).await);
+    let drain = ["node", "drain", "--dry-run", &leader.to_string()];
+    for (args, expected) in [(&["status"][..], 1), (&drain, 2)] {
+        let (code, text) = ctl(system, args);
+        let is_named = text.contains(&format!("core-{stalled}: ")) && text.contains("does not advance");
+        assert!(code == Some(expected) && is_named, "{args:?}: {code:?}, {text}");
+    }
+    system.disks[stalled - 1].release().expect("released");
+    until("the replica advances", async || system.is_ready(stalled).await).await;
+    let (code, text) = ctl(system, &drain);
+    assert_eq!(code, Some(0), "{text}");
+}
+
+fn json_lines(log: &[u8]) -> Vec<Value> {
+    let log = String::from_utf8_lossy(log);
+    let parse = |line: &str| serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}"));
+    log.lines().map(parse).collect()
+}
+
+#[test]
+fn logs_and_startup_errors_are_json_on_request() {
+    for role in ["core", "gateway"] {
+        let args = [role, "--log-format", "json", "--config", "no \"such\" file"];
+        let output = throng().run(args).expect("it runs");
+        let [error] = &json_lines(&output.stderr)[..] else {
+            panic!("{output:?}")
+        };
+        assert_eq!(error["level"], "ERROR");
+        assert_eq!(error["fields"]["exit_code"], json!(output.status.code()));
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().display().to_string();
+    let args = ["up", "--dir", &path, "--core-nodes", "1", "--log-format", "json"];
+    let mut up = throng().start(args).expect("up starts");
+    up.wait_for_line(SERVES, START).expect("up serves");
+    up.signal(Signal::INT).expect("signalled");
+    up.wait(START).expect("it ends");
+    let log = |name| json_lines(&std::fs::read(dir.path().join("logs").join(name)).expect("a log"));
+    let core = log("core-1.log");
+    let start = core.iter().find(|line| line["message"] == "core node 1 starts");
+    let start = start.unwrap_or_else(|| panic!("{core:?}"));
+    assert!(
+        start["timestamp"]
+            .as_str()
+            .is_some_and(|time| time.ends_with('Z'))
+    );
+    assert!(start["fields"]["listen"].is_string(), "{start}");
+    assert!(!log("edge-1.log").is_empty());
+}
