@@ -1,21 +1,22 @@
 //! Online backup: streams a consistent copy of a running node's store, and writes such a stream into a directory that opens as a store.
 //!
-//! The stream is a compacted copy of the LMDB file, followed by the store's format (level, u16) and a CRC-32 of all preceding bytes
-//! (u32). It is sent while LMDB produces it, so the node needs neither disk space nor memory for a second copy. The caller provides the
-//! transport.
+//! The stream is a new LMDB file, followed by the store's format (level, u16) and a CRC-32 of all preceding bytes (u32). The file is
+//! built from the live records alone (a logical backup), so it contains no deleted bytes. It is sent while it is built, so the node
+//! needs neither disk space nor memory for a second copy. The caller provides the transport.
 //!
 //! [`verify`](mod@verify) checks a backup, and [`rebuild`](crate::node::rebuild) restores a cluster from one.
 
 pub mod inspect;
+mod live;
 pub mod verify;
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, PipeReader, Read, Write};
-use std::os::fd::OwnedFd;
+use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use throng_protocol::model::Level;
@@ -30,6 +31,9 @@ pub const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Chunks that are read before somebody takes them: one on its way, and the next.
 const CHUNKS_AHEAD: usize = 2;
+
+/// The interval of empty chunks while a large store is being measured, so that the receiver does not time out.
+const KEEPALIVE: Duration = Duration::from_secs(1);
 
 /// Bytes of the trailer: level and checksum.
 const TRAILER: usize = 2 + 4;
@@ -63,7 +67,7 @@ impl StoreCopy {
         Ok(Self { chunks })
     }
 
-    /// The next chunk, at most [`CHUNK_BYTES`]; `None` after the last. After an error the chunks before it are no copy.
+    /// The next chunk, of 0 to [`CHUNK_BYTES`] bytes; `None` after the last. After an error the chunks before it are no copy.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
         self.chunks.recv().await.transpose()
     }
@@ -81,38 +85,57 @@ fn settle(store: &dyn Store) {
     let _ = settled.recv();
 }
 
-/// Reads what the store writes into a pipe, and passes it on.
+/// Sends the live records of the store, and then the trailer.
 fn copy(store: &dyn Store, to: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> {
-    let (from, into) = io::pipe()?;
-    let into = File::from(OwnedFd::from(into));
-    let mut crc = crc32fast::Hasher::new();
-    let (forwarded, copied) = thread::scope(|scope| {
-        let copying = scope.spawn(move || store.copy_to(into));
-        // Drops its end of the pipe, without which the store would write for ever.
-        let forwarded = forward(from, &mut crc, to);
-        (forwarded, copying.join())
-    });
-    copied.map_err(|_| io::Error::other("the backup thread panicked"))??;
-    forwarded?;
+    let mut chunker = Chunker {
+        to,
+        chunk: Vec::new(),
+        crc: crc32fast::Hasher::new(),
+        sent_at: Instant::now(),
+    };
+    store.export(live::select, &mut chunker)?;
+    if !chunker.chunk.is_empty() {
+        chunker.send()?;
+    }
     // Not before everything is read: the store has raised it before it wrote what needs it.
-    send(to, Bytes::from(trailer(&mut crc, store.level())))
+    send(to, Bytes::from(trailer(&mut chunker.crc, store.level())))
 }
 
-fn forward(
-    mut from: PipeReader,
-    crc: &mut crc32fast::Hasher,
-    to: &mpsc::Sender<io::Result<Bytes>>,
-) -> io::Result<()> {
-    loop {
-        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        Read::by_ref(&mut from)
-            .take(CHUNK_BYTES as u64)
-            .read_to_end(&mut chunk)?;
-        if chunk.is_empty() {
-            return Ok(());
+/// Cuts a stream into chunks, and computes its checksum.
+struct Chunker<'a> {
+    to: &'a mpsc::Sender<io::Result<Bytes>>,
+    chunk: Vec<u8>,
+    crc: crc32fast::Hasher,
+    sent_at: Instant,
+}
+
+impl Chunker<'_> {
+    fn send(&mut self) -> io::Result<()> {
+        self.crc.update(&self.chunk);
+        send(self.to, Bytes::from(std::mem::take(&mut self.chunk)))?;
+        self.sent_at = Instant::now();
+        Ok(())
+    }
+}
+
+impl Write for Chunker<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let room = CHUNK_BYTES - self.chunk.len();
+        let taken = bytes.len().min(room);
+        self.chunk.reserve_exact(room);
+        self.chunk.extend_from_slice(&bytes[..taken]);
+        if taken == room {
+            self.send()?;
         }
-        crc.update(&chunk);
-        send(to, Bytes::from(chunk))?;
+        Ok(taken)
+    }
+
+    /// Sends a chunk, even an empty one, unless one was sent within [`KEEPALIVE`].
+    fn flush(&mut self) -> io::Result<()> {
+        match self.sent_at.elapsed() >= KEEPALIVE {
+            true => self.send(),
+            false => Ok(()),
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod checkpoint;
 pub mod closed;
+mod export;
 mod full;
 pub(crate) mod pages;
 pub(crate) mod read_only;
@@ -12,20 +13,19 @@ mod reads;
 mod wal_position;
 
 use std::fmt;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 
 use heed::types::Bytes as Raw;
-use heed::{
-    CommitOrAbort, CompactionOption, Database, Env, EnvFlags, EnvOpenOptions, MdbError, RwTxn, WithoutTls,
-};
+use heed::{CommitOrAbort, Database, Env, EnvFlags, EnvOpenOptions, MdbError, RwTxn, WithoutTls};
 use throng_planted::planted;
 use throng_protocol::model::Level;
 use tokio::sync::watch;
 
+use crate::store::export::Selection;
 use crate::store::folder::{self, Folder, OpenError};
 use crate::store::group_commit::Writer;
 use crate::store::metrics::StoreMetrics;
@@ -284,13 +284,9 @@ impl Store for HeedStore {
         self.disk.folder().level()
     }
 
-    fn copy_to(&self, mut file: File) -> io::Result<()> {
+    fn export(&self, select: Selection, to: &mut dyn io::Write) -> io::Result<()> {
         self.disk.settle()?;
-        let copied = self.disk.env().copy_to_file(&mut file, CompactionOption::Enabled);
-        copied.map_err(|error| match error {
-            heed::Error::Io(error) => error,
-            error => io::Error::other(error.to_string()),
-        })
+        export::write(&self.disk.reads()?, select, to)
     }
 
     fn room(&self) -> StoreFuture<'_> {

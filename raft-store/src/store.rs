@@ -5,6 +5,7 @@
 //! conformance [`suite`]. The trait treats keys and values as opaque bytes. The submodules hold the parts that implementations and
 //! callers share, such as [group commit](group_commit) and [record framing](record).
 
+pub mod export;
 pub mod folder;
 pub mod group_commit;
 pub(crate) mod image;
@@ -27,6 +28,7 @@ use bytes::Bytes;
 use throng_protocol::model::Level;
 use tokio::sync::watch;
 
+use self::export::Selection;
 use self::metrics::StoreMetrics;
 
 /// The longest key; LMDB takes 511 bytes.
@@ -361,10 +363,14 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// The highest level of which something may be in the store; it never falls.
     fn level(&self) -> Level;
 
-    /// Writes a consistent copy of everything durable, as a store of this kind has it in a file, from the beginning to
-    /// the end and without going back. Blocks; batches are written meanwhile.
-    fn copy_to(&self, file: File) -> io::Result<()> {
-        drop(file);
+    /// [`export`](Self::export) of all records into a file.
+    fn copy_to(&self, mut file: File) -> io::Result<()> {
+        self.export(export::everything, &mut file)
+    }
+
+    /// Writes a new file of this kind of store, sequentially, with the selected records of one consistent view and no other bytes of
+    /// this store. Blocks; batches are written meanwhile. While it has nothing to write, it flushes `to` as a sign of progress.
+    fn export(&self, _select: Selection, _to: &mut dyn io::Write) -> io::Result<()> {
         Err(io::Error::new(
             io::ErrorKind::Unsupported,
             "this store does not support backups",

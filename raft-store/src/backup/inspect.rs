@@ -255,7 +255,7 @@ fn voted(vote: &Vote) -> Voted {
 }
 
 /// A small record.
-fn read_meta<T: Encodable>(
+pub(super) fn read_meta<T: Encodable>(
     reads: &dyn Reads,
     shard: ShardId,
     which: Meta,

@@ -148,10 +148,6 @@ impl Disk {
         &self.folder
     }
 
-    pub fn env(&self) -> &Env<WithoutTls> {
-        &self.env
-    }
-
     /// Sets the handler for failures that occur outside the writer thread.
     pub fn on_failure(&self, fail_writer: impl Fn(StoreFailure) + Send + Sync + 'static) {
         let _ = self.fail_writer.set(Box::new(fail_writer));

@@ -6,7 +6,7 @@
 //!
 //! The check is read-only and does not interpret records.
 
-mod layout;
+pub(super) mod layout;
 
 use std::cmp::Ordering;
 use std::fs::File;

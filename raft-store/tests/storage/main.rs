@@ -10,6 +10,7 @@ mod contract;
 mod crash_points;
 mod damage;
 mod digest;
+mod export;
 mod inspect;
 mod journal;
 mod openraft_suite;

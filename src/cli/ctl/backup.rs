@@ -6,6 +6,7 @@ use std::fs::DirBuilder;
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use throng_core::{BackupFolder, CopyReader, Holding, OpenError};
 use throng_protocol::cluster::BackupEvent;
@@ -19,6 +20,12 @@ use crate::cli::failure::{Exit, Failure};
 use crate::cli::s3::{Object, Upload, target};
 use crate::cli::signals::Signals;
 use crate::cli::tell;
+
+/// How long a backup waits for its node to apply the entries that other nodes have applied. A healthy follower needs milliseconds.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause between two status requests meanwhile.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
 
 /// The arguments of `throng ctl backup`.
 #[derive(Debug, Clone, clap::Args)]
@@ -174,6 +181,9 @@ pub async fn look_at(folder: &Path) -> Result<Holding, Failure> {
 pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, Failure> {
     let failed = |error: std::io::Error| Failure::io("writing the backup", folder, &error);
     let wanted = admin.carried_out().await;
+    if let Some(missing) = await_applied(admin, node, &wanted).await {
+        return Err(lagging(node, folder, &missing));
+    }
     let mut lane = admin.backup(node).await?;
     let mut written = begin(folder)?;
     let mut bytes = 0;
@@ -196,13 +206,7 @@ pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, 
     let level = written.finish().map_err(failed)?;
     let holds = look_at(folder).await?;
     if let Some(missing) = missing(&wanted, &holds.ends) {
-        return Err(Failure::new(
-            format!(
-                "core-{node} is lagging, and the backup lacks entries that other nodes had applied: {missing}"
-            ),
-            folder.display().to_string(),
-            "back up another core node, or retry when `throng ctl status` reports that everything serves",
-        ));
+        return Err(lagging(node, folder, &missing));
     }
     Ok(Copied {
         node: format!("core-{node}"),
@@ -211,6 +215,35 @@ pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, 
         level: level.number(),
         holds: Some(holds),
     })
+}
+
+/// Waits until a node has applied the `wanted` entries; returns those that it still lacks after [`CATCH_UP_TIMEOUT`]. Having them in its
+/// log is not enough: the state would still contain the text that they delete.
+async fn await_applied(admin: &Admin, node: NodeId, wanted: &BTreeMap<u32, u64>) -> Option<String> {
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    loop {
+        // The request for the backup reports an unknown or unreachable node.
+        let shards = admin.status(node).await.ok()?.shards;
+        let applied = shards
+            .iter()
+            .map(|shard| (shard.shard.0, shard.applied))
+            .collect();
+        let missing = missing(wanted, &applied)?;
+        if Instant::now() >= deadline {
+            return Some(missing);
+        }
+        tokio::time::sleep(CATCH_UP_PAUSE).await;
+    }
+}
+
+fn lagging(node: NodeId, folder: &Path, missing: &str) -> Failure {
+    Failure::new(
+        format!(
+            "core-{node} is lagging, and the backup lacks entries that other nodes had applied: {missing}"
+        ),
+        folder.display().to_string(),
+        "back up another core node, or retry when `throng ctl status` reports that everything serves",
+    )
 }
 
 /// What a copy lacks of that which was carried out before it was begun, by shards.

@@ -8,14 +8,14 @@ pub(super) const META_BYTES: usize = Page::HEAD + 136;
 const PAGE_BYTES_MAX: usize = 64 * 1024;
 
 const PAGE_BYTES_MIN: usize = 512;
-const MAGIC: u32 = 0xBEEF_C0DE;
-const VERSION: u32 = 1;
+pub(crate) const MAGIC: u32 = 0xBEEF_C0DE;
+pub(crate) const VERSION: u32 = 1;
 
 /// What LMDB writes for the tree of free pages, whose keys are numbers.
-const NUMBER_KEYS: u16 = 0x08;
+pub(crate) const NUMBER_KEYS: u16 = 0x08;
 
-const VALUE_IS_OVERFLOW: u16 = 0x01;
-const VALUE_IS_TREE: u16 = 0x02;
+pub(crate) const VALUE_IS_OVERFLOW: u16 = 0x01;
+pub(crate) const VALUE_IS_TREE: u16 = 0x02;
 
 fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
@@ -41,7 +41,7 @@ pub(super) fn number(bytes: &[u8]) -> Option<u64> {
 /// What a page is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// It leads to other pages.
     Branch = 1,
     /// It has records.
@@ -54,7 +54,7 @@ pub(super) enum Kind {
 
 /// Where a tree is, and what it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Tree {
+pub(crate) struct Tree {
     pub depth: u16,
     pub branches: u64,
     pub leaves: u64,
@@ -147,7 +147,7 @@ pub(super) struct Node<'a> {
 
 /// A page, or the beginning of one.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Page<'a> {
+pub(crate) struct Page<'a> {
     bytes: &'a [u8],
 }
 
@@ -155,7 +155,8 @@ impl<'a> Page<'a> {
     /// Bytes before the contents.
     pub const HEAD: usize = 16;
 
-    const NODE_HEAD: usize = 8;
+    /// Bytes of a node before its key.
+    pub const NODE_HEAD: usize = 8;
 
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes }
@@ -208,7 +209,7 @@ impl<'a> Page<'a> {
     }
 
     /// A node that has a record.
-    pub fn leaf(self, index: usize) -> Result<Node<'a>, &'static str> {
+    pub(super) fn leaf(self, index: usize) -> Result<Node<'a>, &'static str> {
         let found = || {
             let node = self.node(index)?;
             let (bytes, flags) = (u32_at(node, 0)? as usize, u16_at(node, 4)?);
