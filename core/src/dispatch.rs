@@ -8,6 +8,7 @@ mod authorization;
 mod changes;
 mod channel;
 mod context;
+mod deletion;
 mod digest;
 mod fences;
 pub(crate) mod forward;
@@ -125,6 +126,7 @@ fn is_for_users(request: &Request) -> bool {
             | ShardRequest::GroupNews { .. }
             | ShardRequest::Pages { .. } => true,
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => false,
+            ShardRequest::Deletion { .. } => false,
         },
         Request::User(request) => !matches!(request, UserRequest::Online { .. }),
         Request::Node(_) => false,
@@ -220,6 +222,11 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
         ShardRequest::GroupNews { since, groups } => list_updates::of_groups(ctx, shard, since, groups).await,
         ShardRequest::Listed { users } => list_updates::notify(ctx, shard, users).await,
         ShardRequest::Pages { questions } => history_cache::revalidate(ctx, shard, questions).await,
+        ShardRequest::Deletion {
+            app,
+            group,
+            forgotten,
+        } => deletion::progress(ctx, shard, &app, &group, forgotten).await,
         ShardRequest::Mentions {
             after,
             before,

@@ -131,6 +131,13 @@ pub const OUTBOX_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Pause between two steps in which what was deleted is removed: a shard with a large channel to remove serves the others meanwhile.
 pub const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
+/// Samples of the applied index that a replica keeps to know the age of its log entries, 24 bytes each. An entry outlives the age limit
+/// by at most this fraction of it.
+pub const LOG_AGE_SAMPLES_MAX: u32 = 1_000;
+
+/// How long a log compaction waits for its snapshot, which takes one checkpoint. The next compaction requests another.
+pub const COMPACTION_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Channels one feed lane may follow; an edge with more opens another lane. Each costs about 100
 /// bytes here.
 pub const FOLLOWED_PER_LANE_MAX: usize = 100_000;

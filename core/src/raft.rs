@@ -10,6 +10,7 @@
 //! head-of-line blocking). All shards share the lanes, and messages sent at the same moment leave in one packet. Raft heartbeats
 //! are not delayed for batching, because they also carry the probes of linearizable reads. Commands are opaque bytes here.
 
+mod compaction;
 mod group_commit;
 mod handle;
 mod lanes;

@@ -20,6 +20,9 @@ use throng_raft_store::ShardTiming;
 /// Longest election timeout. Failover takes longer than the timeout, and no network latency justifies more than a minute.
 const TIMING_MS_MAX: u64 = 60_000;
 
+/// Smallest size limit of a log: one replication read. A follower that lags by less would need a snapshot.
+const LOG_BYTES_MIN: u64 = 1024 * 1024;
+
 settings! {
     /// The settings of a core node, apart from its identity, addresses and certificates.
     #[non_exhaustive]
@@ -104,6 +107,12 @@ settings! {
         snapshot_every: u64 = ShardTiming::default().snapshot_every => Restart;
         /// Number of log entries kept from before a snapshot, so that a lagging replica can catch up without a snapshot transfer.
         log_keep: u64 = ShardTiming::default().log_keep => Restart;
+        /// Age at which log entries are removed, in seconds, even if `log_keep` would keep them. It limits how long deleted text stays
+        /// in the log. A replica that is down for longer catches up by snapshot.
+        log_max_age_seconds: u64 = 3_600 => Live;
+        /// Size above which the oldest log entries of a shard are removed, in bytes, at least 1 MiB. It is checked every 10 s, and
+        /// overrides `log_keep`.
+        log_max_bytes: u64 = 128 * 1024 * 1024 => Live;
         /// Whether the node verifies its whole store at startup. A damaged store is replaced with the data of the other nodes.
         check: bool = true => Restart;
     }
@@ -171,9 +180,19 @@ impl CoreSettings {
             ("shards.message", shards.message == 0),
             ("shards.replicas", shards.replicas == 0),
             ("storage.snapshot_every", self.storage.snapshot_every == 0),
+            (
+                "storage.log_max_age_seconds",
+                self.storage.log_max_age_seconds == 0,
+            ),
         ];
         if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
             return Err(format!("{key} must be 1 or more"));
+        }
+        if self.storage.log_max_bytes < LOG_BYTES_MIN {
+            return Err(format!(
+                "storage.log_max_bytes is {}, but must be at least {LOG_BYTES_MIN}",
+                self.storage.log_max_bytes
+            ));
         }
         for (plane, count) in [
             ("management", shards.management),

@@ -4,6 +4,8 @@
 //! reaches the layers above through [`ShardEnv`] and [`LogListener`].
 
 pub(crate) mod change_log;
+mod compaction;
+mod drafts;
 mod host;
 mod leader_task;
 mod observer;
@@ -35,7 +37,7 @@ pub(crate) struct ShardContext {
     pub node: NodeId,
     pub timing: ShardTiming,
     pub clock: SharedClock,
-    /// The interval of retention passes, and of checks for deleted data.
+    /// The interval of retention passes, and of checks for deleted data and for log compaction.
     pub sweep_every: Duration,
     pub counters: Counters,
     /// The current settings of the node: `borrow()` reads them, and `subscribe()` follows reloads.
@@ -46,6 +48,9 @@ pub(crate) struct ShardContext {
 pub(crate) trait ShardEnv: Send + Sync + 'static {
     /// Executes an idempotent request at the leader of a shard, on this node or another.
     fn call_leader(&self, shard: ShardId, request: &Request) -> impl Future<Output = Answer> + Send;
+
+    /// All replicas on this node, ascending by shard.
+    fn local_replicas(&self) -> Vec<Arc<Replica>>;
 
     /// Further tasks that start and stop with a replica. `unstarted` is present if the replica's store is new: one of the tasks must
     /// then determine its member id and start its Raft group.

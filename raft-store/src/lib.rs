@@ -102,7 +102,7 @@ pub use backup::{BackupFolder, CopyReader, StoreCopy};
 pub use lmdb::HeedStore;
 pub use lmdb::closed::{ClosedStore, Damage, missing_wal};
 pub use lmdb::read_only::ReadOnlyStore;
-pub use log::{LogReader, LogStore, READ_BYTES_MAX, TAIL_BYTES_MAX};
+pub use log::{LogReader, LogSize, LogStore, READ_BYTES_MAX, TAIL_BYTES_MAX};
 pub use node::{NodeStore, Shard, StoreOptions};
 pub use raft::config::{ShardTiming, raft_config};
 pub use raft::member::{Member, NODE_MAX};

@@ -5,6 +5,8 @@
 //! go through the node's group commit and reach the disk in submission order. A purge is deferred until after the state that it relies
 //! on.
 
+mod size;
+
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
@@ -27,6 +29,9 @@ use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 use crate::store::keys::{self, Meta};
 use crate::store::record::{self, RECORD_HEAD, RecordError};
 use crate::store::{Batch, LateChanges, Limit, Store, Table, settle, submit_and_wait};
+
+pub use size::LogSize;
+use size::Segments;
 
 /// Bytes of durable entries kept in memory per shard: some thousand messages, enough for followers
 /// that are level and for `apply`, which read what was just written.
@@ -64,6 +69,7 @@ struct Inner {
     durable_append: u64,
     /// Purges that are not durable yet, and come later than other changes.
     late_purges: usize,
+    segments: Segments,
 }
 
 impl Inner {
@@ -82,6 +88,7 @@ impl Inner {
             self.first = entry.log_id.index;
         }
         self.last = Some(entry.log_id);
+        self.segments.add(entry.log_id.index, stored_bytes(&entry));
         self.tail_bytes += entry::weight(&entry) + ENTRY_OVERHEAD;
         self.tail.push_back(TailEntry { append, entry });
     }
@@ -162,6 +169,7 @@ impl LogStore {
         let first = store.scan(Table::Log, &from, &to, Limit::records(1))?;
         let first = first.first().and_then(|(key, _)| keys::log_index(key));
         inner.first = first.unwrap_or(inner.kept_from());
+        inner.segments = Segments::load(&*store, shard, inner.first)?;
         Ok(Self {
             shared: Arc::new(Shared {
                 shard,
@@ -186,6 +194,11 @@ impl LogStore {
     /// Whether the log holds anything, or held what is in the state now.
     pub fn holds_entries(&self) -> bool {
         self.shared.inner.lock().last.is_some()
+    }
+
+    /// A handle that reads the size of the log.
+    pub fn size(&self) -> LogSize {
+        LogSize(Arc::clone(&self.shared.inner))
     }
 
     /// Writes down who the replica is, durably when this returns.
@@ -233,6 +246,11 @@ impl Drop for Shared {
             self.store.submit(batch.lingering(), Box::new(|_| {}));
         }
     }
+}
+
+/// The bytes of an entry's key and record.
+fn stored_bytes(entry: &Entry) -> usize {
+    keys::LOG_KEY + RECORD_HEAD + entry::HEAD + entry::weight(entry)
 }
 
 /// Adds a small record to a batch.
@@ -448,9 +466,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.health.check_io()?;
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.shared.store.room().await;
-        let bytes = |entry: &Entry| keys::LOG_KEY + RECORD_HEAD + entry::HEAD + entry::weight(entry);
         // One piece of memory for all: none of them outlives the others for long.
-        let mut written = BytesMut::with_capacity(entries.iter().map(bytes).sum());
+        let mut written = BytesMut::with_capacity(entries.iter().map(stored_bytes).sum());
         let mut batch = Batch::with_capacity(entries.len() + 1);
         let append = {
             let mut inner = self.shared.inner.lock();
@@ -510,6 +527,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 let back = inner.tail.pop_back();
                 inner.forget(back);
             }
+            inner.segments.truncate(keep_end);
             inner.last = last_log_id.max(inner.purged);
             inner.first = inner.first.min(inner.end());
         }
@@ -529,6 +547,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let is_there = inner.last.is_some_and(|last| last.index >= log_id.index);
             inner.late_purges += usize::from(is_there);
             inner.purged = Some(log_id);
+            inner.segments.purge(log_id.index);
             inner.first = inner.first.max(log_id.index + 1);
             // After the end: a snapshot was installed that is ahead of the log.
             inner.last = inner.last.max(Some(log_id));

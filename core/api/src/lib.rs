@@ -22,6 +22,7 @@ mod changes;
 mod channels;
 mod content;
 mod deciding;
+mod deletion;
 mod error;
 mod fields;
 mod found;
@@ -112,6 +113,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
             groups::get_group,
             groups::delete_group
         ))
+        .routes(routes!(deletion::get_deletion))
         .routes(routes!(groups::set_limits))
         .routes(routes!(groups::set_policy))
         .routes(routes!(channels::list_channels))

@@ -41,6 +41,10 @@ impl ShardEnv for Context {
         forward::call(self, shard, request)
     }
 
+    fn local_replicas(&self) -> Vec<Arc<Replica>> {
+        self.cluster.shards.all()
+    }
+
     fn replica_tasks(
         &self,
         replica: &Arc<Replica>,

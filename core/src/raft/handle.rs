@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::GroupMembers;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::wire::Stand;
-use throng_raft_store::{CommandBytes, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
+use throng_raft_store::{CommandBytes, LogSize, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -113,6 +113,7 @@ pub(super) struct Group {
     pub raft: Raft,
     pub member: Member,
     pub tie_breaker: Arc<TieBreaker>,
+    pub log_size: LogSize,
     /// Whether its store held anything when it began.
     began_with_entries: bool,
     _leadership_task: Arc<AbortOnDropHandle<()>>,
@@ -189,6 +190,7 @@ impl ShardHandle {
         } = parts;
         let network = NetworkFactory::new(self.shard, self.me, timing, transport);
         let began_with_entries = log.holds_entries();
+        let log_size = log.size();
         let tie_breaker = Arc::clone(&network.tie_breaker);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
         let raft = Raft::new(member.id(), config, network, log, state)
@@ -204,6 +206,7 @@ impl ShardHandle {
             raft,
             member,
             tie_breaker,
+            log_size,
             began_with_entries,
             _leadership_task: Arc::new(follows),
         };

@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
-use super::{ShardContext, ShardEnv, outbox, purge, retention};
+use super::{ShardContext, ShardEnv, compaction, drafts, outbox, purge, retention};
 use crate::raft::{GroupParts, RaftServer, ShardHandle, Transport};
 
 /// Why a replica did not start.
@@ -297,6 +297,10 @@ impl ShardHost {
         if plane == Plane::Message {
             hosted.spawn(retention::run(context(), replica()));
         }
+        if plane == Plane::Session {
+            hosted.spawn(drafts::run(context(), Arc::clone(env), replica()));
+        }
+        hosted.spawn(compaction::run(context(), replica()));
     }
 
     /// Waits for the store to fail, and then fails all replicas, idle ones too: their shards need leaders that can write.

@@ -57,6 +57,7 @@ impl Command {
                 SessionCommand::Read { .. } | SessionCommand::ReadAll { .. } | SessionCommand::Keep { .. },
             ) => Level::SECOND,
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
+            Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
             _ => Level::FIRST,
         }
     }
@@ -531,6 +532,27 @@ pub enum SessionCommand {
         /// The change.
         change: KeepChange,
     },
+    /// Removes drafts and pins of deleted channels. Answer: [`Purged`]. From the third level on.
+    ///
+    /// [`Purged`]: crate::reply::Reply::Purged
+    Forget(ForgetStep),
+}
+
+/// One bounded step of removing the drafts and pins of deleted channels. Every step is idempotent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ForgetStep {
+    /// Removes the next records of deleted channels, and rejects later writes for them.
+    Channels {
+        /// The channels.
+        channels: Vec<ChannelNumber>,
+        /// The message shard that lists them, and the position in its list that is reached once nothing of them is left.
+        source: Option<(ShardId, u64)>,
+    },
+    /// Indexes the next records from before the third level.
+    Index,
+    /// The leader has checked the channels of all indexed records, and removed the records of deleted ones.
+    Checked,
 }
 
 /// Up to where a user has read a channel.

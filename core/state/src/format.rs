@@ -133,6 +133,9 @@ records! {
     MentioningRecord: SECOND 1;
     ReadAllRecord: SECOND 1;
     KeptChannelRecord: SECOND 1;
+    DeletedChannelsRecord: THIRD 1;
+    ChannelMarkRecord: THIRD 1;
+    ForgettingRecord: THIRD 1;
 }
 
 #[cfg(test)]

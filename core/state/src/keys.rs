@@ -52,6 +52,7 @@
 //! | 0x53 | message    | channel u64, audience, seq u64 | `MentioningRecord` | messages that mention somebody and count as unread |
 //! | 0x54 | message    | channel u64                  | `UpgradedRecord`        | log heads at the upgrade to cluster version 2 |
 //! | 0x55 | message    |                              | `RecountRecord`         | backfill progress of the unread index |
+//! | 0x5c | message    | log index u64                | `DeletedChannelsRecord` | deleted channels, for session shards |
 //! | 0x60 | any        | target shard u32, number u64 | `OutgoingRecord`        | outbox |
 //! | 0x61 | any        | target shard u32             | `OutboxRecord`          | last number issued and acknowledged |
 //! | 0x62 | any        | source shard u32             | `InboxRecord`           | last number received |
@@ -63,8 +64,12 @@
 //! | 0x85 | session    | app, user, channel u64       | `ReadRecord`            | read positions |
 //! | 0x86 | session    | app, user                    | `ReadAllRecord`         | "mark all as read" positions |
 //! | 0x87 | session    | app, user, channel u64       | `KeptChannelRecord`     | pins, hidden channels and drafts |
+//! | 0x8c | session    | channel u64, app, user       | `ChannelMarkRecord`     | the index of 0x87 by channel |
+//! | 0x8d | session    | channel u64                  | `ChannelMarkRecord`     | tombstones of deleted channels |
+//! | 0x8e | session    |                              | `ForgettingRecord`      | progress in removing their drafts |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
+mod deletion;
 mod management;
 mod message;
 mod meta;
@@ -78,6 +83,7 @@ use throng_protocol::ids::{
     UserGroupId, UserId, UserNumber,
 };
 
+pub use deletion::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
@@ -154,6 +160,7 @@ const SUMS: u8 = 0x52;
 const MENTIONING: u8 = 0x53;
 const UPGRADED: u8 = 0x54;
 const RECOUNT: u8 = 0x55;
+const DELETED_CHANNELS: u8 = 0x5c;
 pub(crate) const OUTGOING: u8 = 0x60;
 pub(crate) const OUTBOX: u8 = 0x61;
 pub(crate) const INBOX: u8 = 0x62;
@@ -165,6 +172,9 @@ const HIDDEN_BLOCKS: u8 = 0x84;
 const READ: u8 = 0x85;
 const READ_ALL: u8 = 0x86;
 const KEPT_CHANNEL: u8 = 0x87;
+const KEPT_INDEX: u8 = 0x8c;
+pub(crate) const FORGOTTEN_CHANNEL: u8 = 0x8d;
+const FORGETTING: u8 = 0x8e;
 const LEVEL: u8 = 0xf0;
 
 /// The key of a record. Those of messages have no memory of their own, so that nothing waits for it where keys are compared.

@@ -122,6 +122,25 @@ pub const CHANNELS_LOOKED_MAX: usize = 500;
 /// Most records that one purge removes of what was deleted: with the largest bodies it reads some 13 MiB.
 pub const PURGED_MAX: usize = 100;
 
+/// Scans of [`PURGED_MAX`] records in one purge from the third level on: 1,000 records in a few milliseconds, which removes about
+/// 15,000 messages a second.
+pub const PURGED_SCANS_MAX: usize = 10;
+
+/// Bytes after which such a purge begins no further scan, so that large bodies do not lengthen it.
+pub const PURGED_BYTES_MAX: usize = 1024 * 1024;
+
+/// Most deleted channels that such a purge works on; each costs a dozen lookups even if it is empty.
+pub const PURGED_LOGS_MAX: usize = 32;
+
+/// Most drafts that one command removes or indexes: with the largest drafts it reads 4 MiB.
+pub const FORGOTTEN_RECORDS_MAX: usize = 1_000;
+
+/// Deleted channels after which no more are added to one such command; each costs two lookups.
+pub const FORGOTTEN_CHANNELS_MAX: usize = 500;
+
+/// Most unfinished deletions that are searched for those of one group: a few milliseconds.
+pub const DELETIONS_LOOKED_MAX: usize = 1_000;
+
 /// Most messages from before the second level that one command records as unread: they are read whole, as a purge does.
 pub const RECOUNTED_MAX: usize = 100;
 

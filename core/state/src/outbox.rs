@@ -1,4 +1,4 @@
-//! The transactional outbox, the only way that shards communicate.
+//! The transactional outbox, by which shards send each other messages.
 //!
 //! A record is committed together with the change that caused it. Records are numbered consecutively from 1
 //! per source and target pair, so the receiver can accept exactly the next number; one sequence for all

@@ -6,7 +6,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef};
 
 use crate::effect::Effects;
 use crate::keys::Key;
-use crate::limits::{PURGED_MAX, PURGED_SMALL_MAX};
+use crate::limits::{PURGED_BYTES_MAX, PURGED_LOGS_MAX, PURGED_MAX, PURGED_SCANS_MAX, PURGED_SMALL_MAX};
 use crate::management::membership;
 use crate::message::{At, fence, mention, recount, unquote};
 use crate::outcome::Outcome;
@@ -55,6 +55,9 @@ pub(crate) fn remove(
             {
                 effects.delete(membership);
             }
+            if let Some(entry) = keys::kept_index_of(&key) {
+                effects.delete(entry);
+            }
             effects.delete(key);
         }
         if left > 0 {
@@ -85,22 +88,75 @@ fn note(key: Bytes, doomed: &DoomedRecord, effects: &mut Effects) {
     }
 }
 
-/// Removes the next of what logs have left, at most [`PURGED_MAX`]. Where nothing is, it records what counts as unread in logs from before.
+/// Removes the next of what logs have left, within a [`Budget`]. Where nothing is, it records what counts as unread in logs from before.
 pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
     let view = at.view;
-    let Some((key, value)) = first(view)? else {
+    let Some(first) = first(view)? else {
         let more = effects.level().counts_unread() && recount::next(view, at.index, effects)?;
         return Ok(Reply::Purged { more });
     };
-    let mut doomed = DoomedRecord::decode(&key, &value)?;
+    let mut budget = Budget {
+        records: PURGED_MAX,
+        bytes: usize::MAX,
+    };
+    let mut notes = vec![first];
+    if at.level.scrubs_channels() {
+        (budget.records, budget.bytes) = (PURGED_SCANS_MAX * PURGED_MAX, PURGED_BYTES_MAX);
+        let [_, (from, to)] = keys::all_doomed();
+        // The notes of fences come first, and are taken one at a time: their ranges overlap.
+        if notes[0].0 >= from {
+            notes = view.scan(&from, &to, PURGED_LOGS_MAX)?;
+        }
+    }
     let mut unquoted = unquote::Gone::default();
-    let mut left = PURGED_MAX;
-    while left > 0
-        && let Some((from, to)) = doomed.ranges.last()
+    for (key, value) in notes {
+        let mut doomed = DoomedRecord::decode(&key, &value)?;
+        remove_of_log(view, &mut doomed, &mut budget, &mut unquoted, effects)?;
+        note(key, &doomed, effects);
+        if budget.is_spent() {
+            break;
+        }
+    }
+    unquoted.tell(view, effects)?;
+    Ok(Reply::Purged { more: true })
+}
+
+/// The work that one purge may still do.
+struct Budget {
+    records: usize,
+    bytes: usize,
+}
+
+impl Budget {
+    fn is_spent(&self) -> bool {
+        self.records == 0 || self.bytes == 0
+    }
+}
+
+/// Removes records of a note's ranges; what is left of the ranges stays in the note.
+fn remove_of_log(
+    view: &dyn View,
+    doomed: &mut DoomedRecord,
+    budget: &mut Budget,
+    unquoted: &mut unquote::Gone,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    while !budget.is_spent()
+        && let Some((from, to)) = doomed.ranges.last_mut()
     {
-        let found = view.scan(from, to, left)?;
-        left -= found.len();
+        let limit = budget.records.min(PURGED_MAX);
+        let found = view.scan(from, to, limit)?;
+        budget.records -= found.len();
+        match found.last().filter(|_| found.len() == limit) {
+            None => drop(doomed.ranges.pop()),
+            // The view does not show this command's deletions, and a later scan need not skip them.
+            Some((last, _)) if effects.level().scrubs_channels() => {
+                *from = Bytes::from([&last[..], &[0]].concat())
+            }
+            Some(_) => {}
+        }
         for (key, value) in found {
+            budget.bytes = budget.bytes.saturating_sub(value.len());
             if let Some((app, group)) = &doomed.group {
                 if keys::is_entry(&key) {
                     mention::forget_swept(app, group, &EntryRecord::decode(&key, &value)?, effects);
@@ -112,13 +168,8 @@ pub(crate) fn purge(at: &At<'_>, effects: &mut Effects) -> Outcome {
             unquoted.add(&key, &value)?;
             effects.delete(key);
         }
-        if left > 0 {
-            doomed.ranges.pop();
-        }
     }
-    unquoted.tell(view, effects)?;
-    note(key, &doomed, effects);
-    Ok(Reply::Purged { more: true })
+    Ok(())
 }
 
 /// The first note.

@@ -2,6 +2,7 @@
 //! the view is current: the caller confirms that with a quorum when the read must be linearizable.
 
 mod access;
+mod deletion;
 mod feed;
 mod hidden;
 mod management;
@@ -28,6 +29,7 @@ pub use access::{
     Listed, MemberChannels, OpenChannels, access_list, accessible, channel_listed, listed, member_channels,
     open_channels, user_group_members, user_groups,
 };
+pub use deletion::{deleted_channels, forgetting, is_deleting, issued_channels, kept_channels};
 pub use feed::{FeedPosition, FeedStep, feed_step, fence_table};
 pub use hidden::hidden;
 pub use management::{

@@ -349,6 +349,12 @@ impl Rebuild {
                 put.put(key, &LogRecord { epoch, ..log });
             }
             keys::FENCES => put.put(key, &self.all_void()),
+            // The session shard may be ahead of a message shard that has lost the deletion.
+            keys::FORGOTTEN_CHANNEL
+                if keys::forgotten_channel_of(key).is_some_and(|of| self.logs.contains(&of)) =>
+            {
+                put.delete(key)
+            }
             // The floor stands for all of them.
             keys::FENCE | keys::FENCED_USER => put.delete(key),
             keys::OUTGOING => {

@@ -4,6 +4,7 @@
 //!
 //! [`keys`]: crate::keys
 
+mod deletion;
 mod management;
 mod message;
 mod meta;
@@ -23,6 +24,7 @@ use throng_protocol::model::{
 };
 use throng_protocol::placement::ClusterMap;
 
+pub use deletion::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;

@@ -2,6 +2,7 @@
 //! outboxes of other shards, which queue them while this plane is unavailable and never block on it. Other
 //! commands, such as hiding messages, come from the users.
 
+mod forget;
 pub(crate) mod hidden;
 mod kept;
 mod mentions;
@@ -32,6 +33,7 @@ pub(crate) fn apply(
             number,
             delivery,
         } => deliver(view, index, bounds, *source, *number, delivery, effects),
+        SessionCommand::Forget(step) => forget::step(view, step, effects),
         SessionCommand::Read { reads } => reading::read(view, index, reads, effects),
         SessionCommand::ReadAll { app, user, shards } => {
             reading::read_all(view, index, UserRef { app, user }, shards, effects)

@@ -4,6 +4,7 @@
 mod access;
 mod arrivals;
 mod basics;
+mod deletion;
 mod emptied;
 mod far;
 mod faults;

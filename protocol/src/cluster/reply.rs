@@ -230,6 +230,13 @@ pub enum Reply {
     Pages(Vec<Result<PageAnswer, Refusal>>),
     /// To `StartDigest` and `Digest`.
     Digest(super::DigestReply),
+    /// To `Deletion`.
+    Deletion {
+        /// Whether the shard has work left.
+        pending: bool,
+        /// From a session shard: the log index of each message shard through which it has removed the drafts of deleted channels.
+        forgotten: Vec<(ShardId, u64)>,
+    },
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -486,6 +486,15 @@ pub enum ShardRequest {
         /// The pages, with at most [`PAGE_READERS_MAX`](super::PAGE_READERS_MAX) readers in all.
         questions: Vec<PageQuestion>,
     },
+    /// Whether the shard still holds data of a deleted group, or of a group's deleted channels. Linearizable; not from edges.
+    Deletion {
+        /// The app.
+        app: AppId,
+        /// The group.
+        group: GroupId,
+        /// For a message shard: its log index through which all session shards have removed the drafts of deleted channels.
+        forgotten: u64,
+    },
 }
 
 impl ShardRequest {

@@ -104,6 +104,10 @@ impl Request {
             Self::Node(
                 NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
             ) => Some(THIRD_LEVEL_SINCE),
+            Self::Shard {
+                request: ShardRequest::Deletion { .. },
+                ..
+            } => Some(THIRD_LEVEL_SINCE),
             _ => None,
         }
     }

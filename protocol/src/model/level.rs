@@ -66,6 +66,12 @@ impl Level {
         self.0 >= Self::SECOND.0
     }
 
+    /// Whether the drafts and pins of a deleted channel are removed, and its log is purged in larger steps.
+    #[inline]
+    pub fn scrubs_channels(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether idempotency keys expire by a monotonic shard clock instead of entry timestamps.
     #[inline]
     pub fn has_shard_clock(self) -> bool {

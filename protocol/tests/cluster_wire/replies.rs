@@ -338,6 +338,10 @@ fn log_reads() -> Vec<Reply> {
             blocks: blocks(),
         }),
         Reply::Pages(vec![Ok(PageAnswer { place, refusals }), Err(refusal())]),
+        Reply::Deletion {
+            pending: true,
+            forgotten: vec![(SHARD, 20)],
+        },
     ]
 }
 

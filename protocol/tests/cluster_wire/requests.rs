@@ -398,6 +398,11 @@ fn shard_reads() -> Vec<ShardRequest> {
         ShardRequest::Pages {
             questions: vec![page],
         },
+        ShardRequest::Deletion {
+            app: app(),
+            group: group(),
+            forgotten: 20,
+        },
     ]
 }
 

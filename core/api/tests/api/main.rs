@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod basics;
+mod deletion;
 mod document;
 mod http;
 mod paging;

@@ -13,7 +13,9 @@ use super::{At, fence};
 use crate::effect::{Effects, ListChange};
 use crate::outbox::{Delivery, everybody};
 use crate::outcome::{Outcome, Stop};
-use crate::record::{FencedUserRecord, ListedRecord, LogRecord, TailRecord, read, read_present};
+use crate::record::{
+    DeletedChannelsRecord, FencedUserRecord, ListedRecord, LogRecord, TailRecord, read, read_present,
+};
 use crate::{ApplyError, Effect, View, keys, purge};
 
 /// What a grant that counts in its group is worth in one of its channels.
@@ -102,16 +104,14 @@ pub(super) fn take(at: &At<'_>, delivery: &Delivery, effects: &mut Effects) -> O
         }
         Delivery::Delete {
             app, group, channel, ..
-        } => delete(at, app, group, *channel, effects)?,
+        } => delete_all(at, app, group, &[*channel], effects)?,
         Delivery::DeleteGroup {
             app,
             group,
             channels,
             version,
         } => {
-            for channel in channels {
-                delete(at, app, group, *channel, effects)?;
-            }
+            delete_all(at, app, group, channels, effects)?;
             fence::end(GroupRef { app, group }, *version, effects);
         }
         _ => return Err(Stop::refused(Code::Internal, "not news of access")),
@@ -137,6 +137,28 @@ fn list_change(log: &LogRecord, private: u64, badges: &[Badge]) -> Option<ListCh
 fn never_opened(channel: ChannelNumber) -> Stop {
     let text = format!("who gets into channel {channel} is decided here, and it was never opened");
     Stop::refused(Code::Internal, text)
+}
+
+/// Deletes channels of a group, and lists them for the session shards, which hold their drafts.
+fn delete_all(
+    at: &At<'_>,
+    app: &AppId,
+    group: &GroupId,
+    channels: &[ChannelNumber],
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    for channel in channels {
+        delete(at, app, group, *channel, effects)?;
+    }
+    if at.level.scrubs_channels() && !channels.is_empty() {
+        let list = DeletedChannelsRecord {
+            app: app.clone(),
+            group: group.clone(),
+            channels: channels.to_vec(),
+        };
+        effects.put(keys::deleted_channels(at.index), &list);
+    }
+    Ok(())
 }
 
 /// Deletes a channel: there is none from here on, and what it had goes in steps.

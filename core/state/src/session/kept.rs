@@ -5,9 +5,10 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, UserRef};
 use throng_protocol::limits::DRAFT_BYTES_MAX;
 
+use super::forget;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
-use crate::record::{KeptChannelRecord, read};
+use crate::record::{ChannelMarkRecord, KeptChannelRecord, read};
 use crate::{ApplyError, Reply, View, keys};
 
 /// Makes a change.
@@ -19,6 +20,9 @@ pub(super) fn keep(
     change: &KeepChange,
     effects: &mut Effects,
 ) -> Outcome {
+    if forget::is_deleted(view, channel)? {
+        return Err(Stop::refused(Code::ChannelUnknown, "the channel was deleted"));
+    }
     let key = keys::kept_channel(app, user, channel);
     let held = read::<KeptChannelRecord>(view, &key)?.unwrap_or_default();
     let mut record = held.clone();
@@ -36,7 +40,7 @@ pub(super) fn keep(
     }
     if record != held {
         record.changed = index;
-        effects.put(key, &record);
+        put(&key, &record, effects);
     }
     Ok(Reply::Done)
 }
@@ -49,14 +53,20 @@ pub(super) fn touch(
     channel: ChannelNumber,
     effects: &mut Effects,
 ) -> Result<(), ApplyError> {
+    if forget::is_deleted(view, channel)? {
+        return Ok(());
+    }
     let key = keys::kept_channel(app, user, channel);
-    let held = read::<KeptChannelRecord>(view, &key)?.unwrap_or_default();
-    effects.put(
-        key,
-        &KeptChannelRecord {
-            changed: index,
-            ..held
-        },
-    );
+    let mut record = read::<KeptChannelRecord>(view, &key)?.unwrap_or_default();
+    record.changed = index;
+    put(&key, &record, effects);
     Ok(())
+}
+
+/// Writes a record with its entry in the index by channel.
+fn put(key: &[u8], record: &KeptChannelRecord, effects: &mut Effects) {
+    effects.put(key, record);
+    if let Some(entry) = keys::kept_index_of(key).filter(|_| effects.level().scrubs_channels()) {
+        effects.put(entry, &ChannelMarkRecord {});
+    }
 }

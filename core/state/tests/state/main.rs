@@ -8,6 +8,7 @@ mod change_model;
 mod changes;
 mod clocks;
 mod decoding;
+mod deletion;
 mod end;
 mod fence_model;
 mod fences;

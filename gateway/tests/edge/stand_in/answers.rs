@@ -195,6 +195,7 @@ impl State {
                 groups: None,
             }),
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => Ok(Reply::Done),
+            ShardRequest::Deletion { .. } => Ok(Reply::Done),
             ShardRequest::Pages { questions } => self.places(questions),
             ShardRequest::Memberships { after, limit, .. } => self.memberships(shard, after.as_ref(), limit),
         }

@@ -6,8 +6,8 @@ use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq,
 use throng_protocol::model::{AccessChange, Change, KeptChange, Permissions};
 use throng_state::Command;
 use throng_state::command::{
-    AppendMessage, ChangeMessage, ManagementCommand, MessageCommand, MetaCommand, RoleChange, SessionCommand,
-    SetRetention, UserRead,
+    AppendMessage, ChangeMessage, ForgetStep, ManagementCommand, MessageCommand, MetaCommand, RoleChange,
+    SessionCommand, SetRetention, UserRead,
 };
 use throng_state::outbox::Delivery;
 
@@ -27,6 +27,9 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Keep { change, .. }) => {
             format!("session keep {}", kept_name(change))
         }
+        Command::Session(SessionCommand::Forget(ForgetStep::Index)) => "session forget index".to_owned(),
+        Command::Session(SessionCommand::Forget(ForgetStep::Checked)) => "session forget checked".to_owned(),
+        Command::Session(SessionCommand::Forget(_)) => "session forget channels".to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
     }
@@ -366,7 +369,7 @@ fn message() -> [MessageCommand; 9] {
     ]
 }
 
-fn session() -> [SessionCommand; 7] {
+fn session() -> [SessionCommand; 10] {
     let keep = |change| SessionCommand::Keep {
         app: app(),
         user: user(5),
@@ -407,6 +410,12 @@ fn session() -> [SessionCommand; 7] {
         keep(KeepChange::Pin(true)),
         keep(KeepChange::Hide(words::position())),
         keep(KeepChange::Draft(Bytes::from_static(b"draft"))),
+        SessionCommand::Forget(ForgetStep::Channels {
+            channels: vec![ChannelNumber(70_000)],
+            source: Some((ShardId(101), 300)),
+        }),
+        SessionCommand::Forget(ForgetStep::Index),
+        SessionCommand::Forget(ForgetStep::Checked),
     ]
 }
 

@@ -21,6 +21,7 @@ use throng_state::record::{
     RecountRecord, RetainedRecord, RoleRecord, SentRecord, SumsRecord, TailRecord, Touched, UpgradedRecord,
     UserGroupRecord, UserRecord,
 };
+use throng_state::record::{Backfill, ChannelMarkRecord, DeletedChannelsRecord, ForgettingRecord};
 
 use super::words;
 use crate::support::{NOW, app, channel, group, role, user};
@@ -44,8 +45,26 @@ pub fn all(level: Level) -> Vec<(String, Bytes)> {
     samples.map(|(name, encode)| (name, encode(level))).collect()
 }
 
+fn of_deletions() -> Vec<Sample> {
+    vec![
+        of(DeletedChannelsRecord {
+            app: app(),
+            group: group("g"),
+            channels: vec![ChannelNumber(70_000)],
+        }),
+        of(ChannelMarkRecord {}),
+        of(ForgettingRecord {
+            sources: vec![(ShardId(101), 300)],
+            backfill: Backfill::Indexing {
+                after: Bytes::from_static(b"key"),
+            },
+        }),
+    ]
+}
+
 fn samples() -> Vec<Sample> {
     let mut all = meta();
+    all.extend(of_deletions());
     all.extend(of_groups());
     all.extend(of_rights());
     all.extend(of_logs());

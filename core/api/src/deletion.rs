@@ -1,0 +1,91 @@
+//! The endpoint that reports whether the data of deleted channels and groups is gone.
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::future::try_join_all;
+use serde::Serialize;
+use throng_protocol::cluster::{MetaRequest, Reply, Request, ShardRequest};
+use throng_protocol::ids::{AppId, GroupId, ShardId};
+use throng_protocol::placement::{PlacementKey, Plane};
+use utoipa::ToSchema;
+
+use crate::caller::Caller;
+use crate::error::ApiError;
+use crate::input::Names;
+use crate::{Api, unexpected};
+
+/// The status of a group's deletions.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Deletion {
+    /// Whether all data of earlier deletions has been removed. A backup that starts after that contains none of it.
+    done: bool,
+}
+
+/// Get the status of a group's deletions
+///
+/// The messages and drafts of a deleted channel or group are removed in the background. `done` covers the group
+/// itself and all its channels that were deleted before this request. It is also true if nothing was deleted.
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/deletion",
+    tag = "groups",
+    params(("group" = String, Path, description = "The group, which may be deleted")),
+    responses((status = OK, description = "The status", body = Deletion)),
+)]
+pub async fn get_deletion(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(group): Names<GroupId>,
+) -> Result<Json<Deletion>, ApiError> {
+    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
+        Reply::Map(map) => map,
+        other => return Err(unexpected(&other)),
+    };
+    let of_plane = |plane| map.shards.iter().filter(move |shard| shard.plane == plane);
+    let ask = |shard, forgotten| progress(&api, &caller.app, &group, shard, forgotten);
+    // Message shards come last: a deletion that has left the management shard by then has reached them.
+    let management = map.shard_of(PlacementKey::Group(&caller.app, &group));
+    let management = try_join_all(management.map(|shard| ask(shard.id, 0))).await?;
+    let sessions = try_join_all(of_plane(Plane::Session).map(|shard| ask(shard.id, 0))).await?;
+    let forgotten = |source| {
+        let positions = sessions.iter().map(|session| session.position(source));
+        positions.min().unwrap_or(u64::MAX)
+    };
+    let messages =
+        try_join_all(of_plane(Plane::Message).map(|shard| ask(shard.id, forgotten(shard.id)))).await?;
+    let mut all = management.iter().chain(&sessions).chain(&messages);
+    let done = all.all(|shard| !shard.pending);
+    Ok(Json(Deletion { done }))
+}
+
+/// The reply of one shard.
+struct Progress {
+    pending: bool,
+    forgotten: Vec<(ShardId, u64)>,
+}
+
+impl Progress {
+    /// A session shard's position in a message shard's list of deleted channels.
+    fn position(&self, source: ShardId) -> u64 {
+        let found = self.forgotten.iter().find(|(shard, _)| *shard == source);
+        found.map_or(0, |(_, index)| *index)
+    }
+}
+
+async fn progress(
+    api: &Api,
+    app: &AppId,
+    group: &GroupId,
+    shard: ShardId,
+    forgotten: u64,
+) -> Result<Progress, ApiError> {
+    let request = ShardRequest::Deletion {
+        app: app.clone(),
+        group: group.clone(),
+        forgotten,
+    };
+    match api.ask(request.to(shard)).await? {
+        Reply::Deletion { pending, forgotten } => Ok(Progress { pending, forgotten }),
+        other => Err(unexpected(&other)),
+    }
+}

@@ -1,0 +1,107 @@
+//! Queries of the background work that follows the deletion of a channel or group.
+
+use std::ops::RangeInclusive;
+
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId};
+
+use super::outbox::fence_waits;
+use crate::limits::{CHANNEL_COUNTER_BITS, DELETIONS_LOOKED_MAX, FORGOTTEN_CHANNELS_MAX};
+use crate::record::{
+    Backfill, ChannelCounterRecord, DeletedChannelsRecord, DoomedRecord, ForgettingRecord, Record, corrupt,
+    read,
+};
+use crate::{ApplyError, View, keys};
+
+/// The next channels that a message shard deleted after a log index, and the index of the last of them. The channels of one command stay
+/// together, so there may be more than [`FORGOTTEN_CHANNELS_MAX`].
+pub fn deleted_channels(
+    view: &dyn View,
+    after: u64,
+) -> Result<Option<(u64, Vec<ChannelNumber>)>, ApplyError> {
+    let (mut through, mut channels) = (after, Vec::new());
+    while channels.len() < FORGOTTEN_CHANNELS_MAX {
+        let (from, to) = keys::deleted_channels_after(through);
+        let Some((key, value)) = view.scan(&from, &to, 1)?.pop() else {
+            break;
+        };
+        through = keys::deleted_channels_index(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid log index".to_owned()))?;
+        channels.extend(DeletedChannelsRecord::decode(&key, &value)?.channels);
+    }
+    Ok((through > after).then_some((through, channels)))
+}
+
+/// The progress of a session shard in removing drafts. There is no backfill below cluster version 3, or without any record to index.
+pub fn forgetting(view: &dyn View) -> Result<ForgettingRecord, ApplyError> {
+    let mut progress = read::<ForgettingRecord>(view, &keys::forgetting())?.unwrap_or_default();
+    if progress.backfill != Backfill::Done {
+        let (from, to) = keys::kept_after(&[]);
+        let is_untouched = progress.backfill == Backfill::default();
+        if !super::level(view)?.scrubs_channels() || is_untouched && view.scan(&from, &to, 1)?.is_empty() {
+            progress.backfill = Backfill::Done;
+        }
+    }
+    Ok(progress)
+}
+
+/// The next channels of which users of a session shard have drafts or pins, ascending.
+pub fn kept_channels(
+    view: &dyn View,
+    mut after: ChannelNumber,
+    limit: usize,
+) -> Result<Vec<ChannelNumber>, ApplyError> {
+    let mut channels = Vec::new();
+    while channels.len() < limit {
+        let (from, to) = keys::kept_index_after(after);
+        let Some((key, _)) = view.scan(&from, &to, 1)?.pop() else {
+            break;
+        };
+        after = keys::kept_index_channel(&key)
+            .ok_or_else(|| corrupt(&key, "the key has no valid channel number".to_owned()))?;
+        channels.push(after);
+    }
+    Ok(channels)
+}
+
+/// The channel numbers that a management shard has issued.
+pub fn issued_channels(view: &dyn View) -> Result<Option<RangeInclusive<ChannelNumber>>, ApplyError> {
+    let counter = read::<ChannelCounterRecord>(view, &keys::channel_counter())?;
+    Ok(counter.map(|counter| {
+        let base = u64::from(counter.issuer.0) << CHANNEL_COUNTER_BITS;
+        ChannelNumber(base)..=ChannelNumber(base | counter.last)
+    }))
+}
+
+/// Whether a management or message shard has work left for a deleted group or a group's deleted channels. Session shards have handled
+/// its deletions through the log index `forgotten`. A backlog too long to search counts as such work.
+pub fn is_deleting(
+    view: &dyn View,
+    app: &AppId,
+    group: &GroupId,
+    forgotten: u64,
+) -> Result<bool, ApplyError> {
+    let (from, to) = keys::doomed_of(app, group);
+    if !view.scan(&from, &to, 1)?.is_empty() || !fence_waits(view, app, group, u64::MAX)?.is_empty() {
+        return Ok(true);
+    }
+    let [_, logs] = keys::all_doomed();
+    let is_log_of_group =
+        |doomed: DoomedRecord| doomed.group.is_some_and(|of| of.0 == *app && of.1 == *group);
+    let is_list_of_group = |list: DeletedChannelsRecord| list.app == *app && list.group == *group;
+    Ok(any(view, logs, is_log_of_group)?
+        || any(view, keys::deleted_channels_after(forgotten), is_list_of_group)?)
+}
+
+fn any<R: Record>(
+    view: &dyn View,
+    (from, to): (bytes::Bytes, bytes::Bytes),
+    is_wanted: impl Fn(R) -> bool,
+) -> Result<bool, ApplyError> {
+    let found = view.scan(&from, &to, DELETIONS_LOOKED_MAX)?;
+    for (key, value) in &found {
+        if is_wanted(R::decode(key, value)?) {
+            return Ok(true);
+        }
+    }
+    Ok(found.len() == DELETIONS_LOOKED_MAX)
+}

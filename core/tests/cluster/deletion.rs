@@ -1,0 +1,153 @@
+//! Deleted data leaves the session shards and the Raft logs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use throng_core::{CoreNode, CoreParts, CoreSettings, SystemClock};
+use throng_protocol::cluster::{
+    AccessChange, ChannelInfo, FenceRequest, Grant, KeepChange, NodeRequest, PeerId, Reply, Request,
+    UpgradeRequest, UserRequest,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::ShardId;
+use throng_raft_store::{NodeStore, StoreOptions};
+use throng_transport::{ClusterEndpoint, ClusterTls};
+
+use crate::support::{TestCluster, TestPeer, app, group, until, until_async};
+
+/// The one session shard of these clusters.
+const SESSION: ShardId = ShardId(201);
+
+/// Three nodes whose background tasks poll often.
+async fn start(change: impl Fn(&mut CoreSettings)) -> TestCluster {
+    let mut cluster = TestCluster::prepare();
+    for (place, config) in cluster.configs.clone().into_iter().enumerate() {
+        let tls =
+            ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
+        let parts = CoreParts {
+            clock: Arc::new(SystemClock),
+            store: NodeStore::open(&cluster.store(place), &StoreOptions { map_bytes: 1 << 30 }).unwrap(),
+            endpoint: ClusterEndpoint::bind(config.listen, &tls).unwrap(),
+            observe: None,
+            sweep_every: Duration::from_millis(100),
+        };
+        let mut settings = config.settings();
+        change(&mut settings);
+        let node = CoreNode::start_on_with_settings(config, settings, parts).await;
+        cluster.nodes[place] = Some(node.unwrap());
+    }
+    cluster.ready().await;
+    cluster
+}
+
+async fn keep(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> Result<Reply, Code> {
+    let request = UserRequest::Keep {
+        grant: grant.clone(),
+        channel: info.number,
+        change: KeepChange::Draft(Bytes::from_static(b"draft")),
+    };
+    edge.ask(&request.into()).await
+}
+
+async fn has_draft(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> bool {
+    let request = UserRequest::Draft {
+        grant: grant.clone(),
+        channel: info.number,
+    };
+    match edge.ask(&request.into()).await {
+        Ok(Reply::Draft(draft)) => !draft.is_empty(),
+        other => panic!("{other:?}"),
+    }
+}
+
+async fn delete(admin: &TestPeer, info: &ChannelInfo) {
+    let change = AccessChange::DeleteChannel {
+        channel: info.channel.clone(),
+        number: info.number,
+    };
+    let request = FenceRequest::ChangeAccess { change, by: None }.of(&app(), &group("town"));
+    assert!(matches!(admin.ask(&request).await, Ok(Reply::Fenced { pending, .. }) if pending.is_empty()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn drafts_go_with_channels_deleted_before_and_after_the_upgrade() {
+    let mut cluster = start(|_| {}).await;
+    let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
+    let ann = edge.create_group("town", "ann").await;
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let mut channels = Vec::new();
+    for name in ["before", "after", "stays"] {
+        let info = edge.create_channel("town", name, ann).await;
+        assert_eq!(keep(&edge, &grant, &info).await, Ok(Reply::Done));
+        channels.push(info);
+    }
+    let [before, after, stays] = &channels[..] else {
+        unreachable!("three were created")
+    };
+    delete(&admin, before).await;
+    assert!(has_draft(&edge, &grant, before).await);
+    let finish = UpgradeRequest::Finish { without: Vec::new() };
+    admin
+        .ask(&Request::Node(NodeRequest::Upgrade(finish)))
+        .await
+        .unwrap();
+    until_async("the old draft is gone", async || {
+        !has_draft(&edge, &grant, before).await
+    })
+    .await;
+    assert!(has_draft(&edge, &grant, after).await);
+
+    let leader = cluster.leader_of(SESSION).await;
+    cluster.kill(leader).await;
+    delete(&admin, after).await;
+    until_async("the next leader removes drafts", async || {
+        !has_draft(&edge, &grant, after).await
+    })
+    .await;
+    assert_eq!(keep(&edge, &grant, after).await, Err(Code::ChannelUnknown));
+    assert!(has_draft(&edge, &grant, stays).await);
+    let anew = edge.create_channel("town", "after", ann).await;
+    assert!(!has_draft(&edge, &grant, &anew).await);
+    assert_eq!(keep(&edge, &grant, &anew).await, Ok(Reply::Done));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn logs_are_compacted_by_size_and_by_age_while_a_follower_is_down() {
+    let mut cluster = start(|settings| settings.storage.log_max_bytes = 1 << 20).await;
+    let edge = cluster.edge();
+    let ann = edge.create_group("town", "ann").await;
+    let hall = edge.create_channel("town", "hall", ann).await;
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let down = (cluster.leader_of(hall.shard).await + 1) % 3;
+    cluster.kill(down).await;
+    let before = cluster.applied((down + 1) % 3, hall.shard);
+    for id in 1..=20 {
+        edge.append(&hall, &grant, id, &"x".repeat(100_000))
+            .await
+            .unwrap();
+    }
+    cluster.settled(hall.shard).await;
+    let last = cluster.applied((down + 1) % 3, hall.shard);
+    let progress = |node: &CoreNode| *node.progress().iter().find(|of| of.shard == hall.shard).unwrap();
+    for node in cluster.nodes.iter().flatten() {
+        until("the oldest entries are purged", || {
+            progress(node).purged >= before + 9
+        })
+        .await;
+        assert!(progress(node).purged <= last - 7, "the newest megabyte stays");
+    }
+    let mut settings = cluster.configs[0].settings();
+    settings.storage.log_max_age_seconds = 1;
+    for node in cluster.nodes.iter().flatten() {
+        node.reload(&settings, &cluster.configs[0].peers).unwrap();
+    }
+    for node in cluster.nodes.iter().flatten() {
+        until("the quiet log is empty", || progress(node).purged >= last).await;
+    }
+    cluster.start_node(down).await;
+    until("the follower gets a snapshot", || {
+        progress(cluster.node(down)).installed >= last
+    })
+    .await;
+}
