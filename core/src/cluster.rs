@@ -12,6 +12,7 @@ pub(crate) mod membership;
 pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod rtt;
+pub(crate) mod stale;
 pub(crate) mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ use map::{ClusterState, ClusterWatch};
 use peers::Peers;
 use placement::Leaders;
 use rtt::RttMonitor;
+use stale::StoreChecks;
 
 /// This node's replicas and its view of the other nodes.
 #[derive(Debug)]
@@ -53,6 +55,7 @@ pub(crate) struct Cluster {
     pub heartbeats: Heartbeats,
     pub skew: ClockSkew,
     pub rtt: RttMonitor,
+    pub store_checks: StoreChecks,
     /// The operator's leader preferences.
     pub placement: Leaders,
     pub levels: Levels,

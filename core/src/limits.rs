@@ -262,6 +262,9 @@ pub const DEPARTED_EDGE_KEPT: Duration = Duration::from_secs(600);
 /// How long a leader may have messages for a later life of a node's disk alone until this one counts as replaced: several heartbeats.
 pub const SUPERSEDED_AFTER: Duration = Duration::from_secs(5);
 
+/// How long a Raft lane waits for the comparison of the two nodes' stores: many heartbeat exchanges, also between continents.
+pub const STORE_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The pause between two requests of a replica that is not a voter yet.
 pub const JOIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 

@@ -27,7 +27,7 @@ mod watchdog;
 pub(crate) use handle::{GroupParts, Leadership, ProposeError, ShardHandle};
 pub(crate) use lanes::{NODE_HEARTBEAT_LANE, VOTE_LANE, is_raft_lane};
 pub(crate) use liveness::leaderless_timeout;
-pub(crate) use server::RaftServer;
+pub(crate) use server::{RaftServer, is_log_reverted};
 pub(crate) use transport::{SendError, Transport};
 pub(crate) use watchdog::Position;
 

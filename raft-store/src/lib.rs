@@ -14,7 +14,7 @@
 //! | [`lmdb`] | [`HeedStore`]: the WAL in front of LMDB, checkpoints, the offline integrity check |
 //! | [`sim_disk`] | [`SimDisk`]: an in-memory [`Store`] with fault injection |
 //! | `raft` | openraft's [`types`] and [`config`], member ids, the encodings of log entries and RPCs ([`wire`]) |
-//! | `log` | [`LogStore`]: the Raft log |
+//! | `log` | [`LogStore`]: the Raft log; [`Lineages`], which detect a store that went back in time |
 //! | `state` | a shard's applied state: write buffer, read cache, flushes |
 //! | [`snapshot`] | snapshot streams |
 //! | `replica` | [`StateMachine`] for openraft and [`StateReader`] for queries |
@@ -102,6 +102,8 @@ pub use backup::{BackupFolder, CopyReader, StoreCopy};
 pub use lmdb::HeedStore;
 pub use lmdb::closed::{ClosedStore, Damage, missing_wal};
 pub use lmdb::read_only::ReadOnlyStore;
+pub use log::lineage::{Lineage, Relation};
+pub use log::lineages::{Lineages, Staleness};
 pub use log::{LogReader, LogSize, LogStore, READ_BYTES_MAX, TAIL_BYTES_MAX};
 pub use node::{NodeStore, Shard, StoreOptions};
 pub use raft::config::{ShardTiming, raft_config};

@@ -5,6 +5,8 @@
 //! go through the node's group commit and reach the disk in submission order. A purge is deferred until after the state that it relies
 //! on.
 
+pub(crate) mod lineage;
+pub(crate) mod lineages;
 mod size;
 
 use std::collections::VecDeque;
@@ -21,6 +23,7 @@ use throng_planted::planted;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 
+use self::lineages::Lineages;
 use crate::raft::encoding::{self, Encodable};
 use crate::raft::entry;
 use crate::raft::health::Health;
@@ -118,6 +121,7 @@ struct Shared {
     shard: ShardId,
     store: Arc<dyn Store>,
     health: Arc<Health>,
+    lineages: Arc<Lineages>,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -150,7 +154,12 @@ impl Debug for LogReader {
 
 impl LogStore {
     /// Loads what the store holds of a shard's log.
-    pub(crate) fn load(shard: ShardId, store: Arc<dyn Store>, health: Arc<Health>) -> io::Result<Self> {
+    pub(crate) fn load(
+        shard: ShardId,
+        store: Arc<dyn Store>,
+        health: Arc<Health>,
+        lineages: Arc<Lineages>,
+    ) -> io::Result<Self> {
         let read = |which| load_meta(&*store, &health, shard, which);
         let mut inner = Inner {
             wrote_committed: true,
@@ -175,6 +184,7 @@ impl LogStore {
                 shard,
                 store,
                 health,
+                lineages,
                 inner: Arc::new(Mutex::new(inner)),
             }),
         })
@@ -440,6 +450,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.health.check_io()?;
         if !planted!("vote_not_saved") {
+            self.shared.lineages.before_write();
             submit_and_wait(&*self.shared.store, self.meta_batch(Meta::Vote, vote)).await?;
         }
         self.shared.inner.lock().vote = Some(*vote);
@@ -502,6 +513,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             callback.io_completed(result.map_err(io::Error::from));
         };
+        self.shared.lineages.before_write();
         if planted!("ack_before_sync") {
             self.shared.store.submit(batch, Box::new(|_| {}));
             durable(Ok(()));

@@ -19,6 +19,7 @@ use crate::backup::StoreCopy;
 use crate::lmdb::closed::ClosedStore;
 use crate::lmdb::{HeedStore, MAP_BYTES};
 use crate::log::LogStore;
+use crate::log::lineages::Lineages;
 use crate::raft::health::{Damage, Health};
 use crate::raft::member::Member;
 use crate::replica::reader::StateReader;
@@ -56,6 +57,7 @@ pub struct NodeStore {
     /// Of all shards that were opened.
     states: Arc<Mutex<HashMap<ShardId, Weak<ShardState>>>>,
     damage: Damage,
+    lineages: Arc<Lineages>,
     /// Where the store is, if it is in a folder.
     folder: Option<Arc<Path>>,
 }
@@ -112,6 +114,7 @@ impl NodeStore {
 
     fn with_spool(store: Arc<dyn Store>, spool: Spool) -> Self {
         Self {
+            lineages: Arc::new(Lineages::new(Arc::clone(&store))),
             store,
             spool,
             bounds: Bounds::default(),
@@ -151,9 +154,10 @@ impl NodeStore {
             let _ = settle(&*self.store).await;
         }
         let (store, spool, damage) = (Arc::clone(&self.store), self.spool.clone(), self.damage.clone());
+        let lineages = Arc::clone(&self.lineages);
         let load = move || {
             let health = Arc::new(Health::new(damage));
-            let log = LogStore::load(shard, Arc::clone(&store), Arc::clone(&health))?;
+            let log = LogStore::load(shard, Arc::clone(&store), Arc::clone(&health), lineages)?;
             let state = ShardState::load(shard, plane, store, health, spool)?;
             Ok((log, Arc::new(state)))
         };
@@ -165,6 +169,11 @@ impl NodeStore {
             state_machine: StateMachine::new(Arc::clone(&state), observer, self.bounds),
             reader: StateReader::new(state),
         })
+    }
+
+    /// The lineages of this store and of its peers' stores.
+    pub fn lineages(&self) -> &Lineages {
+        &self.lineages
     }
 
     /// The store itself, for this crate.

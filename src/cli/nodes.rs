@@ -115,32 +115,48 @@ impl NodeArgs {
 /// Runs a core node.
 pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
-    let (file, sources) = preflight::core(&args, &Text::read(&args.config)?)?;
+    let mut take_over = args.take_over();
+    while let Some(data) = run_core(&args, take_over, &mut signals, &mut hangups).await? {
+        repair::set_stale_aside(&data).await?;
+        // The stopped node may hold its ports a moment longer.
+        take_over = PREDECESSOR;
+    }
+    Ok(Exit::Holds)
+}
+
+/// Runs a core node until it stops. Returns its data directory if the store is stale and the node must restart without it.
+async fn run_core(
+    args: &NodeArgs,
+    take_over: Duration,
+    signals: &mut Signals,
+    hangups: &mut Hangups,
+) -> Result<Option<PathBuf>, Failure> {
+    let (file, sources) = preflight::core(args, &Text::read(&args.config)?)?;
     let ports = Ports::of_core(own(&file)?).await?;
     ports.check()?;
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, Some(file.folder()));
     let config = core_config(&file, &ports).map_err(naming_path)?;
-    let until = Instant::now() + args.take_over();
+    let until = Instant::now() + take_over;
     // Before its ports are open, as this may take long.
     let known = tokio::select! {
         known = repair::prepare(&file, &ports, until) => known.map_err(naming_path)?,
-        () = signals.next() => return Ok(Exit::Holds),
+        () = signals.next() => return Ok(None),
     };
     // Before the node: one that cannot have its port takes no part in the cluster.
     let port = match ports.server_api {
         Some(addr) => Some(
-            server_api::listen(&file.tls, addr, args.take_over())
+            server_api::listen(&file.tls, addr, take_over)
                 .await
                 .map_err(naming_path)?,
         ),
         None => None,
     };
-    let node = start_core(&args, &file, &config, &ports)
+    let node = start_core(take_over, &file, &config, &ports)
         .await
         .map_err(naming_path)?;
     claim(&file, &config.data).await?;
     let running = RunningCore {
-        args: &args,
+        args,
         node: &node,
         began: &file,
         now: file.clone(),
@@ -150,14 +166,15 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
         node.certificates().begin(server_api::CERTIFICATE, certificate);
         server_api::serve(port, node.back_ends())
     });
-    let mut damage = None;
+    let (mut damage, mut stale) = (None, None);
     tokio::select! {
         () = signals.next() => {}
         () = node.wait() => {}
         reason = repair::due(&file, &node, known) => damage = Some(reason),
+        () = repair::resync_due(&file, &node) => stale = Some(config.data.clone()),
         never = repair::tidy(&config.data, &node) => match never {},
         never = say_ready(args.supervised, node.ready()) => match never {},
-        never = reload::keep(&mut hangups, running) => match never {},
+        never = reload::keep(hangups, running) => match never {},
     }
     let drained = async {
         // Together: what back ends have asked for the node still answers, and a slow one holds nothing up.
@@ -170,10 +187,10 @@ pub async fn core(args: NodeArgs) -> Result<Exit, Failure> {
     };
     tokio::select! {
         () = drained => {}
-        () = signals.next() => {}
+        () = signals.next() => stale = None,
     }
     match damage {
-        None => Ok(Exit::Holds),
+        None => Ok(stale),
         Some(reason) => Err(Failure::new(
             format!("the store is damaged: {reason}"),
             config.data.display().to_string(),
@@ -191,12 +208,12 @@ async fn claim(file: &CoreFile, data: &Path) -> Result<(), Failure> {
 
 /// Starts a core node, and retries while its predecessor still holds the store or a port.
 async fn start_core(
-    args: &NodeArgs,
+    take_over: Duration,
     file: &CoreFile,
     config: &CoreConfig,
     ports: &Ports,
 ) -> Result<CoreNode, Failure> {
-    let until = Instant::now() + args.take_over();
+    let until = Instant::now() + take_over;
     loop {
         match CoreNode::start_with_settings(config.clone(), file.settings.clone()).await {
             Ok(node) => return Ok(node),

@@ -20,11 +20,13 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster;
+use throng_protocol::encoding::Since;
 use throng_protocol::ids::{NodeId, ShardId};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::cluster::Cluster;
+use crate::cluster::stale::{self, StoreCheck};
 use crate::limits::HEARTBEATS_PENDING_MAX;
 use crate::raft::NODE_HEARTBEAT_LANE;
 
@@ -33,6 +35,8 @@ use crate::raft::NODE_HEARTBEAT_LANE;
 struct Heartbeat {
     /// The shards it leads with a quorum, and the term of each.
     leads: Vec<(ShardId, u64)>,
+    #[serde(with = "Since::<3>")]
+    stores: StoreCheck,
 }
 
 /// The node heartbeats that this node has received.
@@ -87,6 +91,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             _ = beats.tick() => {}
             Some(()) = in_flight.next() => continue,
         }
+        stale::on_tick(&cluster);
         cluster
             .replicas()
             .for_each(|replica| replica.handle().update_ticking());
@@ -115,7 +120,8 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             if cluster.heartbeats.initiates(cluster.id(), other, period)
                 && let Ok(permit) = Arc::clone(peer_slots).try_acquire_owned()
             {
-                in_flight.push(exchange(&cluster, other, timing.election_max, permit).boxed());
+                let exchanged = exchange(&cluster, other, timing.election_max);
+                in_flight.push(exchanged.map(move |()| drop(permit)).boxed());
             }
         }
         if due {
@@ -125,13 +131,14 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
     }
 }
 
-async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration, _permit: OwnedSemaphorePermit) {
+/// Sends this node's heartbeat to a peer, and handles the response.
+pub(super) async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration) {
     // A failure needs no handling: the missing heartbeat is the signal.
     let Ok(Ok(client)) = timeout(time_limit, cluster.peers.rpc(other, NODE_HEARTBEAT_LANE)).await else {
         return;
     };
     let version = client.version();
-    let beat = cluster::encode_at(&local_heartbeat(cluster), version);
+    let beat = cluster::encode_at(&local_heartbeat(cluster, other), version);
     if let Ok(answer) = client.call(beat, time_limit).await {
         receive(cluster, other, version, &answer);
     }
@@ -139,23 +146,28 @@ async fn exchange(cluster: &Cluster, other: NodeId, time_limit: Duration, _permi
 
 /// Handles a peer's heartbeat on a connection of wire `version`, and returns this node's.
 pub(crate) fn respond(cluster: &Cluster, from: NodeId, version: u16, request: &Bytes) -> Bytes {
-    // A node that was removed while it was down notices it by the absence of leaders.
-    if !cluster.peers.members().contains(&from) {
-        return cluster::encode_at(&Heartbeat { leads: Vec::new() }, version);
+    if cluster.peers.members().contains(&from) {
+        cluster.heartbeats.record_request(from);
+        receive(cluster, from, version, request);
+    } else if let Ok(beat) = cluster::decode_at::<Heartbeat>(request, version) {
+        stale::receive(cluster, from, version, beat.stores);
     }
-    cluster.heartbeats.record_request(from);
-    receive(cluster, from, version, request);
-    cluster::encode_at(&local_heartbeat(cluster), version)
+    cluster::encode_at(&local_heartbeat(cluster, from), version)
 }
 
-fn local_heartbeat(cluster: &Cluster) -> Heartbeat {
+fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
+    // A node that was removed while it was down notices it by the absence of leaders.
+    let is_member = cluster.peers.members().contains(&to);
     let led = cluster.replicas().filter_map(|replica| {
         let leadership = replica.handle().leadership();
         // Followers cannot know how many others follow.
-        let leads = leadership.leads && replica.handle().has_leader();
+        let leads = is_member && leadership.leads && replica.handle().has_leader();
         leads.then_some((replica.shard(), leadership.term))
     });
-    Heartbeat { leads: led.collect() }
+    Heartbeat {
+        leads: led.collect(),
+        stores: stale::check_for(cluster, to),
+    }
 }
 
 fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
@@ -165,6 +177,7 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
         return;
     };
     cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);
+    stale::receive(cluster, from, version, beat.stores);
     let leads: BTreeMap<ShardId, u64> = beat.leads.into_iter().collect();
     for replica in cluster.replicas() {
         match leads.get(&replica.shard()) {
@@ -184,6 +197,7 @@ mod tests {
     fn a_heartbeat_has_its_released_bytes() {
         let beat = Heartbeat {
             leads: vec![(ShardId(101), 3)],
+            stores: StoreCheck::default(),
         };
         assert_eq!(cluster::encode_at(&beat, 10), [1, 101, 3].as_slice());
     }

@@ -8,13 +8,15 @@ use throng_protocol::cluster::{
     self, Answer, BACKUP_LANE, FEED_LANE, FIRST_VERSION, PRESENCE_LANE, PeerId, REQUEST_LANE, Reply, Request,
 };
 use throng_protocol::code::{CLOSE_NORMAL, Code};
+use throng_protocol::ids::NodeId;
+use throng_raft_store::wire::RaftAnswer;
 use throng_transport::cluster::{LaneReader, LaneWriter};
 use throng_transport::{AcceptError, ClusterConnection, ClusterEndpoint, LinkClosed, serve_rpc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::cluster::heartbeats;
 use crate::cluster::traffic::PeerTraffic;
+use crate::cluster::{heartbeats, stale};
 use crate::dispatch::{self, Context};
 use crate::feed;
 use crate::limits::{
@@ -23,7 +25,7 @@ use crate::limits::{
 };
 use crate::node::backup;
 use crate::presence;
-use crate::raft::{NODE_HEARTBEAT_LANE, is_raft_lane};
+use crate::raft::{NODE_HEARTBEAT_LANE, is_log_reverted, is_raft_lane};
 use crate::refusal::refused;
 use crate::shard::until_cancelled;
 
@@ -93,6 +95,7 @@ impl Listener {
         tracing::debug!(?peer, %address, "connected");
         if let PeerId::Core(node) = peer {
             self.ctx.cluster.peers.connected(node, address);
+            stale::on_connected(&self.ctx.cluster, node);
         }
         let _counted = self.traffic.count(&connection);
         let _connected = self.ctx.cluster.levels.connected(&connection);
@@ -138,18 +141,7 @@ impl Listener {
                 served.map_err(|error| error.to_string())
             }
             (kind, PeerId::Core(from)) if is_raft_lane(kind) => {
-                let handler = |request: Bytes| {
-                    let cluster = Arc::clone(&self.ctx.cluster);
-                    async move {
-                        cluster
-                            .shards
-                            .raft()
-                            .answer(&cluster.peers, from, version, request)
-                            .await
-                    }
-                };
-                let served = serve_rpc(writer, reader, handler, RAFT_REQUESTS_IN_FLIGHT_PER_LANE).await;
-                served.map_err(|error| error.to_string())
+                self.raft(from, version, kind, writer, reader).await
             }
             (NODE_HEARTBEAT_LANE, PeerId::Core(from)) => {
                 let cluster = &self.ctx.cluster;
@@ -168,6 +160,40 @@ impl Listener {
         if let Err(error) = ended {
             tracing::debug!(?peer, kind, error, "a lane ended");
         }
+    }
+
+    /// Serves Raft RPCs, once neither node's store has proved stale.
+    async fn raft(
+        &self,
+        from: NodeId,
+        version: u16,
+        lane: u8,
+        mut writer: LaneWriter,
+        mut reader: LaneReader,
+    ) -> Result<(), String> {
+        if !stale::admit(&self.ctx.cluster, from, version).await {
+            let code = u32::from(Code::Unavailable.number());
+            writer.reset(code);
+            reader.stop(code);
+            return Err("the peer's store is stale or could not be checked".to_owned());
+        }
+        let handler = |request: Bytes| {
+            let cluster = Arc::clone(&self.ctx.cluster);
+            async move {
+                let response = cluster
+                    .shards
+                    .raft()
+                    .answer(&cluster.peers, from, version, request)
+                    .await;
+                if is_log_reverted(lane, &response) && stale::on_log_reverted(&cluster, from, version) {
+                    return RaftAnswer::Failed("this replica's log went back in time".to_owned())
+                        .encode(version);
+                }
+                response
+            }
+        };
+        let served = serve_rpc(writer, reader, handler, RAFT_REQUESTS_IN_FLIGHT_PER_LANE).await;
+        served.map_err(|error| error.to_string())
     }
 
     fn room_for_feed(&self) -> bool {

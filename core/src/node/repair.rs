@@ -41,6 +41,22 @@ impl CoreNode {
     pub fn report(&self) -> PeerReport {
         PeerReport::Groups(membership::groups(&self.cluster))
     }
+
+    /// Whether this node has halted because its store went back in time.
+    pub fn is_stale(&self) -> bool {
+        self.cluster.store_checks.found_stale.is_cancelled()
+    }
+
+    /// Waits until [`Self::is_stale`] holds.
+    pub async fn found_stale(&self) {
+        self.cluster.store_checks.found_stale.cancelled().await;
+    }
+
+    /// Whether a majority of the nodes has the history that this node's stale store lacks. Discarding the store needs both this and
+    /// the consent of [`discard_blocker`], which cannot tell stale peers from current ones.
+    pub fn can_resync(&self) -> bool {
+        self.cluster.store_checks.can_resync()
+    }
 }
 
 /// Decides whether a node may discard its store, given the reports of all other core nodes. `None` means that it may.

@@ -28,6 +28,7 @@ use crate::cluster::levels::{self, Levels};
 use crate::cluster::map::{ClusterState, ClusterWatch};
 use crate::cluster::peers::Peers;
 use crate::cluster::rtt::RttMonitor;
+use crate::cluster::stale::{self, StoreChecks};
 use crate::cluster::{Cluster, bootstrap, membership, placement};
 use crate::counters::Counters;
 use crate::dispatch::Context;
@@ -88,6 +89,7 @@ pub(super) async fn start(
         heartbeats: Heartbeats::default(),
         skew: ClockSkew::default(),
         rtt: RttMonitor::new(config.shard_timing()),
+        store_checks: StoreChecks::default(),
         placement: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
         draining: CancellationToken::new(),
@@ -129,6 +131,7 @@ impl CoreNode {
         loaded: Vec<Loaded>,
         observe: Option<TcpListener>,
     ) {
+        stale::on_start(&self.cluster);
         let cluster = || Arc::clone(&self.cluster);
         let traffic = Arc::default();
         let listener = Listener {
@@ -197,6 +200,9 @@ async fn load_all(
     map: &ClusterMap,
     meta: Opened,
 ) -> Result<Vec<Loaded>, CoreError> {
+    let run = stale::run_id(shards.context().clock.now_ms());
+    let opened = shards.store().lineages().open(config.id, run);
+    opened.map_err(|error| shard_error(META_SHARD, &error))?;
     // A map without this node may predate its addition. All replicas are loaded then: the meta replica will receive the newer map, and
     // nothing would start the others later.
     let is_missing = !map.has(config.id);

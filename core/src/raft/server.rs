@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::handle::Group as MemberGroup;
+use super::lanes::HEARTBEAT_LANE;
 use super::reconfiguration::Admitted;
 use super::{ShardHandle, Transport};
 use crate::counters::Counters;
@@ -235,6 +236,13 @@ impl Group {
         let Admitted { life, votes } = group.admit(from, life, cluster).await?;
         Ok(RaftAnswer::Joins { life, votes })
     }
+}
+
+/// Whether a response shows that the replica has lost an entry. A leader's heartbeat names the last entry that the follower has
+/// acknowledged to it, so it cannot conflict with an intact log.
+pub(crate) fn is_log_reverted(lane: u8, response: &Bytes) -> bool {
+    let is_conflict = |answer| matches!(answer, RaftAnswer::Append(AppendEntriesResponse::Conflict));
+    lane == HEARTBEAT_LANE && RaftAnswer::decode(response).is_ok_and(is_conflict)
 }
 
 fn text(error: impl ToString) -> String {

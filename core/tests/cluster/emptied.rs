@@ -66,11 +66,15 @@ pub struct Writer {
 
 impl Writer {
     pub async fn new(cluster: &TestCluster) -> Self {
+        Self::in_group(cluster, "town").await
+    }
+
+    pub async fn in_group(cluster: &TestCluster, group: &str) -> Self {
         let edge = cluster.edge();
-        let ann = edge.create_group("town", "ann").await;
+        let ann = edge.create_group(group, "ann").await;
         Self {
-            hall: edge.create_channel("town", "hall", ann).await,
-            grant: edge.grant("town", "ann", ann).await.unwrap(),
+            hall: edge.create_channel(group, "hall", ann).await,
+            grant: edge.grant(group, "ann", ann).await.unwrap(),
             edge,
             written: 0,
         }

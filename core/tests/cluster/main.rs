@@ -24,5 +24,6 @@ mod recover;
 mod replicas;
 mod retention;
 mod signals;
+mod stale;
 mod starting;
 mod support;

@@ -78,6 +78,12 @@ impl Level {
         self.0 >= Self::SECOND.0
     }
 
+    /// Whether stores record their lineage and nodes compare them, to detect a store that went back in time.
+    #[inline]
+    pub fn tracks_lineage(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether Raft membership can change: core nodes are added, replaced or removed, and a node with an emptied disk rejoins.
     #[inline]
     pub fn allows_reconfiguration(self) -> bool {

@@ -24,6 +24,7 @@ use throng_state::Effect;
 use throng_state::rebuild::incarnation::{Incarnation, SKEW_MS_MAX};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 
+use crate::log::lineages::Lineages;
 use crate::log::{decode_meta, load_meta, put_meta};
 use crate::node::NodeStore;
 use crate::raft::entry;
@@ -146,6 +147,7 @@ pub async fn rebuild_with(
     let mut batch = change_all(store, &meta, &mut rebuild, usize::MAX).await?;
     // Older releases know a replica by its node alone.
     batch.needs(Level::SECOND);
+    Lineages::clear(&mut batch);
     for end in ends.iter().chain([&meta]) {
         reset_log(&mut batch, end, member, rebuild.incarnation());
     }

@@ -28,6 +28,10 @@ pub(crate) enum Meta {
     Purged = 3,
     Applied = 4,
     Member = 5,
+    /// The node's lineages; only under the meta shard.
+    Lineages = 16,
+    /// The same, written as a late change.
+    LateLineages = 17,
 }
 
 pub(crate) fn meta(shard: ShardId, which: Meta) -> Bytes {

@@ -3,6 +3,8 @@
 //! That is only done while a majority of each shard works without this node: then the others have everything that was
 //! acknowledged. The damaged store stays beside the new one until the node has its data again. Where there are no others to get it from,
 //! the node goes on with what it has.
+//!
+//! A store that went back in time is replaced by the same rule, but never served meanwhile.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -25,6 +27,12 @@ use crate::cli::failure::Failure;
 
 /// The damaged store, beside the place of the store.
 pub const ASIDE: &str = "store.damaged";
+
+/// The stale store, beside the place of the store.
+const STALE_ASIDE: &str = "store.stale";
+
+/// How long the tasks of a stopped node may keep its store open.
+const CLOSING: Duration = Duration::from_secs(30);
 
 /// Between two looks at the others, or at this node.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -112,20 +120,20 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
         said = Some(lack);
         sleep(PAUSE).await;
     }
-    set_aside(&file.folder(), &closed)?;
+    set_aside(&file.folder(), ASIDE, &closed)?;
     Ok(None)
 }
 
-/// Puts a damaged store aside. Its lock was held since it was looked through, so nobody else has opened it meanwhile.
-fn set_aside(data: &Path, _closed: &ClosedStore) -> Result<(), Failure> {
-    let (store, aside) = (data.join(STORE_FOLDER), data.join(ASIDE));
+/// Puts a store aside under a name. The caller holds its lock, so no other process has it open.
+fn set_aside(data: &Path, name: &str, _closed: &ClosedStore) -> Result<(), Failure> {
+    let (store, aside) = (data.join(STORE_FOLDER), data.join(name));
     let moved = match aside.exists() {
         true => fs::remove_dir_all(&aside),
         false => Ok(()),
     };
     moved
         .and_then(|()| fs::rename(&store, &aside))
-        .map_err(|error| Failure::io("putting the damaged store aside", data, &error))?;
+        .map_err(|error| Failure::io("putting the store aside", data, &error))?;
     tracing::warn!("this node begins with an empty store, and gets its data from the others");
     Ok(())
 }
@@ -155,17 +163,52 @@ pub async fn due(file: &CoreFile, node: &CoreNode, known: Option<String>) -> Str
     reason
 }
 
-/// Removes the damaged store once this node has everything again.
+/// Waits until the node's store has proved stale, and a majority with the later history works without it.
+pub async fn resync_due(file: &CoreFile, node: &CoreNode) {
+    node.found_stale().await;
+    let own = file.clone();
+    let Ok(Ok(others)) = tokio::task::spawn_blocking(move || Others::of(&own)).await else {
+        return std::future::pending().await;
+    };
+    while !(node.can_resync() && missing(file, &others).await.is_none() && node.can_resync()) {
+        sleep(PAUSE).await;
+    }
+}
+
+/// Puts the stale store of a node that has just stopped aside.
+pub async fn set_stale_aside(data: &Path) -> Result<(), Failure> {
+    let (store, until) = (data.join(STORE_FOLDER), Instant::now() + CLOSING);
+    loop {
+        match ClosedStore::lock(&store) {
+            Ok(None) => return Ok(()),
+            Ok(Some(closed)) => return set_aside(data, STALE_ASIDE, &closed),
+            Err(OpenError::Locked { .. }) if Instant::now() < until => sleep(TAKE_OVER_PAUSE).await,
+            Err(error) => {
+                let what = format!("the stale store cannot be put aside: {error}");
+                return Err(Failure::new(
+                    what,
+                    store.display().to_string(),
+                    "restart the node",
+                ));
+            }
+        }
+    }
+}
+
+/// Removes a damaged or stale store once this node has everything again.
 pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
-    let aside = data.join(ASIDE);
-    if aside.exists() {
+    for (name, kind) in [(ASIDE, "damaged"), (STALE_ASIDE, "stale")] {
+        let aside = data.join(name);
+        if !aside.exists() {
+            continue;
+        }
         node.ready().await;
         while !node.unready().is_empty() {
             sleep(PAUSE).await;
         }
         match tokio::task::spawn_blocking(move || fs::remove_dir_all(aside)).await {
-            Ok(Ok(())) => tracing::info!("this node has its data again; the damaged store is removed"),
-            Ok(Err(error)) => tracing::warn!(%error, "the damaged store cannot be removed"),
+            Ok(Ok(())) => tracing::info!("this node has its data again; the {kind} store is removed"),
+            Ok(Err(error)) => tracing::warn!(%error, "the {kind} store cannot be removed"),
             Err(_) => {}
         }
     }

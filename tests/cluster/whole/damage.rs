@@ -133,3 +133,44 @@ fn nodes_with_damaged_disks_get_their_data_from_the_others() {
     assert_eq!(exported(&nodes.cluster(), "town"), before);
     chat(dir.path(), &nodes.cluster(), "after", &[]);
 }
+
+#[test]
+fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
+    let cluster = nodes.cluster().display().to_string();
+    throng().finish_upgrade(&nodes.cluster()).expect("finished");
+    let (data, copy) = (
+        dir.path().join("throng-data-by-hand/core-1"),
+        dir.path().join("copy"),
+    );
+    let backup = throng().run([
+        "ctl",
+        "backup",
+        "--cluster",
+        &cluster,
+        "core-1",
+        &copy.display().to_string(),
+    ]);
+    assert!(backup.expect("it runs").status.success());
+    // Without node 3, every write needs the acknowledgement of node 1.
+    nodes.cores[2].kill().expect("killed");
+    chat(dir.path(), &nodes.cluster(), "town", &[]);
+    let before = exported(&nodes.cluster(), "town");
+    nodes.cores[0].kill().expect("killed");
+    std::fs::remove_dir_all(data.join("store")).expect("removed");
+    std::fs::write(copy.join("restored"), "").expect("written");
+    std::fs::rename(&copy, data.join("store")).expect("moved");
+    nodes.start_core(1).expect("it starts");
+    nodes.start_core(3).expect("it starts");
+
+    let begun = Instant::now();
+    while data.join("store/restored").exists() || data.join("store.stale").exists() {
+        assert!(begun.elapsed() < PATIENCE, "the stale store is still there");
+        throng()
+            .run(["ctl", "status", "--cluster", &cluster])
+            .expect("it runs");
+    }
+    nodes.cores[1].kill().expect("killed");
+    assert_eq!(exported(&nodes.cluster(), "town"), before);
+}

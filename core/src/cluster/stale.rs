@@ -1,0 +1,288 @@
+//! Detects stores that went back in time, such as restored snapshots, and keeps them out of Raft.
+//!
+//! Such a store has forgotten votes and acked entries under an unchanged member id. Node heartbeats therefore carry the
+//! [lineages](Lineage) of all stores whenever the sender's has changed, and a Raft lane is served only after the two nodes have
+//! compared them on their current connection ([`admit`]). A stale node halts; `throng core` resyncs it once a majority works without
+//! it. A node whose stale peers leave it no majority halts too, and keeps its data for a recovery.
+//!
+//! A second check needs no lineage, and so works at every cluster version: a follower that lacks an entry which it has acknowledged
+//! to the current leader is stale ([`on_log_reverted`]).
+
+mod evidence;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use throng_planted::planted;
+use throng_protocol::cluster::level_of_wire;
+use throng_protocol::ids::NodeId;
+use throng_protocol::placement::META_SHARD;
+use throng_raft_store::{Lineage, Lineages, Staleness};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::{Cluster, heartbeats};
+use crate::limits::STORE_CHECK_TIMEOUT;
+use crate::text::{NAMED_MAX, list};
+use evidence::Report;
+
+/// The random bits of a run id, below the time in milliseconds.
+const RUN_RANDOM_BITS: u32 = 20;
+
+/// The part of a node heartbeat that concerns the stores.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StoreCheck {
+    /// The recipient's counter as the sender knows it; `None` requests a report.
+    known_counter: Option<u64>,
+    report: Option<Report>,
+}
+
+/// The results of comparing stores with the peers.
+#[derive(Debug, Default)]
+pub(crate) struct StoreChecks {
+    peers: Mutex<BTreeMap<NodeId, Peer>>,
+    /// Notified after each comparison.
+    compared: Notify,
+    /// Cancelled once this node's store is known to be stale.
+    pub found_stale: CancellationToken,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Peer {
+    trust: Trust,
+    /// This node's counter as the peer knows it.
+    known_counter: Option<u64>,
+    /// Whether the peer has evidence against this node's store, and a majority without it.
+    can_resync: bool,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Trust {
+    #[default]
+    Unchecked,
+    Trusted,
+    Stale,
+}
+
+impl StoreChecks {
+    /// Whether a majority that has the later history works without this node's stale store.
+    pub fn can_resync(&self) -> bool {
+        self.peers.lock().values().any(|peer| peer.can_resync)
+    }
+
+    fn peer(&self, node: NodeId) -> Peer {
+        self.peers.lock().get(&node).copied().unwrap_or_default()
+    }
+
+    fn with_trust(&self, nodes: &BTreeSet<NodeId>, trust: Trust) -> Vec<NodeId> {
+        let nodes = nodes.iter().copied();
+        nodes.filter(|node| self.peer(*node).trust == trust).collect()
+    }
+}
+
+/// The other two injected bugs would be masked by this module.
+fn is_disabled() -> bool {
+    planted!("stale_store_trusted") || planted!("emptied_disk_votes") || planted!("ack_before_sync")
+}
+
+fn lineages(cluster: &Cluster) -> &Lineages {
+    cluster.shards.store().lineages()
+}
+
+/// A unique run id that grows with the wall clock.
+pub(crate) fn run_id(now_ms: u64) -> u64 {
+    now_ms << RUN_RANDOM_BITS | rand::random::<u64>() >> (u64::BITS - RUN_RANDOM_BITS)
+}
+
+/// The incarnation of this node's disk; `None` while the store is empty.
+fn life(cluster: &Cluster) -> Option<u16> {
+    Some(cluster.shards.get(META_SHARD)?.handle().member()?.life)
+}
+
+fn own_lineage(cluster: &Cluster) -> Option<Lineage> {
+    life(cluster).map(|life| lineages(cluster).own(life))
+}
+
+/// Halts a starting node whose store was found stale before.
+pub(crate) fn on_start(cluster: &Cluster) {
+    if let Some(staleness) = lineages(cluster).staleness() {
+        halt_stale(cluster, staleness);
+    }
+}
+
+/// Call once per heartbeat interval.
+pub(super) fn on_tick(cluster: &Cluster) {
+    lineages(cluster).tick(life(cluster));
+}
+
+/// A peer has connected: it may have restarted on another store, or this machine may have been resumed from a snapshot.
+pub(crate) fn on_connected(cluster: &Cluster, node: NodeId) {
+    cluster.store_checks.peers.lock().remove(&node);
+    lineages(cluster).start_run(run_id(cluster.now_ms()));
+}
+
+/// A replica lacks an entry that it has acknowledged to its leader. Returns whether the node has halted.
+pub(crate) fn on_log_reverted(cluster: &Cluster, leader: NodeId, version: u16) -> bool {
+    // The heartbeats of older releases need not name an acknowledged entry.
+    if is_disabled() || !level_of_wire(version).tracks_lineage() {
+        return false;
+    }
+    halt_stale(cluster, Staleness::new(leader, false));
+    true
+}
+
+/// Waits until Raft RPCs of a peer may be served. Returns false if that takes too long; the peer then opens another lane.
+pub(crate) async fn admit(cluster: &Cluster, node: NodeId, version: u16) -> bool {
+    if is_disabled() || !level_of_wire(version).tracks_lineage() {
+        return true;
+    }
+    let checks = &cluster.store_checks;
+    let admitted = async {
+        loop {
+            // Created before the check, so that no notification is missed.
+            let compared = checks.compared.notified();
+            if cluster.shards.halted().is_some() {
+                // Stopped groups store nothing, and still answer the queries of empty nodes.
+                let replicas = cluster.replicas();
+                join_all(replicas.map(|replica| async move { replica.handle().shutdown().await })).await;
+                return;
+            }
+            if checks.peer(node).trust == Trust::Trusted {
+                return;
+            }
+            compared.await;
+        }
+    };
+    let compare = async {
+        let timing = cluster.shards.context().timing;
+        loop {
+            heartbeats::exchange(cluster, node, timing.election_max).await;
+            sleep(timing.heartbeat).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = admitted => true,
+        _ = timeout(STORE_CHECK_TIMEOUT, compare) => false,
+    }
+}
+
+/// This node's part of a heartbeat to a peer.
+pub(super) fn check_for(cluster: &Cluster, to: NodeId) -> StoreCheck {
+    let checks = &cluster.store_checks;
+    let peer = checks.peer(to);
+    let is_settled = peer.trust == Trust::Trusted && !checks.found_stale.is_cancelled();
+    let counter = own_lineage(cluster).map_or(0, |own| own.counter());
+    StoreCheck {
+        known_counter: is_settled.then(|| lineages(cluster).counter_of(to)),
+        report: (!is_settled || peer.known_counter != Some(counter)).then(|| report(cluster, to)),
+    }
+}
+
+fn report(cluster: &Cluster, to: NodeId) -> Report {
+    let (checks, others) = (&cluster.store_checks, cluster.others());
+    let mut trusted = checks.with_trust(&others, Trust::Trusted);
+    trusted.retain(|node| *node != to);
+    let meta = cluster.shards.get(META_SHARD);
+    let votes = meta.is_some_and(|meta| meta.handle().wait_reason().is_none());
+    Report {
+        own: own_lineage(cluster),
+        is_established: votes && cluster.metadata.current().is_some(),
+        peers: lineages(cluster).peers(),
+        is_stale: checks.found_stale.is_cancelled(),
+        has_majority: cluster.shards.halted().is_none() && (trusted.len() + 1) * 2 > others.len() + 1,
+    }
+}
+
+/// Handles a peer's part of a heartbeat.
+pub(super) fn receive(cluster: &Cluster, from: NodeId, version: u16, check: StoreCheck) {
+    let checks = &cluster.store_checks;
+    let mut peer = checks.peer(from);
+    peer.known_counter = check.known_counter;
+    let mut stale = Vec::new();
+    if !level_of_wire(version).tracks_lineage() {
+        peer.trust = Trust::Trusted;
+    } else if let Some(theirs) = check.report {
+        let evidence = match is_disabled() {
+            true => evidence::Evidence::default(),
+            false => evidence::weigh(cluster.id(), &report(cluster, from), from, &theirs),
+        };
+        if let Some(staleness) = evidence.own {
+            halt_stale(cluster, staleness);
+        }
+        let staleness = lineages(cluster).staleness();
+        let is_witness = evidence.own.is_some() || staleness.is_some_and(|known| known.witness == from);
+        peer.can_resync = is_witness && theirs.has_majority;
+        stale = evidence.stale;
+        if evidence.is_behind || stale.contains(&from) {
+            peer.trust = Trust::Unchecked;
+        } else {
+            peer.trust = Trust::Trusted;
+            learn(cluster, from, theirs);
+        }
+    }
+    let before = checks.peers.lock().insert(from, peer).unwrap_or_default();
+    if !stale.is_empty() {
+        if before.trust != Trust::Stale {
+            tracing::warn!(node = %from, "the store of a core node went back in time: it counts toward no quorum until it is resynced");
+        }
+        on_stale_peers(cluster, &stale);
+    }
+    checks.compared.notify_waiters();
+}
+
+fn learn(cluster: &Cluster, from: NodeId, report: Report) {
+    if cluster.store_checks.found_stale.is_cancelled() {
+        return;
+    }
+    let mut learned = report.peers;
+    learned.extend(
+        report
+            .own
+            .filter(|_| report.is_established)
+            .map(|own| (from, own)),
+    );
+    let members = cluster.peers.members();
+    lineages(cluster).learn(learned, |node| members.contains(node));
+}
+
+/// Stops trusting peers, and halts if the rest are no majority.
+fn on_stale_peers(cluster: &Cluster, nodes: &[NodeId]) {
+    let (checks, others) = (&cluster.store_checks, cluster.others());
+    for node in nodes {
+        let mut peers = checks.peers.lock();
+        let peer = peers.entry(*node).or_default();
+        // Its own report is better evidence than a third node's: its store may have been put right.
+        if peer.trust != Trust::Trusted {
+            peer.trust = Trust::Stale;
+        }
+    }
+    let stale = checks.with_trust(&others, Trust::Stale);
+    if stale.len() * 2 > others.len() {
+        cluster.shards.halt(format!(
+            "the stores of other core nodes went back in time ({}), and the rest are no majority. This node has newer data and \
+             keeps it: put the newest data directories back and restart this node, or stop all core nodes and run `throng ctl \
+             recover` on core node {} (docs/operate/backup.md)",
+            list(&stale, NAMED_MAX),
+            cluster.id()
+        ));
+    }
+}
+
+fn halt_stale(cluster: &Cluster, staleness: Staleness) {
+    lineages(cluster).mark_stale(staleness);
+    let witness = staleness.witness;
+    let cause = match staleness.is_replaced {
+        true => "its data directory is older than the one that replaced it",
+        false => "its store went back in time, as after a restored snapshot or backup",
+    };
+    cluster.shards.halt(format!(
+        "{cause}; core node {witness} has seen a later state. It resyncs by itself once a majority of the core nodes works without \
+         it. If none can, put the newest data directories back, or stop all core nodes and run `throng ctl recover` on the one with \
+         the newest data (docs/operate/backup.md)"
+    ));
+    cluster.store_checks.found_stale.cancel();
+}
