@@ -15,6 +15,7 @@ use throng_gateway::{
 };
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId, ShardId};
+use throng_raft_store::sim_disk::Image;
 use throng_raft_store::{NodeStore, SimDisk};
 use throng_state::limits::Bounds;
 use throng_transport::cluster::node_name;
@@ -74,6 +75,10 @@ pub struct Core {
     pub disk: SimDisk,
     /// How many disks it has lost before.
     pub lost: u8,
+    /// Whether its disk is a restored snapshot.
+    pub is_restored: bool,
+    /// Whether it has declared the store on this disk stale.
+    pub has_declared_stale: bool,
     node: Arc<Mutex<Slot<CoreNode>>>,
 }
 
@@ -116,6 +121,8 @@ impl Core {
             host: Host::new(net),
             disk: SimDisk::new(seed.wrapping_mul(31).wrapping_add(u64::from(id))),
             lost: 0,
+            is_restored: false,
+            has_declared_stale: false,
             node: Arc::new(Mutex::new(Slot::Starting)),
         }
     }
@@ -165,6 +172,24 @@ impl Core {
     pub fn lose_disk(&mut self, seed: u64) {
         self.disk = SimDisk::new(seed);
         self.lost += 1;
+        (self.is_restored, self.has_declared_stale) = (false, false);
+    }
+
+    /// Its disk is exchanged for a snapshot while it is down.
+    pub fn restore_disk(&mut self, seed: u64, snapshot: Image) {
+        self.disk = SimDisk::with_image(seed, snapshot);
+        self.lost += 1;
+        self.is_restored = true;
+    }
+
+    /// Whether it has halted because its store is stale.
+    pub fn is_stale(&self) -> bool {
+        matches!(&*self.node.lock(), Slot::Running(node) if node.is_stale())
+    }
+
+    /// Whether a majority has the history that its stale store lacks.
+    pub fn can_resync(&self) -> bool {
+        matches!(&*self.node.lock(), Slot::Running(node) if node.can_resync())
     }
 
     /// How far its Raft groups are; nothing while it is not running.
@@ -209,6 +234,7 @@ impl Core {
     /// Whether one of its replicas has stopped, which only a restart mends.
     pub fn has_stopped(&self) -> bool {
         match &*self.node.lock() {
+            Slot::Running(node) if node.is_stale() => false,
             Slot::Running(node) => self
                 .host
                 .ask(|| node.status())

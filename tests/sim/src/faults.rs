@@ -11,6 +11,7 @@ use crate::history::{Host as Where, What};
 use crate::net::{Far, HostId, Us};
 use crate::rng;
 use crate::simulation::Simulation;
+use crate::stale::{self, StaleDisks};
 
 /// Between two troubles.
 const PAUSE: std::ops::RangeInclusive<Us> = 150_000..=1_100_000;
@@ -55,6 +56,7 @@ pub struct Faults {
     ends: Vec<(Us, End)>,
     /// A disk is to be emptied as soon as the rule for discarding a store allows it.
     empties: bool,
+    stale_disks: StaleDisks,
 }
 
 /// The end of a trouble.
@@ -82,6 +84,7 @@ impl Faults {
             next,
             ends: Vec::new(),
             empties: false,
+            stale_disks: StaleDisks::new(seed, now),
         }
     }
 
@@ -137,6 +140,9 @@ impl Faults {
         }
         if self.empties {
             self.empty_disk(simulation);
+        }
+        if let Some(place) = self.stale_disks.due(simulation) {
+            self.later(simulation, stale::DOWN, End::StartCore(place));
         }
     }
 

@@ -597,6 +597,10 @@ pub enum What {
     DiskFull(bool),
     /// A node that is down has lost all data.
     DiskEmptied,
+    /// A node that is down has got an earlier snapshot of its disk.
+    DiskRestored,
+    /// A node has declared its store stale.
+    DeclaredStale,
     /// A node was taken out of the cluster, and another one added in its place.
     Exchanged,
     /// A disk takes this long for a sync.

@@ -52,6 +52,7 @@ mod retention;
 mod roles;
 mod same_answer;
 mod signals;
+mod stale_stores;
 mod state_machine_safety;
 #[cfg(test)]
 mod story;
@@ -152,6 +153,7 @@ pub const ALL: &[Invariant] = &[
     retention::INVARIANT,
     same_answer::INVARIANT,
     signals::INVARIANT,
+    stale_stores::INVARIANT,
     state_machine_safety::INVARIANT,
     targets::INVARIANT,
     ts_reads::INVARIANT,

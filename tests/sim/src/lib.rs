@@ -40,6 +40,7 @@ pub mod runner;
 pub mod scan;
 pub mod setup;
 pub mod simulation;
+mod stale;
 pub mod summary;
 pub mod token;
 pub mod workload;

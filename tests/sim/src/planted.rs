@@ -85,6 +85,7 @@ pub const MISTAKES: &[Mistake] = &[
     mistake("snapshot_without_dedupe", "replicas"),
     mistake("snapshot_without_fences", "replicas"),
     mistake("stale_read", "fresh_reads"),
+    mistake("stale_store_trusted", "stale_stores"),
     mistake("sweep_forgets_keys", "retention"),
     mistake("sweep_takes_one_more", "retention"),
     mistake("targets_ignored", "targets"),

@@ -20,7 +20,7 @@ use crate::host::Host;
 use crate::net::{Conditions, Network, Us};
 use crate::recorder::Recorder;
 use crate::run::Run;
-use crate::{levels, scan, setup, world};
+use crate::{levels, scan, setup, stale, world};
 
 /// The width of a window, and so the shortest delay of the network.
 const WINDOW: Us = 5_000;
@@ -216,6 +216,7 @@ impl Simulation {
         }
         if self.now.is_multiple_of(LOOK) {
             self.look();
+            stale::resync(self);
         }
     }
 
@@ -347,19 +348,19 @@ impl Simulation {
     ///
     /// None may before the cluster is upgraded, since it admits no emptied node until then, or while an operator replaces a node.
     pub fn may_discard_store(&self) -> Vec<usize> {
-        if !self.has_risen || self.exchange.is_some() {
+        if !self.has_risen || self.exchange.is_some() || self.cores.iter().any(|core| core.is_restored) {
             return Vec::new();
         }
-        let id = |core: &Core| NodeId(core.id.into());
-        let reports: BTreeMap<_, _> = self.cores.iter().map(|core| (id(core), core.report())).collect();
-        let may = |core: &Core| {
-            let mut peers = reports.clone();
-            peers.remove(&id(core));
-            core.host.is_up() && throng_core::discard_blocker(&peers).is_none()
-        };
         (0..self.cores.len())
-            .filter(|place| may(&self.cores[*place]))
+            .filter(|place| self.cores[*place].host.is_up() && self.peers_suffice(*place))
             .collect()
+    }
+
+    /// Whether a majority of every shard works without a core node.
+    pub fn peers_suffice(&self, place: usize) -> bool {
+        let peers = self.cores.iter().filter(|core| core.id != self.cores[place].id);
+        let reports = peers.map(|core| (NodeId(core.id.into()), core.report()));
+        throng_core::discard_blocker(&reports.collect()).is_none()
     }
 
     /// Kills a core node and takes all data from it.

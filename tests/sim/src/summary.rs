@@ -82,7 +82,9 @@ impl Counts {
                 What::Far { .. } => counts.far_edges += 1,
                 What::Raised => counts.rises += 1,
                 What::Exchanged => counts.exchanges += 1,
-                What::DiskFull(true) | What::DiskSlow { .. } | What::DiskEmptied => counts.disk_faults += 1,
+                What::DiskFull(true) | What::DiskSlow { .. } | What::DiskEmptied | What::DiskRestored => {
+                    counts.disk_faults += 1
+                }
                 _ => {}
             }
         }

@@ -1,0 +1,59 @@
+//! A node declares its store stale if and only if the store went back in time: no crash, partition or slow disk may look like that.
+
+use std::collections::BTreeMap;
+
+use super::{Invariant, Violation};
+use crate::history::{Host, What};
+use crate::run::Run;
+
+pub const INVARIANT: Invariant = Invariant {
+    name: "stale_stores",
+    clause: "SE-5.1-M2",
+    check,
+};
+
+fn check(run: &Run) -> Result<(), Violation> {
+    let mut undetected = BTreeMap::new();
+    for (place, event) in run.history.events().iter().enumerate() {
+        let Host::Core(node) = event.host else { continue };
+        match event.what {
+            What::DiskRestored => {
+                undetected.insert(node, place);
+            }
+            What::DeclaredStale => {
+                undetected.remove(&node).ok_or_else(|| {
+                    Violation::at(place, format!("node {node} declares an intact store stale"))
+                })?;
+            }
+            _ => {}
+        }
+    }
+    match undetected.pop_first() {
+        Some((node, place)) => Err(Violation::at(
+            place,
+            format!("node {node} trusts its stale store"),
+        )),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::story::Story;
+    use super::*;
+
+    fn judged(events: Vec<What>) -> Result<(), Violation> {
+        let mut story = Story::new();
+        events
+            .into_iter()
+            .for_each(|what| story.event(Host::Core(1), what));
+        story.judged(INVARIANT)
+    }
+
+    #[test]
+    fn a_missed_and_a_false_detection_are_violations() {
+        assert_eq!(judged(vec![What::DiskRestored, What::DeclaredStale]), Ok(()));
+        assert!(judged(vec![What::DiskRestored]).is_err());
+        assert!(judged(vec![What::DeclaredStale]).is_err());
+    }
+}
