@@ -5,6 +5,7 @@
 //! not retried here; exactly one layer above does that.
 
 mod dial;
+mod survey;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

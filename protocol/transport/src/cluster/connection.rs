@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use throng_protocol::cluster::PeerId;
+use throng_protocol::cluster::{Claim, PeerId};
 
 use crate::cluster::hello::Settled;
 use crate::cluster::lane::{CONTROL_LANE, LaneReadError, LaneReader, LaneWriter};
@@ -18,6 +18,7 @@ pub struct ClusterConnection {
     peer: PeerId,
     version: u16,
     build: Option<Arc<str>>,
+    claim: Claim,
 }
 
 /// What is known of the way to another node.
@@ -43,12 +44,17 @@ impl From<LinkStats> for PathStats {
 
 impl ClusterConnection {
     pub(super) fn new(link: Arc<dyn Link>, peer: PeerId, settled: Settled) -> Self {
-        let Settled { version, build } = settled;
+        let Settled {
+            version,
+            build,
+            claim,
+        } = settled;
         Self {
             link,
             peer,
             version,
             build,
+            claim,
         }
     }
 
@@ -65,6 +71,11 @@ impl ClusterConnection {
     /// What the peer runs, in its own words; `None` for one of the first release, which does not say it.
     pub fn build(&self) -> Option<&Arc<str>> {
         self.build.as_ref()
+    }
+
+    /// The cluster identity that the peer claimed in the handshake; [`Claim::Open`] for an older release.
+    pub fn claim(&self) -> Claim {
+        self.claim
     }
 
     /// Where the peer is.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use throng_protocol::cluster::{self, PeerId};
+use throng_protocol::cluster::{self, Claim, PeerId};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -193,7 +193,7 @@ impl ClusterEndpoint {
         Self {
             carrier,
             renewal: None,
-            hello: Arc::new(Hello::new(cluster, versions)),
+            hello: Arc::new(Hello::new(cluster, me, versions)),
             me,
             closed: watch::Sender::default(),
         }
@@ -210,6 +210,17 @@ impl ClusterEndpoint {
     /// Restricts new connections of both directions to those of its versions that are in `versions`. Open connections are unaffected.
     pub fn speak(&self, versions: &[u16]) {
         self.hello.restrict(versions);
+    }
+
+    /// Sets the cluster identity that this endpoint claims in handshakes; [`Claim::Open`] at first. A change closes the connections
+    /// to peers that conflict with it or had no identity, so that each is checked again.
+    pub fn set_claim(&self, claim: Claim) {
+        self.hello.claims.set(claim);
+    }
+
+    /// The claim of [`Self::set_claim`].
+    pub fn claim(&self) -> Claim {
+        self.hello.claims.own()
     }
 
     /// The cluster's name.
@@ -329,7 +340,7 @@ impl ClusterHandshake {
         let Established { link, names, .. } = self.connecting.await?;
         let answered = async {
             let peer = peer_among(&names, &self.hello.cluster).map_err(AcceptError::Peer)?;
-            Ok((peer, self.hello.answer(&*link, peer).await?))
+            Ok((peer, self.hello.answer(&link, peer).await?))
         };
         match answered.await {
             Ok((peer, settled)) => Ok(ClusterConnection::new(link, peer, settled)),
@@ -424,6 +435,48 @@ mod tests {
         let (fourth, _fourth_there) = tokio::join!(one.connect(addr, two_id), accept());
         assert_eq!(fourth.unwrap().version(), cluster::FIRST_VERSION);
         assert!(!second.is_closed());
+    }
+
+    #[tokio::test]
+    async fn a_change_of_identity_ends_connections_and_an_optimistic_reconnect_is_not_accepted() {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(folder.path()).unwrap();
+        let [one, two] = [1, 2].map(|id| {
+            let files = ca.node(PeerId::Core(NodeId(id)), "dev").unwrap();
+            let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
+            ClusterEndpoint::bind(SocketAddr::from(([127, 0, 0, 1], 0)), &tls).unwrap()
+        });
+        let [old, new] =
+            [1, 7].map(|number| Claim::Member(cluster::ClusterIdentity::derive(&[1; 32], number, &[2; 32])));
+        let meet = async || {
+            let accept = async { two.accept().await.unwrap().finish(Duration::from_secs(20)).await };
+            tokio::join!(one.connect(two.local_addr().unwrap(), two.me()), accept)
+        };
+        let (unidentified, _there) = meet().await;
+        two.set_claim(old);
+        unidentified.unwrap().closed().await;
+        one.set_claim(old);
+        let (same, _there) = meet().await;
+        let same = same.unwrap();
+        assert_eq!(same.claim(), old);
+        two.set_claim(new);
+        same.closed().await;
+        let refused = AcceptError::Identity {
+            peer: one.me(),
+            theirs: Box::new(old),
+        };
+        let (optimistic, accepted) = meet().await;
+        assert_eq!(accepted.unwrap_err(), refused);
+        optimistic.unwrap().closed().await;
+        // The cached result is dropped in the background.
+        let theirs = loop {
+            let (connected, accepted) = meet().await;
+            assert_eq!(accepted.unwrap_err(), refused);
+            if let Err(ClusterConnectError::Identity { theirs, .. }) = connected {
+                break theirs;
+            }
+        };
+        assert_eq!(*theirs, new);
     }
 
     #[tokio::test]

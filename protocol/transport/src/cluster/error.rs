@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use throng_protocol::cluster::PeerId;
+use throng_protocol::cluster::{Claim, PeerId};
 
 use crate::link::{Link, LinkClosed};
 use crate::settings::CLUSTER_CONNECT_TIMEOUT;
@@ -14,6 +14,7 @@ pub(super) const CLOSE_VERSION: u32 = 0x1_0001;
 const CLOSE_CLUSTER: u32 = 0x1_0002;
 pub(super) const CLOSE_PEER: u32 = 0x1_0003;
 const CLOSE_HELLO: u32 = 0x1_0004;
+pub(super) const CLOSE_IDENTITY: u32 = 0x1_0005;
 
 /// TLS alert for a certificate whose name is not the one asked for (and nothing else in rustls but
 /// unreadable certificates).
@@ -78,6 +79,14 @@ pub enum ClusterConnectError {
         /// How it ended.
         reason: LinkClosed,
     },
+    /// The peer has the cluster's name and CA, but another cluster id or incarnation.
+    #[error("{addr} has another cluster identity: {theirs}")]
+    Identity {
+        /// The address.
+        addr: SocketAddr,
+        /// The peer's claim.
+        theirs: Box<Claim>,
+    },
 }
 
 /// Why a node that connected was not taken.
@@ -108,6 +117,14 @@ pub enum AcceptError {
     /// The peer did not say hello as it must.
     #[error("no valid hello: {0}")]
     Hello(String),
+    /// The claims of the two sides conflict.
+    #[error("{peer} has another cluster identity: {theirs}")]
+    Identity {
+        /// The peer.
+        peer: PeerId,
+        /// The peer's claim.
+        theirs: Box<Claim>,
+    },
 }
 
 /// What to do where there is no version in common: one side is of an earlier release, and the other takes no such any more.
@@ -126,6 +143,7 @@ pub(super) fn close_for(link: &dyn Link, error: &AcceptError) {
         AcceptError::Version { .. } => CLOSE_VERSION,
         AcceptError::OtherCluster(_) => CLOSE_CLUSTER,
         AcceptError::Peer(_) => CLOSE_PEER,
+        AcceptError::Identity { .. } => CLOSE_IDENTITY,
         AcceptError::Timeout(_) | AcceptError::Closed(_) | AcceptError::Hello(_) => CLOSE_HELLO,
     };
     link.close(code, &error.to_string());
@@ -136,6 +154,10 @@ pub(super) fn hello_error(addr: SocketAddr, error: &AcceptError) -> ClusterConne
     match error {
         AcceptError::OtherCluster(_) => ClusterConnectError::OtherCluster { addr, reason },
         AcceptError::Version { .. } => ClusterConnectError::Version { addr, reason },
+        AcceptError::Identity { theirs, .. } => ClusterConnectError::Identity {
+            addr,
+            theirs: theirs.clone(),
+        },
         _ => ClusterConnectError::Closed {
             addr,
             reason: LinkClosed::Lost(reason),

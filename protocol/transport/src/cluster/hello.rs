@@ -1,9 +1,12 @@
 //! The hello exchange: the first lane of a connection checks the cluster name and negotiates the wire
-//! version. From [`BUILD_SINCE`] on, both sides also report their build, for operators.
+//! version. From [`BUILD_SINCE`] on, both sides also report their build, for operators, and from
+//! [`IDENTITY_SINCE`] on their cluster identity.
 //!
 //! On a reconnect the initiator optimistically reuses the previous result instead of waiting for the reply,
 //! which saves a round trip when an intercontinental link recovers. If the peer now runs another release and
 //! the result differs, the connection is closed when the reply arrives, and the next attempt waits for it.
+//! The acceptor compares the identities before it accepts any other lane, so no optimistic request reaches
+//! another cluster or incarnation.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -11,8 +14,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use throng_protocol::cluster::{self, BUILD_SINCE, ClusterHello, FIRST_VERSION, NEWEST_VERSION, PeerId};
+use throng_protocol::cluster::{
+    self, BUILD_SINCE, Claim, ClusterHello, FIRST_VERSION, IDENTITY_SINCE, NEWEST_VERSION, PeerId,
+};
 
+use crate::cluster::claims::Claims;
 use crate::cluster::error::{AcceptError, CLOSE_VERSION, close_for};
 use crate::cluster::lane::{CONTROL_LANE, LaneReader, LaneWriter};
 use crate::link::{Link, LinkClosed};
@@ -26,6 +32,7 @@ pub(super) struct Hello {
     pub(super) cluster: Arc<str>,
     /// Fewer when older nodes are not taken any more.
     pub(super) versions: RwLock<Vec<u16>>,
+    pub(super) claims: Claims,
     /// Those for operators' tools: scripts go on with the ones of an older release, which stores nothing that nodes keep.
     for_tools: Vec<u16>,
     /// What was settled last with each node that this one has connected to: as many as a cluster has.
@@ -38,14 +45,17 @@ pub(super) struct Settled {
     pub version: u16,
     /// What the other side runs, if it says so.
     pub build: Option<Arc<str>>,
+    /// The other side's cluster identity.
+    pub claim: Claim,
 }
 
 impl Hello {
-    pub(super) fn new(cluster: Arc<str>, versions: Vec<u16>) -> Self {
+    pub(super) fn new(cluster: Arc<str>, me: PeerId, versions: Vec<u16>) -> Self {
         Self {
             cluster,
             for_tools: versions.clone(),
             versions: RwLock::new(versions),
+            claims: Claims::new(me),
             settled: Mutex::default(),
         }
     }
@@ -65,32 +75,43 @@ impl Hello {
         let writer = LaneWriter::start(send, CONTROL_LANE).await;
         let mut writer = writer.map_err(|error| hello_failed(&**link, &error))?;
         let mut reader = LaneReader::new(recv);
-        if let Some(settled) = self.settled(peer) {
-            write(&**link, &mut writer, &[self.frame(peer), own_build()]).await?;
+        let own = self.claims.own();
+        if let Some(settled) = self.settled(peer, own) {
+            let frames = [vec![self.frame(peer)], details(NEWEST_VERSION, own)].concat();
+            write(&**link, &mut writer, &frames).await?;
             writer.finish();
+            self.claims.track(link, own, settled.claim);
             let (hello, link, before) = (Arc::clone(self), Arc::clone(link), settled.clone());
             tokio::spawn(async move { hello.confirm(&*link, &mut reader, peer, &before).await });
             return Ok(settled);
         }
         write(&**link, &mut writer, &[self.frame(peer)]).await?;
         let version = self.read(&**link, &mut reader, peer).await?;
-        let mut build = None;
+        // Read first: an acceptor that refuses this side's claim closes the connection, which discards unread frames.
+        let settled = read_details(&**link, &mut reader, version).await?;
         if version >= BUILD_SINCE {
-            write(&**link, &mut writer, &[own_build()]).await?;
-            build = Some(read_build(&**link, &mut reader).await?);
+            write(&**link, &mut writer, &details(version, own)).await?;
         }
         writer.finish();
-        let settled = Settled { version, build };
+        if let Err(error) = self.admit(link, peer, own, &settled) {
+            self.settled.lock().remove(&peer);
+            // The acceptor closes once it has this side's claim, from which an old node learns of a recovery.
+            link.closed().await;
+            return Err(error);
+        }
         self.settled.lock().insert(peer, settled.clone());
         Ok(settled)
     }
 
     /// What was settled with a node before, if it was the newest version: a node of an older release may not be taken any more,
-    /// and is to hear that at once.
-    fn settled(&self, peer: PeerId) -> Option<Settled> {
+    /// and is to hear that at once. Also only if it had this side's identity, since callers act on the peer's claim.
+    fn settled(&self, peer: PeerId, own: Claim) -> Option<Settled> {
         let settled = self.settled.lock().get(&peer).cloned();
         settled.filter(|settled| {
-            settled.version == NEWEST_VERSION && self.versions.read().contains(&NEWEST_VERSION)
+            settled.claim.store() == own.store()
+                && own.admits(settled.claim)
+                && settled.version == NEWEST_VERSION
+                && self.versions.read().contains(&NEWEST_VERSION)
         })
     }
 
@@ -98,19 +119,15 @@ impl Hello {
     async fn confirm(&self, link: &dyn Link, reader: &mut LaneReader, peer: PeerId, before: &Settled) {
         let answered = async {
             let version = self.read(link, reader, peer).await?;
-            let build = match version >= BUILD_SINCE {
-                true => Some(read_build(link, reader).await?),
-                false => None,
-            };
-            Ok(Settled { version, build })
+            read_details(link, reader, version).await
         };
         let answered: Result<Settled, AcceptError> = answered.await;
         match answered {
             Ok(now) => {
-                if now.version != before.version {
+                if now.version != before.version || now.claim != before.claim {
                     link.close(
                         CLOSE_VERSION,
-                        "the node's release has changed since the last connection",
+                        "the node's release or cluster identity has changed since the last connection",
                     );
                 }
                 self.settled.lock().insert(peer, now);
@@ -129,7 +146,8 @@ impl Hello {
     }
 
     /// The accepting side.
-    pub(super) async fn answer(&self, link: &dyn Link, peer: PeerId) -> Result<Settled, AcceptError> {
+    pub(super) async fn answer(&self, shared: &Arc<dyn Link>, peer: PeerId) -> Result<Settled, AcceptError> {
+        let link = &**shared;
         let (send, recv) = link.accept_bi().await?;
         let mut reader = LaneReader::new(recv);
         let kind = reader.kind().await.map_err(|error| hello_failed(link, &error))?;
@@ -138,15 +156,31 @@ impl Hello {
         }
         let version = self.read(link, &mut reader, peer).await?;
         let mut writer = LaneWriter::answer(send);
-        let mut build = None;
-        if version >= BUILD_SINCE {
-            write(link, &mut writer, &[self.frame(peer), own_build()]).await?;
-            build = Some(read_build(link, &mut reader).await?);
-        } else {
-            write(link, &mut writer, &[self.frame(peer)]).await?;
-        }
+        let own = self.claims.own();
+        let frames = [vec![self.frame(peer)], details(version, own)].concat();
+        write(link, &mut writer, &frames).await?;
+        let settled = read_details(link, &mut reader, version).await?;
         writer.finish();
-        Ok(Settled { version, build })
+        self.admit(shared, peer, own, &settled)?;
+        Ok(settled)
+    }
+
+    /// Compares the peer's claim with `own`, the one that this side has sent.
+    fn admit(
+        &self,
+        link: &Arc<dyn Link>,
+        peer: PeerId,
+        own: Claim,
+        settled: &Settled,
+    ) -> Result<(), AcceptError> {
+        if !own.admits(settled.claim) {
+            let theirs = Box::new(settled.claim);
+            return Err(AcceptError::Identity { peer, theirs });
+        }
+        if settled.version >= IDENTITY_SINCE {
+            self.claims.track(link, own, settled.claim);
+        }
+        Ok(())
     }
 
     /// What this side speaks with a peer.
@@ -185,8 +219,33 @@ impl Hello {
     }
 }
 
-fn own_build() -> Bytes {
-    Bytes::from_static(cluster::BUILD.as_bytes())
+/// The frames that follow this side's hello at a wire version.
+fn details(version: u16, own: Claim) -> Vec<Bytes> {
+    let build = (version >= BUILD_SINCE).then(|| Bytes::from_static(cluster::BUILD.as_bytes()));
+    let claim = (version >= IDENTITY_SINCE).then(|| cluster::encode_at(&own, IDENTITY_SINCE));
+    build.into_iter().chain(claim).collect()
+}
+
+/// Reads the peer's [`details`].
+async fn read_details(
+    link: &dyn Link,
+    reader: &mut LaneReader,
+    version: u16,
+) -> Result<Settled, AcceptError> {
+    let (mut build, mut claim) = (None, Claim::Open);
+    if version >= BUILD_SINCE {
+        build = Some(read_build(link, reader).await?);
+    }
+    if version >= IDENTITY_SINCE {
+        let frame = next(link, reader).await?;
+        claim = cluster::decode_at(&frame, IDENTITY_SINCE)
+            .map_err(|error| AcceptError::Hello(error.to_string()))?;
+    }
+    Ok(Settled {
+        version,
+        build,
+        claim,
+    })
 }
 
 async fn read_build(link: &dyn Link, reader: &mut LaneReader) -> Result<Arc<str>, AcceptError> {
