@@ -5,6 +5,7 @@
 pub(crate) mod bootstrap;
 pub(crate) mod clock_skew;
 pub(crate) mod heartbeats;
+pub(crate) mod identity;
 mod join;
 pub(crate) mod levels;
 pub(crate) mod map;
@@ -36,6 +37,7 @@ use crate::shard::ShardHost;
 use crate::shard::replica::Replica;
 use clock_skew::ClockSkew;
 use heartbeats::Heartbeats;
+use identity::Identity;
 use levels::Levels;
 use map::{ClusterState, ClusterWatch};
 use peers::Peers;
@@ -50,6 +52,7 @@ pub(crate) struct Cluster {
     /// The map, the cluster keys and the cluster version.
     pub metadata: ClusterWatch,
     pub peers: Arc<Peers>,
+    pub identity: Identity,
     /// How long a peer may miss heartbeats before it counts as unresponsive.
     pub peer_timeout: Duration,
     pub heartbeats: Heartbeats,

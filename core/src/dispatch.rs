@@ -156,6 +156,9 @@ pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Futu
     {
         let text = format!("core node {} has stopped serving: {reason}", ctx.cluster.id());
         Either::Left(ready(Err(refused(Code::StoreFailed, text))))
+    } else if !ctx.cluster.identity.is_confirmed() && !matches!(request, Request::Node(_)) {
+        let text = "the node has not confirmed its cluster identity yet; see its /readyz";
+        Either::Left(ready(Err(refused(Code::Unavailable, text))))
     } else if permitted(peer, &request) {
         Either::Right(execute(ctx, request))
     } else {

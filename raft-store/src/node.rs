@@ -1,6 +1,7 @@
 //! The crate's entry point: a node's store, with its directory, its single writer and the shards opened on it.
 
 pub mod rebuild;
+mod side_file;
 
 use std::collections::HashMap;
 use std::io;

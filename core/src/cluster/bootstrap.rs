@@ -80,6 +80,7 @@ fn refresh(cluster: &Cluster, meta: &Replica) -> bool {
     let Ok(Some(state)) = meta.read(ClusterState::read) else {
         return false;
     };
+    cluster.identity.follow(&state);
     cluster.peers.follow(&state.map);
     if cluster.metadata.set(state) {
         tracing::debug!("the cluster map or keys have changed");

@@ -19,7 +19,7 @@ use throng_raft_store::Member;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, identity};
 use crate::limits::{
     CALL_ATTEMPT_TIMEOUT, JOIN_RETRY_PAUSE, PROPOSE_TIMEOUT, REMOVAL_CHECK_INTERVAL, SOLO_BOOTSTRAP_DELAY,
 };
@@ -67,16 +67,25 @@ pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Opt
 async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
     let (me, began) = (cluster.id(), Instant::now());
     loop {
-        let others = query_peers(cluster, replica).await;
+        let mut others = query_peers(cluster, replica).await;
         if planted!("emptied_disk_votes") {
             return Member::first(me);
         }
+        let source = match identity::choose_source(cluster, &mut others.hold).await {
+            Ok(source) => source,
+            Err(reason) => {
+                wait(replica, reason).await;
+                continue;
+            }
+        };
         if !others.hold.is_empty() {
             match request_join(cluster, replica, &others.hold, None).await {
                 Ok((0, _)) => match added_member(cluster, replica, &others.hold).await {
-                    Ok(member) => return member,
+                    Ok(member) if cluster.identity.adopt(source) => return member,
+                    Ok(_) => {}
                     Err(reason) => wait(replica, reason).await,
                 },
+                Ok(_) if !cluster.identity.adopt(source) => {}
                 Ok((life, _)) => {
                     tracing::warn!(
                         shard = %replica.shard(),

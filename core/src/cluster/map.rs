@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use throng_protocol::cluster::ClusterIdentity;
 use throng_protocol::ids::NodeId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::ClusterMap;
@@ -35,6 +36,12 @@ impl ClusterState {
             keys: query::cluster_keys(view)?,
             level: query::level(view)?,
         }))
+    }
+
+    /// The cluster id and the incarnation that the keys give.
+    pub fn identity(&self) -> Option<ClusterIdentity> {
+        let (first, last) = (self.keys.first()?, self.keys.last()?);
+        Some(ClusterIdentity::derive(&first.secret, last.id, &last.secret))
     }
 
     /// The key that seals new grants.

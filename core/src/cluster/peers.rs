@@ -209,6 +209,17 @@ impl Peers {
         self.leaving.send_if_modified(|nodes| nodes.remove(&node));
     }
 
+    /// The address at which this node currently dials a peer.
+    pub fn address_of(&self, node: NodeId) -> Option<String> {
+        let addresses = self.addresses.read();
+        let entry = addresses.get(&node)?;
+        Some(
+            entry
+                .moved_to()
+                .map_or_else(|| entry.address.clone(), |moved| moved.to_string()),
+        )
+    }
+
     /// All nodes that are known or have connected.
     pub fn known(&self) -> BTreeSet<NodeId> {
         self.addresses.read().keys().copied().collect()

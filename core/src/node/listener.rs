@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
-    self, Answer, BACKUP_LANE, FEED_LANE, FIRST_VERSION, PRESENCE_LANE, PeerId, REQUEST_LANE, Reply, Request,
+    self, Answer, BACKUP_LANE, FEED_LANE, FIRST_VERSION, MetaRequest, NodeRequest, PRESENCE_LANE, PeerId,
+    REQUEST_LANE, Reply, Request,
 };
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::NodeId;
@@ -16,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::cluster::traffic::PeerTraffic;
-use crate::cluster::{heartbeats, stale};
+use crate::cluster::{heartbeats, identity, stale};
 use crate::dispatch::{self, Context};
 use crate::feed;
 use crate::limits::{
@@ -62,6 +63,10 @@ impl Listener {
             self.spawn(async move {
                 match handshake.finish(HANDSHAKE_TIMEOUT).await {
                     Ok(connection) => listener.connection(connection).await,
+                    // Not logged: the peer retries for as long as it runs, and the survey of the peers reports a conflict once.
+                    Err(AcceptError::Identity { peer, theirs }) => {
+                        identity::on_claim(&listener.ctx.cluster, peer, *theirs)
+                    }
                     Err(error) => listener.log_rejected(&error),
                 }
             });
@@ -219,6 +224,14 @@ impl Listener {
             async move {
                 let _in_flight = in_flight;
                 let mut answer: Answer = match Request::decode(&request, version) {
+                    Ok(request)
+                        if identity::is_suspect(&ctx.cluster, peer, version) && !is_for_joining(&request) =>
+                    {
+                        Err(refused(
+                            Code::Unavailable,
+                            format!("{peer} is not a member of this recovered cluster"),
+                        ))
+                    }
                     Ok(request) => dispatch::answer(&ctx, peer, request).await,
                     Err(error) => Err(refused(Code::MalformedFrame, error.to_string())),
                 };
@@ -239,4 +252,12 @@ impl Listener {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(until_cancelled(self.stop.clone(), task));
     }
+}
+
+/// Whether a node needs a request before it is added to the cluster.
+fn is_for_joining(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::Meta(MetaRequest::Map) | Request::Node(NodeRequest::Nodes(_))
+    )
 }

@@ -77,6 +77,10 @@ impl Readiness {
                 }
             }
         }
+        if let Some(reason) = cluster.identity.wait_reason(!readiness.leaderless.is_empty()) {
+            let shards = cluster.replicas().map(|replica| replica.shard());
+            readiness.waiting.insert(reason, shards.collect());
+        }
         let others = cluster.others();
         readiness.nodes = others.len() + 1;
         let unreachable = |node: &NodeId| !cluster.peers.is_alive(*node, cluster.peer_timeout);

@@ -24,6 +24,7 @@ use super::status_log::StatusLog;
 use super::{CoreNode, CoreParts, STORE_FOLDER};
 use crate::cluster::clock_skew::{self, ClockSkew};
 use crate::cluster::heartbeats::{self, Heartbeats};
+use crate::cluster::identity::{self, Identity};
 use crate::cluster::levels::{self, Levels};
 use crate::cluster::map::{ClusterState, ClusterWatch};
 use crate::cluster::peers::Peers;
@@ -57,7 +58,8 @@ pub(super) async fn start(
         .as_ref()
         .and_then(|listener| listener.local_addr().ok());
     let initial = config.initial_map();
-    let peers = Arc::new(Peers::new(ClusterPool::new(Arc::clone(&endpoint)), &initial));
+    let pool = ClusterPool::new(Arc::clone(&endpoint));
+    let peers = Arc::new(Peers::new(pool.clone(), &initial));
     let feeds = Arc::<FeedRegistry>::default();
     let (abdicated, stop) = (CancellationToken::new(), CancellationToken::new());
     let context = ShardContext {
@@ -80,10 +82,12 @@ pub(super) async fn start(
     let map = stored.as_ref().map_or(&initial, |state| &state.map);
     check_nodes(config, map, &initial)?;
     peers.update(map);
+    let identity = open_identity(config, pool, &shards, stored.as_ref()).await?;
     let loaded = load_all(config, &shards, &peers, map, meta).await?;
     let cluster = Arc::new(Cluster {
         metadata: ClusterWatch::new(stored),
         peers,
+        identity,
         // Shorter than the time after which a shard counts as leaderless, so that both are reported together.
         peer_timeout: leaderless_timeout(config.shard_timing()) / 2,
         heartbeats: Heartbeats::default(),
@@ -148,6 +152,7 @@ impl CoreNode {
         self.spawn(heartbeats::run(cluster(), move |cluster, leads| {
             status_log.note(Instant::now(), &Readiness::of(cluster), leads);
         }));
+        self.spawn(identity::run(cluster()));
         self.spawn(placement::run(cluster()));
         self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
         self.spawn(levels::follow_format(cluster()));
@@ -190,6 +195,25 @@ async fn open_meta(
     let stored = meta.reader().read(|view, _| ClusterState::read(view));
     let stored = stored.map_err(|error| shard_error(META_SHARD, &error))?;
     Ok((meta, stored))
+}
+
+/// Claims the store's cluster identity before any replica connects, and halts a store that is known to be superseded.
+async fn open_identity(
+    config: &CoreConfig,
+    pool: ClusterPool,
+    shards: &ShardHost,
+    stored: Option<&ClusterState>,
+) -> Result<Identity, CoreError> {
+    let configured = config.initial_map().nodes.iter().map(|node| node.id).collect();
+    let opened = Identity::open(pool, shards.store(), stored, configured).await;
+    let identity = opened.map_err(|error| CoreError::Store {
+        path: config.data.clone(),
+        reason: format!("its cluster identity cannot be read: {error}"),
+    })?;
+    if let Some(reason) = identity.halt_reason() {
+        shards.halt(reason);
+    }
+    Ok(identity)
 }
 
 /// Loads this node's replicas. One that cannot be opened is marked as damaged, unless it is the meta shard's.
@@ -284,6 +308,7 @@ fn log_start(
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         cluster = config.cluster,
+        identity = stored.and_then(ClusterState::identity).map(|identity| identity.to_string()),
         %listen,
         advertise = config.address(),
         observe = observe.map(|address| address.to_string()),

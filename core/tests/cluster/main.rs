@@ -11,6 +11,7 @@ mod faults;
 mod feeds;
 mod fences;
 mod hidden;
+mod identity;
 mod leaders;
 mod levels;
 mod mentions;

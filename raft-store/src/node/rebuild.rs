@@ -135,6 +135,10 @@ pub async fn rebuild_with(
             ends.push(end);
         }
     }
+    if let Some(map) = remains.map().filter(|_| !options.new_cluster) {
+        // The recovered node dials them, in case they return.
+        store.remember_nodes(&map.nodes).await?;
+    }
     let rebuild = remains.recover(node, &options.now()).map_err(invalid)?;
     let mut rebuild = rebuild.ok_or_else(no_map)?;
     let member = Member::added(id, rebuild.map().version);

@@ -25,6 +25,11 @@ pub fn last_backup_ms(view: &dyn View) -> Result<Option<u64>, ApplyError> {
 pub fn cluster_keys(view: &dyn View) -> Result<Vec<ClusterKey>, ApplyError> {
     let (from, to) = keys::cluster_keys();
     let mut found = view.scan_back(&from, &to, CLUSTER_KEYS_MAX)?;
+    if found.len() == CLUSTER_KEYS_MAX {
+        // The first key determines the cluster id, however many recoveries have followed.
+        found.pop();
+        found.extend(view.scan(&from, &to, 1)?);
+    }
     found.reverse();
     found
         .iter()

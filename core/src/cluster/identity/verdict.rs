@@ -1,0 +1,170 @@
+//! Decides from the peers' claims whether this node's store is the wrong one, and words cause and remedy. Pure.
+//!
+//! Two clusters are symmetric, so the configured nodes vote: a store is foreign if a majority of them serves another cluster.
+//! Halted and empty nodes abstain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use throng_protocol::cluster::{Claim, ClusterIdentity};
+use throng_protocol::ids::NodeId;
+
+use crate::text::{NAMED_MAX, list};
+
+/// The wait reason until the first survey has ended.
+pub(super) const CHECKING: &str =
+    "this node is comparing its cluster identity with the other configured nodes";
+
+/// The result of comparing this node's identity with its peers'. The texts name cause and remedy.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// No peer serves another cluster.
+    Agreed,
+    /// Some do, but more nodes serve this one.
+    Prevails(String),
+    /// At least as many do, but no majority. A node that serves continues; one that is starting waits.
+    Disputed(String),
+    /// A majority serves one other cluster.
+    Foreign(String),
+}
+
+/// Judges the identity `own` of one of the `configured` nodes by the claims of its reachable peers.
+pub(super) fn judge(
+    own: ClusterIdentity,
+    configured: &BTreeSet<NodeId>,
+    claims: &BTreeMap<NodeId, Claim>,
+) -> Verdict {
+    // Earlier incarnations are no opponents: the handshake halts them.
+    let opposes = |claim: &Claim| {
+        claim
+            .member()
+            .is_some_and(|other| other != own && !own.supersedes(other))
+    };
+    let opponents = claims
+        .iter()
+        .filter(|(node, claim)| configured.contains(node) && opposes(claim));
+    let (nodes, theirs): (Vec<NodeId>, Vec<Claim>) = opponents.map(|(node, claim)| (*node, *claim)).unzip();
+    let Some(first) = theirs.first() else {
+        return Verdict::Agreed;
+    };
+    let names = list(&nodes, NAMED_MAX);
+    if let Some((other, votes)) = ClusterIdentity::plurality(&theirs)
+        && votes * 2 > configured.len()
+    {
+        return Verdict::Foreign(format!(
+            "its data directory belongs to another cluster ({own}) than most of its configured nodes ({names}: {other}). The data is \
+             kept. Stop this node and give it its own data directory back, or an empty one to rebuild it from its peers"
+        ));
+    }
+    let conflict = format!(
+        "the data directories of this node ({own}) and of core nodes {names} ({first}) belong to different clusters: stop the nodes \
+         that `throng ctl status` names, and give them their own data directory back, or an empty one"
+    );
+    let allies = claims
+        .values()
+        .filter(|claim| **claim == Claim::Member(own))
+        .count();
+    match allies + 1 > nodes.len() {
+        true => Verdict::Prevails(conflict),
+        false => Verdict::Disputed(conflict),
+    }
+}
+
+/// The reason to halt a store of incarnation `own` after a recovery.
+pub(super) fn superseded(own: ClusterIdentity, later: ClusterIdentity) -> String {
+    format!(
+        "its data ({own}) is from before `throng ctl recover`, which began incarnation {}. The data is kept. Stop this node, empty \
+         its data directory, start it, and add it with `throng ctl node add`",
+        later.incarnation()
+    )
+}
+
+/// The identity that an empty store takes its data from, and the nodes to query, given the claims of the peers that have data.
+pub(super) fn source(
+    claims: &BTreeMap<NodeId, Claim>,
+) -> Result<(Option<ClusterIdentity>, Vec<NodeId>), String> {
+    let claiming = |wanted: Claim| {
+        let nodes = claims.iter().filter(move |(_, claim)| **claim == wanted);
+        nodes.map(|(node, _)| *node)
+    };
+    let all: Vec<Claim> = claims.values().copied().collect();
+    if all.is_empty() {
+        return Err("this node's store is empty, and the peers that have data do not respond".to_owned());
+    }
+    if all.iter().all(|claim| *claim == Claim::Open) {
+        return Ok((None, claiming(Claim::Open).collect()));
+    }
+    match ClusterIdentity::plurality(&all) {
+        // Nodes of older releases claim nothing, and one of them may lead.
+        Some((chosen, _)) if all.contains(&Claim::Member(chosen)) => {
+            let nodes = claiming(Claim::Member(chosen)).chain(claiming(Claim::Open));
+            Ok((Some(chosen), nodes.collect()))
+        }
+        _ => {
+            let each: Vec<String> = claims
+                .iter()
+                .map(|(node, claim)| format!("core-{node}: {claim}"))
+                .collect();
+            Err(format!(
+                "this node's store is empty, and its peers have data of different clusters or from before a recovery ({}): stop the \
+                 nodes that `throng ctl status` names, and start the others",
+                each.join("; ")
+            ))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use Claim::{Member, Open};
+
+    use super::*;
+
+    fn of(cluster: u8, incarnation: u32) -> ClusterIdentity {
+        ClusterIdentity::derive(&[cluster; 32], incarnation, &[cluster; 32])
+    }
+
+    fn peers(claims: &[Claim]) -> BTreeMap<NodeId, Claim> {
+        (2..).map(NodeId).zip(claims.iter().copied()).collect()
+    }
+
+    #[test]
+    fn only_a_majority_of_the_configured_nodes_makes_a_store_foreign() {
+        let (own, other) = (of(1, 5), Member(of(2, 1)));
+        let judged =
+            |nodes: u64, claims: &[Claim]| judge(own, &(1..=nodes).map(NodeId).collect(), &peers(claims));
+        let halted = Claim::Halted {
+            store: of(2, 1),
+            successor: None,
+        };
+        assert_eq!(judged(3, &[halted, Open]), Verdict::Agreed);
+        assert_eq!(judged(3, &[Member(of(1, 1)); 2]), Verdict::Agreed);
+        assert_eq!(judged(1, &[other, other]), Verdict::Agreed, "not configured");
+        assert!(matches!(judged(3, &[other, Member(own)]), Verdict::Prevails(_)));
+        assert!(matches!(judged(3, &[other]), Verdict::Disputed(_)));
+        assert!(matches!(judged(2, &[other]), Verdict::Disputed(_)));
+        assert!(matches!(judged(5, &[other, other]), Verdict::Disputed(_)));
+        assert!(matches!(
+            judged(3, &[other, Member(of(3, 1))]),
+            Verdict::Disputed(_)
+        ));
+        assert!(matches!(judged(3, &[other, other]), Verdict::Foreign(_)));
+    }
+
+    #[test]
+    fn an_empty_store_takes_data_from_one_identity_only() {
+        let (old, new, other) = (of(1, 1), of(1, 5), of(2, 1));
+        let chosen = |claims: &[Claim]| source(&peers(claims)).ok();
+        assert_eq!(chosen(&[Open]), Some((None, vec![NodeId(2)])));
+        assert_eq!(
+            chosen(&[Member(old), Member(new)]),
+            Some((Some(new), vec![NodeId(3)]))
+        );
+        assert_eq!(chosen(&[Member(old), Member(other)]), None);
+        let superseded = Claim::Halted {
+            store: old,
+            successor: Some(new),
+        };
+        assert_eq!(chosen(&[superseded, Member(old)]), None);
+        assert_eq!(chosen(&[]), None);
+    }
+}
