@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use throng_protocol::cluster::PeerId;
+use throng_protocol::cluster::{Claim, PeerId};
 use throng_protocol::code::Code;
 use throng_transport::clock::now_ms;
 use throng_transport::tcp::TcpTls;
 use throng_transport::web_socket::IpNetwork;
 use throng_transport::{
-    ClusterEndpoint, ClusterPool, ClusterTls, ServerEndpoint, ServerPort, ServerTls, WebSocketPort,
+    CertificatesInUse, ClusterEndpoint, ClusterTls, ServerEndpoint, ServerPort, ServerTls, WebSocketPort,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -17,26 +17,24 @@ use tokio::time::{Duration, Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::channels::Channels;
 use crate::clock::{Clock, TimeSource};
 use crate::config::GatewayConfig;
-use crate::directory::Directory;
 use crate::error::GatewayError;
+use crate::incarnation::Follower;
 use crate::limits::FAREWELL;
 use crate::metrics::Metrics;
 use crate::observe;
-use crate::pages::{PageStore, Pages};
+use crate::pages::PageStore;
 use crate::reload;
-use crate::service;
 use crate::settings::GatewaySettings;
-use crate::shared::{DrainNotice, Shared};
-use crate::upstream::Upstream;
+use crate::shared::{Current, DrainNotice, Shared};
 use crate::workers::{Serving, Workers};
 
 /// A running edge. Dropping it stops it at once; [`Self::drain`] lets clients leave first.
 #[derive(Debug)]
 pub struct Gateway {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Current,
+    pub(crate) certificates: CertificatesInUse,
     pub(crate) workers: Arc<Workers>,
     pub(crate) cluster: Arc<ClusterEndpoint>,
     /// Where clients come by WebSocket, if they may.
@@ -206,26 +204,20 @@ impl Gateway {
         let metrics = Metrics::default();
         metrics.identify(config.id, config.region.as_ref());
         let clock = Clock::start(parts.time);
-        let pool = ClusterPool::new(Arc::clone(&cluster));
-        let upstream = Arc::new(Upstream::new(pool, config.cores.clone(), metrics.clone()));
-        let ring = config.limits.ring();
-        let directory = Arc::new(Directory::new(Arc::clone(&upstream)));
-        let pages = Arc::new(Pages::new(Arc::clone(&upstream), parts.pages, metrics.clone()));
-        let channels = Arc::new(Channels::new(
+        cluster.set_claim(Claim::Undecided);
+        let shared = Shared::new(
+            &config,
+            settings,
             clock,
-            ring,
-            Arc::clone(&upstream),
-            Arc::clone(&directory),
-            pages,
-            metrics.clone(),
-        ));
-        let shared = Arc::new(Shared::new(
-            &config, settings, clock, upstream, directory, channels, metrics,
-        ));
+            Arc::clone(&cluster),
+            parts.pages,
+            metrics,
+        );
+        let (certificates, shared) = (shared.certificates.clone(), Current::new(shared));
         let (clients, stop) = (TaskTracker::new(), CancellationToken::new());
         let web_socket = parts.web_socket.map(Arc::new);
         let workers = parts.clients.serve(Serving {
-            shared: Arc::clone(&shared),
+            shared: shared.clone(),
             clients: clients.clone(),
             stop: stop.clone(),
             web_socket: web_socket.clone(),
@@ -233,6 +225,7 @@ impl Gateway {
         workers.set_origins(&config.web_origins);
         let mut gateway = Self {
             shared,
+            certificates,
             workers: Arc::new(workers),
             cluster,
             web_socket,
@@ -242,7 +235,7 @@ impl Gateway {
             observe: None,
             edges: watch::Sender::new(config.edges.clone().into()),
         };
-        gateway.spawn(parts.observe);
+        gateway.spawn(&config, parts.observe);
         tracing::info!(
             version = env!("CARGO_PKG_VERSION"),
             id = %config.id,
@@ -256,56 +249,26 @@ impl Gateway {
         Ok(gateway)
     }
 
-    fn spawn(&mut self, observed: Option<TcpListener>) {
+    fn spawn(&mut self, config: &GatewayConfig, observed: Option<TcpListener>) {
         if let Some(listener) = observed {
             self.observe = listener.local_addr().ok();
             tokio::spawn(observe::serve(
                 listener,
-                Arc::clone(&self.shared),
+                self.shared.clone(),
                 Arc::clone(&self.workers),
                 self.stop.clone(),
             ));
         }
-        let upstream = Arc::clone(&self.shared.upstream);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { upstream.keep_map().await }),
-        );
-        let upstream = Arc::clone(&self.shared.upstream);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { upstream.keep_pulse().await }),
-        );
-        let (upstream, clock) = (Arc::clone(&self.shared.upstream), self.shared.clock);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { upstream.keep_time(clock).await }),
-        );
-        let upstream = Arc::clone(&self.shared.upstream);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { upstream.keep_reach().await }),
-        );
-        let (shared, workers) = (Arc::clone(&self.shared), Arc::clone(&self.workers));
-        let serving = service::keep(shared, workers, self.edges.subscribe());
-        tokio::spawn(self.stop.clone().run_until_cancelled_owned(serving));
-        let shared = Arc::clone(&self.shared);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { shared.auth.keep_keys().await }),
-        );
-        let lists = Arc::clone(&self.shared.lists);
-        tokio::spawn(
-            self.stop
-                .clone()
-                .run_until_cancelled_owned(async move { lists.run().await }),
-        );
-        let floods = Arc::clone(&self.shared.floods);
+        let follower = Follower {
+            config: config.clone(),
+            current: self.shared.clone(),
+            endpoint: Arc::clone(&self.cluster),
+            workers: Arc::clone(&self.workers),
+            edges: self.edges.subscribe(),
+            stop: self.stop.clone(),
+        };
+        tokio::spawn(self.stop.clone().run_until_cancelled_owned(follower.run()));
+        let floods = Arc::clone(&self.shared.get().floods);
         tokio::spawn(
             self.stop
                 .clone()
@@ -330,7 +293,7 @@ impl Gateway {
 
     /// Why the edge is not ready for clients, in short; `None` if it is. [`Self::missing`] says more.
     pub fn unready(&self) -> Option<&'static str> {
-        let draining = self.shared.drain.borrow().is_some();
+        let draining = self.shared.get().drain.borrow().is_some();
         self.missing().map(|_| match draining {
             true => "the edge is draining",
             false if self.shared.upstream.missing().is_none() => "the edge's certificate has expired",
@@ -340,12 +303,20 @@ impl Gateway {
 
     /// What the edge lacks to serve clients, and what to do about it; `None` if nothing. What `/readyz` says.
     pub fn missing(&self) -> Option<String> {
-        observe::missing(&self.shared)
+        observe::missing(&self.shared.get())
     }
 
     /// Waits until the edge reaches the leader of every shard, or enough of them if others stay out of reach.
     pub async fn ready(&self) {
-        self.shared.upstream.reached().await;
+        let mut states = self.shared.subscribe();
+        loop {
+            let shared = Arc::clone(&states.borrow_and_update());
+            tokio::select! {
+                biased;
+                Ok(()) = states.changed() => {}
+                () = shared.upstream.reached() => return,
+            }
+        }
     }
 
     /// Tells clients to go to other edges, takes nobody new, and waits until all have left or the
@@ -356,7 +327,7 @@ impl Gateway {
         self.workers.refuse_new();
         let edges = Arc::clone(&self.edges.borrow());
         let notice = DrainNotice::new(self.clients.len(), within, edges);
-        self.shared.drain.send_replace(Some(notice));
+        self.shared.get().drain.send_replace(Some(notice));
         self.clients.close();
         let all_left = timeout_at(until, self.clients.wait()).await.is_ok();
         let left = if all_left { 0 } else { self.clients.len() };
@@ -371,7 +342,7 @@ impl Gateway {
         self.stop.cancel();
         self.cluster.close(0, "the edge has stopped");
         let _ = timeout(FAREWELL, self.cluster.wait_idle()).await;
-        if let Some(store) = self.shared.pages.store() {
+        if let Some(store) = self.shared.get().pages.store() {
             store.close().await;
         }
         tracing::info!(closed = left, "stopped");
@@ -382,8 +353,9 @@ impl Gateway {
 impl Drop for Gateway {
     fn drop(&mut self) {
         self.stop.cancel();
-        self.shared.channels.stop();
-        self.shared.presence.stop();
+        let shared = self.shared.get();
+        shared.channels.stop();
+        shared.presence.stop();
         let draining = u32::from(Code::Draining.number());
         self.workers.close(draining, "the edge has stopped");
         self.cluster.close(0, "the edge has stopped");

@@ -24,6 +24,7 @@ mod error;
 mod floods;
 mod gateway;
 mod generations;
+mod incarnation;
 mod limits;
 mod listener;
 mod lists;

@@ -12,13 +12,13 @@ use tokio_util::task::TaskTracker;
 use crate::limits::ACCEPT_PAUSE;
 use crate::observe;
 use crate::session;
-use crate::shared::Shared;
+use crate::shared::{Current, Shared};
 use crate::workers::Worker;
 
 /// Where clients are taken in, and who serves them.
 #[derive(Debug, Clone)]
 pub(crate) struct Place {
-    pub shared: Arc<Shared>,
+    pub shared: Current,
     pub worker: Arc<Worker>,
     pub endpoint: Arc<ServerEndpoint>,
     pub clients: TaskTracker,
@@ -27,12 +27,11 @@ pub(crate) struct Place {
 /// Takes clients in until the endpoint is closed.
 pub(crate) async fn run(place: Place) {
     while let Some(handshake) = place.endpoint.accept().await {
-        place.clients.spawn(serve(
-            Arc::clone(&place.shared),
-            Arc::clone(&place.worker),
-            handshake,
-            place.shared.settings.borrow().handshake_timeout(),
-        ));
+        let shared = place.shared.get();
+        let within = shared.settings.borrow().handshake_timeout();
+        place
+            .clients
+            .spawn(serve(shared, Arc::clone(&place.worker), handshake, within));
     }
 }
 
@@ -85,15 +84,16 @@ pub(crate) async fn run_web_socket(place: Place, port: Arc<WebSocketPort>) {
 
 /// Answers a health check, or starts the task of a client.
 async fn screen(place: Place, handshake: WebSocketHandshake) {
-    let within = place.shared.settings.borrow().handshake_timeout();
-    let is_ready = || observe::missing(&place.shared).is_none();
+    let shared = place.shared.get();
+    let within = shared.settings.borrow().handshake_timeout();
+    let is_ready = || observe::missing(&shared).is_none();
     match handshake.screen(&place.endpoint, within, is_ready).await {
         Screened::Upgrade(upgrade) => {
             place
                 .clients
                 .spawn(serve_web_socket(place.clone(), upgrade, within));
         }
-        Screened::Failed { from, error } => count_failure(&place.shared, from, &error),
+        Screened::Failed { from, error } => count_failure(&shared, from, &error),
         Screened::Closed => {}
     }
 }
@@ -102,7 +102,7 @@ async fn serve_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Durat
     let from = upgrade.remote_address();
     let link = timeout(within, upgrade.finish(place.endpoint.origins())).await;
     let link = link.unwrap_or(Err(HandshakeError::Timeout(within)));
-    begin(place.shared, place.worker, from, link).await;
+    begin(place.shared.get(), place.worker, from, link).await;
 }
 
 /// Counts an open connection while it lives.

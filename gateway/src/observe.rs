@@ -14,11 +14,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::metrics;
 use crate::reload::CLIENTS;
-use crate::shared::Shared;
+use crate::shared::{Current, Shared};
 use crate::workers::Workers;
 
 struct Observed {
-    shared: Arc<Shared>,
+    shared: Current,
     workers: Arc<Workers>,
     registry: Registry,
 }
@@ -26,11 +26,11 @@ struct Observed {
 /// Serves until `stop`.
 pub(crate) async fn serve(
     listener: TcpListener,
-    shared: Arc<Shared>,
+    shared: Current,
     workers: Arc<Workers>,
     stop: CancellationToken,
 ) {
-    let registry = shared.metrics.registry();
+    let registry = shared.get().metrics.registry();
     let observed = Arc::new(Observed {
         shared,
         workers,
@@ -48,7 +48,7 @@ pub(crate) async fn serve(
 }
 
 async fn readyz(State(observed): State<Arc<Observed>>) -> Response {
-    match missing(&observed.shared) {
+    match missing(&observed.shared.get()) {
         None => "ready\n".into_response(),
         Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
@@ -65,7 +65,11 @@ pub(crate) fn missing(shared: &Shared) -> Option<String> {
             shared.clock.again().now_ms() / 1_000,
         )
     };
-    shared.upstream.missing().or_else(expired)
+    let explained = |missing| match shared.upstream.conflict() {
+        Some(conflict) => format!("{conflict}. Otherwise: {missing}"),
+        None => missing,
+    };
+    shared.upstream.missing().map(explained).or_else(expired)
 }
 
 /// No client accepts an expired certificate. One that the edge renews itself expires only by a wrong clock.
@@ -76,16 +80,17 @@ fn expired(certificates: &[Lifetime], now_s: u64) -> Option<String> {
 }
 
 async fn metrics(State(observed): State<Arc<Observed>>) -> Response {
-    observed.shared.channels.observe();
-    let counted = &observed.shared.metrics;
-    counted.ready.set(missing(&observed.shared).is_none().into());
-    let unreached = observed.shared.upstream.lack().map_or(0, |lack| lack.shards);
+    let shared = observed.shared.get();
+    shared.channels.observe();
+    let counted = &shared.metrics;
+    counted.ready.set(missing(&shared).is_none().into());
+    let unreached = shared.upstream.lack().map_or(0, |lack| lack.shards);
     counted.unreached_shards.set(metrics::gauge(unreached));
-    counted.observe_certificates(&observed.shared.certificates.lifetimes());
-    counted.observe_core_nodes(&observed.shared.upstream.ways());
+    counted.observe_certificates(&shared.certificates.lifetimes());
+    counted.observe_core_nodes(&shared.upstream.ways());
     counted.observe_handshakes(&observed.workers.handshakes());
     counted.observe_handed(&observed.workers.handed());
-    if let Some(store) = observed.shared.pages.store() {
+    if let Some(store) = shared.pages.store() {
         counted.pages.observe(store);
     }
     let (frames, bytes) = observed.workers.delivered();

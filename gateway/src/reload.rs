@@ -27,7 +27,7 @@ pub(crate) fn begin_cluster(in_use: &CertificatesInUse, tls: &ClusterTls) -> boo
 impl Gateway {
     /// The certificates in use, by purpose: `clients`, `cluster` and `cluster_ca`.
     pub fn certificates(&self) -> &CertificatesInUse {
-        &self.shared.certificates
+        &self.certificates
     }
 
     /// Reloads the certificate presented to clients, and returns whether it has changed. On an error the old one stays in use.
@@ -97,7 +97,7 @@ impl Gateway {
             connections_max: limits.connections_max,
             handshakes: limits.handshakes,
             web_origins: web_origins.to_vec(),
-            ..self.shared.settings.borrow().clone()
+            ..self.shared.get().settings.borrow().clone()
         };
         self.apply(&settings, cores, edges)
     }
@@ -110,13 +110,15 @@ impl Gateway {
     ) -> Result<(), GatewayError> {
         let checked = settings.check().and_then(|()| check_cores(&cores));
         checked.map_err(GatewayError::Config)?;
-        let current = &self.shared.settings;
-        current.send_modify(|current| current.reload(settings, true));
+        let shared = self.shared.get();
+        shared
+            .settings
+            .send_modify(|current| current.reload(settings, true));
         // The transport keeps its own copy of these.
         let limits = GatewayLimits::default().with_settings(settings);
         self.workers.set_limits(limits.of_endpoint());
         self.workers.set_origins(&settings.web_origins);
-        self.shared.upstream.configure(cores);
+        shared.upstream.configure(cores);
         self.edges.send_replace(edges.into());
         Ok(())
     }

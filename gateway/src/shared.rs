@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use throng_protocol::cluster::EdgePlace;
 use throng_protocol::ids::SessionId;
 use throng_protocol::message::Service;
-use throng_transport::CertificatesInUse;
+use throng_transport::{CertificatesInUse, ClusterEndpoint, ClusterPool};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use crate::floods::Floods;
 use crate::limits::LEAVING_PER_SECOND;
 use crate::lists::Lists;
 use crate::metrics::Metrics;
-use crate::pages::Pages;
+use crate::pages::{PageStore, Pages};
 use crate::presence::Presence;
 use crate::reads::Reads;
 use crate::service;
@@ -50,7 +50,29 @@ impl DrainNotice {
     }
 }
 
-/// What all parts of a running edge share.
+/// The [`Shared`] state that new sessions get. Clones refer to the same one.
+#[derive(Debug, Clone)]
+pub(crate) struct Current(watch::Sender<Arc<Shared>>);
+
+impl Current {
+    pub fn new(shared: Shared) -> Self {
+        Self(watch::Sender::new(Arc::new(shared)))
+    }
+
+    pub fn get(&self) -> Arc<Shared> {
+        Arc::clone(&self.0.borrow())
+    }
+
+    pub fn set(&self, shared: Arc<Shared>) {
+        self.0.send_replace(shared);
+    }
+
+    pub fn subscribe(&self) -> watch::Receiver<Arc<Shared>> {
+        self.0.subscribe()
+    }
+}
+
+/// What all parts of a running edge share, for one incarnation of the cluster; see [`crate::incarnation`].
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub name: String,
@@ -81,11 +103,22 @@ impl Shared {
         config: &GatewayConfig,
         settings: GatewaySettings,
         clock: Clock,
-        upstream: Arc<Upstream>,
-        directory: Arc<Directory>,
-        channels: Arc<Channels>,
+        endpoint: Arc<ClusterEndpoint>,
+        store: Option<PageStore>,
         metrics: Metrics,
     ) -> Self {
+        let pool = ClusterPool::new(endpoint);
+        let upstream = Arc::new(Upstream::new(pool, config.cores.clone(), metrics.clone()));
+        let directory = Arc::new(Directory::new(Arc::clone(&upstream)));
+        let pages = Arc::new(Pages::new(Arc::clone(&upstream), store, metrics.clone()));
+        let channels = Arc::new(Channels::new(
+            clock,
+            config.limits.ring(),
+            Arc::clone(&upstream),
+            Arc::clone(&directory),
+            pages,
+            metrics.clone(),
+        ));
         let place = EdgePlace {
             region: config.region.clone(),
             address: config.address(),
@@ -109,6 +142,26 @@ impl Shared {
             certificates: CertificatesInUse::default(),
             // The start time above a counter: ids do not repeat when an edge restarts.
             sessions: AtomicU64::new(clock.now_ms() << 20),
+        }
+    }
+
+    /// A state with empty caches that keeps only what does not come from the cluster.
+    pub fn successor(&self, config: &GatewayConfig, endpoint: Arc<ClusterEndpoint>) -> Self {
+        let (settings, store) = (self.settings.borrow().clone(), self.pages.store().cloned());
+        let empty = Self::new(
+            config,
+            settings,
+            self.clock,
+            endpoint,
+            store,
+            self.metrics.clone(),
+        );
+        empty.upstream.configure(self.upstream.seeds());
+        Self {
+            settings: self.settings.clone(),
+            floods: Arc::clone(&self.floods),
+            certificates: self.certificates.clone(),
+            ..empty
         }
     }
 

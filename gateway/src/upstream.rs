@@ -5,6 +5,7 @@
 //! retried on another node. Retries stop after [`REQUEST_BUDGET`].
 
 mod distance;
+mod identity;
 mod leaders;
 mod map;
 mod places;
@@ -36,12 +37,14 @@ use crate::config::CoreAddress;
 use crate::limits::{ATTEMPT, ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, LATE, REQUEST_BUDGET};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
+use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
 use crate::upstream::places::{Places, Source};
 use crate::upstream::pulse::Pulses;
 use crate::upstream::reach::Reach;
 
 pub(crate) use crate::upstream::distance::ByDistance;
+pub(crate) use crate::upstream::identity::Choice;
 pub(crate) use crate::upstream::ways::Way;
 
 /// When a request must be answered, and how long a node may work on it.
@@ -94,6 +97,7 @@ impl Deadline {
 #[derive(Debug)]
 pub(crate) struct Upstream {
     pool: ClusterPool,
+    binding: Binding,
     places: Places,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     /// Notified when something suggests that the map is old.
@@ -167,6 +171,7 @@ impl Upstream {
     pub fn new(pool: ClusterPool, seeds: Vec<CoreAddress>, metrics: Metrics) -> Self {
         Self {
             pool,
+            binding: Binding::default(),
             places: Places::new(seeds),
             map: watch::Sender::new(None),
             doubt: Notify::new(),
@@ -250,6 +255,7 @@ impl Upstream {
     pub async fn connection(&self, node: NodeId) -> Result<ClusterConnection, String> {
         let (addr, source) = self.address(node).await?;
         let connected = self.pool.connection(PeerId::Core(node), addr).await;
+        self.check_bound()?;
         connected.map_err(|error| {
             self.look_elsewhere(node, Some(addr), source);
             error.to_string()
@@ -402,6 +408,7 @@ impl Upstream {
                 }
                 Miss::silent(error.to_string(), false)
             })?;
+            self.check_bound().map_err(|text| Miss::silent(text, false))?;
             let version = client.version();
             let payload = request.encode(version).map_err(|_| Miss::Older)?;
             sent.store(true, Ordering::Relaxed);

@@ -28,7 +28,7 @@ use crate::error::GatewayError;
 use crate::limits::FAREWELL;
 use crate::listener;
 use crate::session::Rounds;
-use crate::shared::Shared;
+use crate::shared::Current;
 
 /// What the clients of a worker share.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Delivered {
 /// What a worker serves clients with.
 #[derive(Debug, Clone)]
 pub(crate) struct Serving {
-    pub shared: Arc<Shared>,
+    pub shared: Current,
     /// The tasks of all clients.
     pub clients: TaskTracker,
     pub stop: CancellationToken,
@@ -74,7 +74,7 @@ impl Serving {
         Arc::new(Worker {
             number,
             rounds: Rounds::new(number, of == 1),
-            connections: self.shared.metrics.connections_of(number.0),
+            connections: self.shared.get().metrics.connections_of(number.0),
             delivered: Delivered::default(),
         })
     }

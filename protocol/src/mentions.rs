@@ -10,13 +10,16 @@ use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::MentionsPage;
+use crate::cluster::{FIRST_INCARNATION, MentionsPage};
 use crate::ids::ShardId;
 use crate::limits::{MENTIONS_CURSOR_BYTES_MAX, MENTIONS_PAGE_MAX};
 use crate::model::Mention;
 
 /// The first byte of a cursor's text. Another form of it gets another one.
 const VERSION: u8 = 1;
+
+/// The first byte in a recovered cluster, where the incarnation number precedes the sources.
+const RECOVERED_VERSION: u8 = 2;
 
 /// The place after every record.
 const END: u64 = u64::MAX;
@@ -30,6 +33,8 @@ pub struct NoCursor;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     sources: BTreeMap<ShardId, Source>,
+    /// The incarnation of the cluster, if it was recovered.
+    recovered: Option<u32>,
 }
 
 /// How far those of one shard were.
@@ -84,11 +89,16 @@ impl Cursor {
     /// Goes on from a cursor's text, or begins with the newest for an empty one, over the shards that may know of
     /// mentions now. With `newer` what is left of older ones is given up.
     pub fn open(text: &str, shards: &[ShardId], newer: bool) -> Result<Self, NoCursor> {
-        let known = if text.is_empty() {
-            BTreeMap::new()
-        } else {
-            read(text)?
-        };
+        Self::open_in(FIRST_INCARNATION, text, shards, newer)
+    }
+
+    /// [`Self::open`] in an incarnation of the cluster. A cursor of any other counts as empty: a recovered shard reuses the places
+    /// of lost mentions, and the cursor would skip the new ones.
+    pub fn open_in(incarnation: u32, text: &str, shards: &[ShardId], newer: bool) -> Result<Self, NoCursor> {
+        let recovered = (incarnation > FIRST_INCARNATION).then_some(incarnation);
+        let given = if text.is_empty() { None } else { Some(read(text)?) };
+        let given = given.filter(|given| given.recovered == recovered);
+        let known = given.map(|given| given.sources).unwrap_or_default();
         // A shard that has joined since has told nothing: all it knows is news.
         let source = |shard: &ShardId| (*shard, known.get(shard).copied().unwrap_or_default());
         let mut sources: BTreeMap<ShardId, Source> = shards.iter().map(source).collect();
@@ -106,7 +116,7 @@ impl Cursor {
                 });
             }
         }
-        Ok(Self { sources })
+        Ok(Self { sources, recovered })
     }
 
     /// What to ask for the next page, each shard at most once.
@@ -155,10 +165,14 @@ impl Cursor {
     }
 
     fn text(&self) -> String {
-        let bytes = postcard::to_stdvec(&self.sources)
+        let bytes = match self.recovered {
+            None => postcard::to_stdvec(&(VERSION, &self.sources)),
+            Some(incarnation) => postcard::to_stdvec(&(RECOVERED_VERSION, incarnation, &self.sources)),
+        };
+        let bytes = bytes
             .expect("invariant: a cursor holds no sequences of unknown length, and memory does not refuse");
-        let mut text = String::with_capacity(2 * bytes.len() + 2);
-        for byte in [VERSION].into_iter().chain(bytes) {
+        let mut text = String::with_capacity(2 * bytes.len());
+        for byte in bytes {
             // Writing to a string does not fail.
             let _ = write!(text, "{byte:02x}");
         }
@@ -206,17 +220,22 @@ impl Reading {
     }
 }
 
-fn read(text: &str) -> Result<BTreeMap<ShardId, Source>, NoCursor> {
+fn read(text: &str) -> Result<Cursor, NoCursor> {
     if text.len() > MENTIONS_CURSOR_BYTES_MAX || !text.is_ascii() || !text.len().is_multiple_of(2) {
         return Err(NoCursor);
     }
     let byte = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).map_err(|_| NoCursor);
     let bytes: Vec<u8> = (0..text.len()).step_by(2).map(byte).collect::<Result<_, _>>()?;
-    match bytes.split_first() {
-        Some((&VERSION, rest)) => match postcard::take_from_bytes(rest) {
-            Ok((sources, [])) => Ok(sources),
-            _ => Err(NoCursor),
-        },
+    let (recovered, rest) = match bytes.split_first() {
+        Some((&VERSION, rest)) => (None, rest),
+        Some((&RECOVERED_VERSION, rest)) => {
+            let (incarnation, rest) = postcard::take_from_bytes::<u32>(rest).map_err(|_| NoCursor)?;
+            (Some(incarnation), rest)
+        }
+        _ => return Err(NoCursor),
+    };
+    match postcard::take_from_bytes(rest) {
+        Ok((sources, [])) => Ok(Cursor { sources, recovered }),
         _ => Err(NoCursor),
     }
 }

@@ -122,7 +122,8 @@ pub async fn list_mentions(
     let (_, shards) = extent(&api, &caller.app, &group, Some(&user)).await?;
     let grant = grant(&api, &caller.app, &group, &user).await?;
     let since = wanted.since.unwrap_or_default();
-    let cursor = Cursor::open(&since, &shards, wanted.newer.unwrap_or_default())
+    // The id of the key that seals grants is the incarnation number.
+    let cursor = Cursor::open_in(grant.key_id, &since, &shards, wanted.newer.unwrap_or_default())
         .map_err(|error| ApiError::invalid(format!("`since`: {error}")))?;
     let asking = cursor
         .asks()

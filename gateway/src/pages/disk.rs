@@ -11,6 +11,9 @@ use throng_pages::Kept;
 /// Says what the folder is of.
 const MARK: &str = "throng-pages";
 
+/// Begins the last line of the mark, which names the cluster identity of the entries.
+const OWNER: &str = "\nEntries of ";
+
 /// Is locked while a process has the folder.
 const LOCK: &str = "throng-pages.lock";
 
@@ -89,6 +92,33 @@ impl Folder {
     /// Removes what was kept.
     pub async fn clear(&self) -> Result<(), String> {
         self.clone().aside(|folder| folder.remove_files()).await
+    }
+
+    /// The cluster identity that [`Self::set_owner`] has recorded.
+    pub async fn owner(&self) -> Result<Option<String>, String> {
+        let mark = self.clone().aside(|folder| folder.read_mark()).await?;
+        Ok(mark.1)
+    }
+
+    /// Records the cluster identity of the entries.
+    pub async fn set_owner(&self, owner: String) -> Result<(), String> {
+        let write = move |folder: Self| {
+            let mark = [&folder.read_mark()?.0, OWNER.as_bytes(), owner.as_bytes()].concat();
+            fs::write(folder.path.join(MARK), mark).map_err(|error| format!("it is not writable: {error}"))
+        };
+        self.clone().aside(write).await
+    }
+
+    /// The mark without its owner, and the owner.
+    fn read_mark(&self) -> Result<(Vec<u8>, Option<String>), String> {
+        let mut mark =
+            fs::read(self.path.join(MARK)).map_err(|error| format!("it cannot be read: {error}"))?;
+        let start = mark
+            .windows(OWNER.len())
+            .rposition(|window| window == OWNER.as_bytes());
+        let owner =
+            start.map(|start| String::from_utf8_lossy(&mark.split_off(start)[OWNER.len()..]).into_owned());
+        Ok((mark, owner))
     }
 
     /// Makes sure that the disk has the room, now and later.
@@ -173,7 +203,8 @@ impl Folder {
         let mark = [header.as_bytes(), &ca].concat();
         let path = self.path.join(MARK);
         let found = fs::read(&path).unwrap_or_default();
-        if found == mark {
+        let rest = found.strip_prefix(mark.as_slice());
+        if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(OWNER.as_bytes())) {
             if let Some(damaged) = self.damaged()? {
                 tracing::warn!("the history cache in {self} is damaged ({damaged}); recreating it");
                 self.remove_files()?;

@@ -13,6 +13,7 @@ use foyer::{
 };
 use parking_lot::Mutex;
 use throng_pages::{Kept, Unit};
+use throng_protocol::cluster::ClusterIdentity;
 use tokio::time::{Instant, timeout};
 
 use super::disk::Folder;
@@ -53,6 +54,7 @@ enum Where {
 #[derive(Debug)]
 struct Disk {
     cache: HybridCache<Key, Value>,
+    folder: Folder,
     /// What is being read from it.
     reading: Coalesce<Unit, Option<Arc<Kept>>>,
     /// When it last did not answer.
@@ -147,6 +149,7 @@ impl PageStore {
         Ok(Self {
             cache: Where::Disk(Arc::new(Disk {
                 cache,
+                folder,
                 reading: Coalesce::default(),
                 silent: Mutex::default(),
                 _lock: lock,
@@ -189,6 +192,19 @@ impl PageStore {
             Ok(Ok(cache)) => Ok(cache),
             Ok(Err(error)) => Err(error.to_string()),
             Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// Drops the entries of any other cluster or incarnation, also those that an earlier process has left on disk.
+    pub(crate) async fn bind(&self, identity: ClusterIdentity) {
+        let disk = match &self.cache {
+            Where::Memory(cache) => return cache.clear(),
+            Where::Disk(disk) => disk,
+        };
+        let bound = timeout(PAGE_DISK_OPENING, disk.bind(identity)).await;
+        // Entries that stay are not served: their keys contain epochs, which no recovery reuses.
+        if let Err(why) = bound.unwrap_or_else(|_| Err("the disk does not respond".to_owned())) {
+            tracing::warn!("cannot clear the history cache in {}: {why}", disk.folder);
         }
     }
 
@@ -298,6 +314,18 @@ impl PageStore {
 }
 
 impl Disk {
+    async fn bind(&self, identity: ClusterIdentity) -> Result<(), String> {
+        let (found, owner) = (self.folder.owner().await?, identity.to_string());
+        if found.as_ref() == Some(&owner) {
+            return Ok(());
+        }
+        // A cache without an owner is new, or an older release has written it.
+        if found.is_some() || identity.is_recovered() {
+            self.cache.clear().await.map_err(|error| error.to_string())?;
+        }
+        self.folder.set_owner(owner).await
+    }
+
     /// Whether it did not answer a moment ago.
     fn is_silent(&self) -> bool {
         let silent = *self.silent.lock();
@@ -476,6 +504,20 @@ mod tests {
         assert_eq!(store.look(&unit(1)).await, None);
         store.insert(unit(1), kept(unit(1), "again"), true);
         assert!(store.look(&unit(1)).await.is_some());
+    }
+
+    #[tokio::test]
+    async fn entries_on_disk_outlast_a_restart_but_not_a_recovery() {
+        let (_dir, folder, ca) = place();
+        begin(&folder, &ca).await;
+        for (incarnation, stays) in [(1, true), (1, true), (7, false), (7, false)] {
+            let store = open(&folder, &ca).await.unwrap();
+            store
+                .bind(ClusterIdentity::derive(&[1; 32], incarnation, &[2; 32]))
+                .await;
+            assert_eq!(store.look(&unit(1)).await.is_some(), stays, "{incarnation}");
+            store.close().await;
+        }
     }
 
     #[tokio::test]

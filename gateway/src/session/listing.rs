@@ -54,7 +54,8 @@ impl Requests {
 
     async fn list(&self, read: &ReadList, is_live: bool, by: Deadline) -> Result<List, Refused> {
         // Of a version that is none the client gets everything, as of one from elsewhere.
-        let decoded = ListVersion::decode(&read.version);
+        let incarnation = self.shared.upstream.incarnation();
+        let decoded = ListVersion::decode_in(&read.version, incarnation);
         let is_foreign = decoded.is_none() && !read.version.is_empty();
         let known = decoded.unwrap_or_default();
         let (member, lists) = (&self.member, &self.shared.lists);
@@ -108,7 +109,7 @@ impl Requests {
         }
         Ok(List {
             request: read.request,
-            version: version.encode().into(),
+            version: version.encode_in(incarnation).into(),
             now_s,
             others,
             all,
@@ -191,7 +192,7 @@ impl Requests {
 
     pub(super) async fn mark_all_read(&self, mark: MarkAllRead) -> Result<Answer, Refused> {
         let by = Deadline::start();
-        let Some(version) = ListVersion::decode(&mark.version) else {
+        let Some(version) = ListVersion::decode_in(&mark.version, self.shared.upstream.incarnation()) else {
             let text = "invalid list version: use one returned by `List`";
             return Err(Refused::new(Code::InvalidField, text));
         };

@@ -27,7 +27,8 @@ impl Requests {
         let (version, shards) = directory.extent(who, &read.group, by).await?;
         // Roles come and go without a fence: only management knows which the user has now.
         let granted = directory.grant_since(who, &read.group, version, by).await?;
-        let cursor = Cursor::open(&read.since, &shards, read.newer)
+        // The id of the key that seals grants is the incarnation number.
+        let cursor = Cursor::open_in(granted.grant.key_id, &read.since, &shards, read.newer)
             .map_err(|error| Refused::new(Code::InvalidField, format!("since: {error}")))?;
         let limit = page_limit(read.limit);
         let asking = cursor.asks().into_iter().map(|ask| {

@@ -95,7 +95,7 @@ impl Upstream {
         self.metrics.level.set(level.into());
     }
 
-    fn take_map(&self, map: ClusterMap) {
+    pub(super) fn take_map(&self, map: ClusterMap) {
         if map.shards.is_empty() {
             return;
         }

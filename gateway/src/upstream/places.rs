@@ -49,6 +49,11 @@ impl Places {
         self.found.lock().moved.clear();
     }
 
+    /// The nodes of the configuration, with their addresses.
+    pub fn seeds(&self) -> Vec<CoreAddress> {
+        self.configured.read().clone()
+    }
+
     /// The nodes of the configuration.
     pub fn configured(&self) -> Vec<NodeId> {
         self.configured.read().iter().map(|core| core.id).collect()

@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use super::{GrantClaims, Membership};
+use super::{FIRST_INCARNATION, GrantClaims, Membership};
 use crate::ids::{GroupId, ShardId};
 use crate::limits::LIST_VERSION_BYTES_MAX;
 
 /// How versions are written; of any other a client gets the whole list.
 const FORM: u8 = 1;
+
+/// The form of a recovered cluster: the incarnation number, followed by a version of [`FORM`].
+const RECOVERED_FORM: u8 = 2;
 
 /// Up to where a list is known.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -75,6 +78,16 @@ impl ListVersion {
         })
     }
 
+    /// [`Self::encode`] for an incarnation of the cluster. Before any recovery it adds nothing, so older edges read the result.
+    pub fn encode_in(&self, incarnation: u32) -> Vec<u8> {
+        [prefix(incarnation), self.encode()].concat()
+    }
+
+    /// [`Self::decode`] for an incarnation of the cluster; a version of any other is void, since log indexes mean nothing there.
+    pub fn decode_in(bytes: &[u8], incarnation: u32) -> Option<Self> {
+        Self::decode(bytes.strip_prefix(prefix(incarnation).as_slice())?)
+    }
+
     /// Whether a group has the channels for its user that it had. One in which the user has become a member anew has others.
     pub fn set(&self, membership: &Membership) -> Set {
         self.salted_set(membership, &[])
@@ -105,6 +118,13 @@ impl ListVersion {
         // Two groups of one hash are told whole each time.
         let known = self.groups.entry(hash_of_name(group));
         known.and_modify(|known| *known = 0).or_insert(set);
+    }
+}
+
+fn prefix(incarnation: u32) -> Vec<u8> {
+    match incarnation > FIRST_INCARNATION {
+        true => [&[RECOVERED_FORM][..], &incarnation.to_be_bytes()].concat(),
+        false => Vec::new(),
     }
 }
 
@@ -203,6 +223,16 @@ mod tests {
         version.note(&town.group, Some(&town));
         assert_eq!(version.set(&town), Set::Other);
         assert!(version.encode().len() <= 1 + 8 + 2 + 6);
+    }
+
+    #[test]
+    fn a_version_is_valid_only_in_its_incarnation() {
+        let version = ListVersion::default();
+        assert_eq!(version.encode_in(FIRST_INCARNATION), version.encode());
+        for (issued, read) in [(1, 1), (1, 7), (7, 1), (7, 7), (7, 8)] {
+            let decoded = ListVersion::decode_in(&version.encode_in(issued), read);
+            assert_eq!(decoded.is_some(), issued == read, "{issued} in {read}");
+        }
     }
 
     #[test]

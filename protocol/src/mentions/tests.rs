@@ -165,3 +165,21 @@ fn what_a_shard_that_was_away_knows_is_news_when_it_is_back() {
         assert_eq!((told(&second), second.missing, second.more), (vec![2], 0, false));
     }
 }
+
+#[test]
+fn a_cursor_of_another_incarnation_counts_as_empty() {
+    let after = |issued, read| {
+        let page = MentionsPage {
+            mentions: Vec::new(),
+            newest: 9,
+            looked: 0,
+            more: false,
+        };
+        let first = Cursor::open_in(issued, "", &SHARDS[..1], false).expect("a cursor");
+        let next = first.merge(vec![(SHARDS[0], Some(page))], 1).next;
+        let cursor = Cursor::open_in(read, &next, &SHARDS[..1], false).expect("a cursor");
+        cursor.asks()[0].after
+    };
+    assert_eq!([after(1, 1), after(7, 7)], [9, 9]);
+    assert_eq!([after(1, 7), after(7, 8)], [0, 0]);
+}

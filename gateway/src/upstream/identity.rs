@@ -1,0 +1,187 @@
+//! The cluster identity that an edge serves, and the rules for changing it.
+//!
+//! An edge takes the cluster that most of its core nodes serve. That choice is final once a majority of the configured nodes has
+//! agreed, so a single foreign node cannot capture an edge that starts. Within its cluster, an edge only moves to later incarnations.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::{Claim, ClusterIdentity, FIRST_INCARNATION, MetaRequest, Reply, Request};
+use throng_protocol::ids::NodeId;
+
+use super::{Deadline, Upstream};
+use crate::config::CoreAddress;
+
+/// Binds an [`Upstream`] to one incarnation.
+#[derive(Debug)]
+pub(super) struct Binding {
+    incarnation: AtomicU32,
+    /// Set when the edge has moved on. Tasks that are still running must not send old user numbers to the new incarnation.
+    retired: AtomicBool,
+    /// The core nodes that the last survey found to be of another cluster or incarnation, with the remedy.
+    conflict: Mutex<Option<String>>,
+}
+
+impl Default for Binding {
+    fn default() -> Self {
+        Self {
+            incarnation: AtomicU32::new(FIRST_INCARNATION),
+            retired: AtomicBool::new(false),
+            conflict: Mutex::default(),
+        }
+    }
+}
+
+/// An edge's choice of a cluster identity. Pure.
+#[derive(Debug, Default)]
+pub(crate) struct Choice {
+    chosen: Option<ClusterIdentity>,
+    /// Whether a majority of the configured nodes has served the chosen cluster.
+    is_final: bool,
+}
+
+impl Choice {
+    /// The identity that the edge serves.
+    pub fn chosen(&self) -> Option<ClusterIdentity> {
+        self.chosen
+    }
+
+    /// Takes in the claims of the reachable nodes, of which `nodes` are known. Returns the identity to serve if it has changed.
+    pub fn update(&mut self, nodes: usize, claims: &[Claim]) -> Option<ClusterIdentity> {
+        let plurality = ClusterIdentity::plurality(claims);
+        let majority = plurality.filter(|(_, votes)| votes * 2 > nodes);
+        let majority = majority.map(|(identity, _)| identity);
+        let next = match (self.chosen, majority) {
+            (None, _) => plurality?.0,
+            (Some(own), Some(other)) if !self.is_final && other.id() != own.id() => other,
+            (Some(own), _) => {
+                // Two recoveries within one second have the same number.
+                let is_gone = !claims.contains(&Claim::Member(own));
+                let replaces = |other: &ClusterIdentity| {
+                    other.supersedes(own) || is_gone && other.incarnation() == own.incarnation()
+                };
+                ClusterIdentity::latest(own.id(), claims)
+                    .filter(replaces)
+                    .unwrap_or(own)
+            }
+        };
+        self.is_final |= majority.is_some_and(|identity| identity.id() == next.id());
+        (self.chosen.replace(next) != Some(next)).then_some(next)
+    }
+}
+
+impl Upstream {
+    /// The incarnation number, which list versions carry.
+    pub fn incarnation(&self) -> u32 {
+        self.binding.incarnation.load(Ordering::Relaxed)
+    }
+
+    /// Makes the endpoint claim an identity, which closes its connections to nodes of any other.
+    pub fn bind(&self, identity: ClusterIdentity) {
+        self.binding
+            .incarnation
+            .store(identity.incarnation(), Ordering::Relaxed);
+        self.pool.set_claim(Claim::Member(identity));
+    }
+
+    /// Fails all requests from now on.
+    pub fn retire(&self) {
+        self.binding.retired.store(true, Ordering::SeqCst);
+    }
+
+    /// Must be called after a connection was obtained, and before it is used.
+    pub(super) fn check_bound(&self) -> Result<(), String> {
+        match self.binding.retired.load(Ordering::SeqCst) {
+            true => Err("the cluster was recovered".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    /// The core nodes of the configuration.
+    pub fn seeds(&self) -> Vec<CoreAddress> {
+        self.places.seeds()
+    }
+
+    /// The number of nodes in the configuration and the map, and the claims of those that are reachable.
+    pub async fn survey(&self) -> (usize, Vec<(NodeId, Claim)>) {
+        let mut nodes = self.all_nodes();
+        nodes.extend(self.places.configured());
+        nodes.sort_unstable();
+        nodes.dedup();
+        let map = self.current_map();
+        let place = |node: &NodeId| Some((*node, self.places.of(*node, map.as_deref())?.0));
+        let places: Vec<_> = nodes.iter().filter_map(place).collect();
+        (nodes.len(), self.pool.survey(places).await)
+    }
+
+    /// Reads the first map from one of `members`. Old nodes of an older release pass the handshake, and would send theirs.
+    pub async fn seed_map(&self, members: &[NodeId]) {
+        let request = Request::Meta(MetaRequest::Map);
+        if let Ok(Reply::Map(map)) = self.call(None, members, &request, Deadline::start()).await {
+            self.take_map(map);
+        }
+    }
+
+    /// Records the nodes that do not serve the edge's identity, and logs a change.
+    pub fn note_conflicts(&self, own: Option<ClusterIdentity>, claims: &[(NodeId, Claim)]) {
+        let own = own.map_or(Claim::Undecided, Claim::Member);
+        let refused = claims.iter().filter(|(_, claim)| !own.admits(*claim));
+        let refused: Vec<String> = refused
+            .map(|(node, claim)| format!("core-{node}: {claim}"))
+            .collect();
+        let conflict = (!refused.is_empty()).then(|| {
+            format!(
+                "this edge serves {own}, and does not use nodes with other data ({}): see `throng ctl status`. If those nodes are \
+                 the right ones, restart this edge",
+                refused.join("; ")
+            )
+        });
+        let mut known = self.binding.conflict.lock();
+        if let Some(conflict) = conflict.as_ref().filter(|_| *known != conflict) {
+            tracing::warn!("{conflict}");
+        }
+        *known = conflict;
+    }
+
+    /// The conflict that [`Self::note_conflicts`] has recorded.
+    pub fn conflict(&self) -> Option<String> {
+        self.binding.conflict.lock().clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use Claim::Member;
+
+    use super::*;
+
+    fn of(cluster: u8, incarnation: u32) -> ClusterIdentity {
+        ClusterIdentity::derive(&[cluster; 32], incarnation, &[cluster; 32])
+    }
+
+    #[test]
+    fn one_foreign_node_does_not_capture_an_edge_and_a_majority_pins_it() {
+        let (own, foreign, mut choice) = (of(1, 1), of(2, 9), Choice::default());
+        assert_eq!(choice.update(3, &[Member(own), Member(foreign)]), None);
+        assert_eq!(choice.update(3, &[Member(foreign)]), Some(foreign));
+        assert_eq!(
+            choice.update(3, &[Member(own), Member(foreign), Member(own)]),
+            Some(own)
+        );
+        assert_eq!(choice.update(3, &[Member(foreign); 3]), None);
+    }
+
+    #[test]
+    fn an_edge_follows_a_recovery_and_never_goes_back() {
+        let (old, new, mut choice) = (of(1, 1), of(1, 9), Choice::default());
+        assert_eq!(choice.update(3, &[Member(old); 3]), Some(old));
+        assert_eq!(
+            choice.update(3, &[Member(old), Member(old), Member(new)]),
+            Some(new)
+        );
+        assert_eq!(choice.update(3, &[Member(old); 3]), None);
+        let rival = ClusterIdentity::derive(&[1; 32], 9, &[7; 32]);
+        assert_eq!(choice.update(3, &[Member(new), Member(rival)]), None);
+        assert_eq!(choice.update(3, &[Member(rival)]), Some(rival));
+    }
+}
