@@ -2,6 +2,7 @@
 
 mod access;
 mod digest;
+mod identity;
 mod nodes;
 mod upgrade;
 
@@ -12,9 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
-    self, Anchor, Answer, ApiKey, AppKey, ChannelInfo, ChannelRequest, Direction, FenceAt, FenceRequest,
-    GroupRequest, LeadersStatus, MetaRequest, NodeRequest, NodeStatus, OnlineAt, Page, PeerId, Permissions,
-    REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm, UserRequest,
+    self, Anchor, Answer, ApiKey, AppKey, ChannelInfo, ChannelRequest, Claim, Direction, FenceAt,
+    FenceRequest, GroupRequest, LeadersStatus, MetaRequest, NodeRequest, NodeStatus, OnlineAt, Page, PeerId,
+    Permissions, REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm, UserRequest,
 };
 use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, RoleId, Seq, ShardId, UserId, UserNumber};
@@ -23,6 +24,7 @@ use throng_transport::{ClusterConnectError, ClusterEndpoint, ClusterPool, Cluste
 use tokio::time::Instant;
 
 pub use self::access::ChannelOf;
+pub use self::identity::REJOIN;
 use super::cluster_file::{ClusterFile, app_id};
 use super::failure::Failure;
 use super::host_port::HostPort;
@@ -72,6 +74,17 @@ pub enum Silence {
     Older,
     /// It does not run, cannot be reached, or is busy.
     NoAnswer,
+    /// It has the data of another cluster or incarnation. Holds cause and remedy, worded to follow the node's name.
+    Stranger(String),
+}
+
+impl Silence {
+    fn of(error: PoolError) -> Self {
+        match error {
+            PoolError::Connect(ClusterConnectError::Untrusted { reason, .. }) => Self::Untrusted(reason),
+            _ => Self::NoAnswer,
+        }
+    }
 }
 
 /// Core nodes, and where they are.
@@ -81,6 +94,8 @@ type Places = Vec<(NodeId, HostPort)>;
 #[derive(Debug)]
 pub struct Admin {
     pool: ClusterPool,
+    /// Held while the cluster identity is chosen.
+    choosing: tokio::sync::Mutex<()>,
     nodes: Places,
     file: ClusterFile,
 }
@@ -96,12 +111,14 @@ impl Admin {
         let endpoint = ClusterEndpoint::outgoing(&tls).map_err(|error| {
             Failure::new(error.to_string(), "this machine", "free a UDP port and try again")
         })?;
+        endpoint.set_claim(file.cluster_id()?.map_or(Claim::Open, Claim::Cluster));
         let nodes = file
             .cores()
             .map(|(id, node)| (NodeId(id), node.addr.clone()))
             .collect();
         Ok(Self {
             pool: ClusterPool::new(Arc::new(endpoint)),
+            choosing: tokio::sync::Mutex::default(),
             nodes,
             file: file.clone(),
         })
@@ -366,7 +383,7 @@ impl Admin {
         // In the middle of an upgrade other nodes know the question.
         let mut older = HashSet::new();
         loop {
-            let (mut untrusted, mut answered) = (0, false);
+            let (mut untrusted, mut answered, mut stranger) = (0, false, None);
             let mut order = places.clone();
             order.sort_by_key(|(id, _)| Some(*id) != hint);
             hint = None;
@@ -402,10 +419,14 @@ impl Admin {
                         older.insert(id);
                     }
                     Err(Silence::NoAnswer) => {}
+                    Err(Silence::Stranger(why)) => stranger = Some(format!("core-{id} {why}")),
                 }
             }
             if let Some(id) = older.iter().next().filter(|_| !answered) {
                 return Err(Failure::older(format!("core-{id}")));
+            }
+            if let Some(why) = stranger.filter(|_| !answered) {
+                return Err(self.only_strangers(&why));
             }
             if untrusted == places.len() {
                 return Err(self.failure(&last, tls::RENEW_ADMIN));
@@ -438,7 +459,20 @@ impl Admin {
         request: &Request,
         limit: Duration,
     ) -> Result<Answer, Silence> {
-        ask_node(&self.pool, id, addr.look_up(), request, limit).await
+        let asked = async {
+            let addr = addr.look_up().await.map_err(|_| Silence::NoAnswer)?;
+            self.vet(id, addr).await?;
+            ask_node(
+                &self.pool,
+                id,
+                std::future::ready(Ok::<_, ()>(addr)),
+                request,
+                limit,
+            )
+            .await
+        };
+        let answer = tokio::time::timeout(limit, asked).await;
+        answer.unwrap_or(Err(Silence::NoAnswer))
     }
 }
 
@@ -453,10 +487,7 @@ pub async fn ask_node<E>(
     let asked = async {
         let addr = addr.await.map_err(|_| Silence::NoAnswer)?;
         let lane = pool.rpc(PeerId::Core(id), addr, REQUEST_LANE).await;
-        let lane = lane.map_err(|error| match error {
-            PoolError::Connect(ClusterConnectError::Untrusted { reason, .. }) => Silence::Untrusted(reason),
-            _ => Silence::NoAnswer,
-        })?;
+        let lane = lane.map_err(Silence::of)?;
         let version = lane.version();
         let request = request.encode(version).map_err(|_| Silence::Older)?;
         let answer = lane.call(request, limit).await;

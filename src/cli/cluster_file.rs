@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::ClusterId;
 use throng_protocol::ids::AppId;
 use throng_transport::cluster::check_cluster_name;
 
@@ -43,6 +44,9 @@ pub struct ClusterFile {
     pub api_key: Option<String>,
     /// The cluster's name.
     pub cluster: String,
+    /// The cluster's id; commands refuse nodes with any other. Absent if an older release wrote the file or ran the cluster then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
     /// Folder of the certificates that tools of operators use on the cluster wire.
     pub tls: PathBuf,
     /// Every process.
@@ -97,6 +101,12 @@ impl ClusterFile {
     pub fn cluster_name(&self) -> Result<&str, Failure> {
         check_cluster_name(&self.cluster).map_err(|why| invalid("cluster", why))?;
         Ok(&self.cluster)
+    }
+
+    /// The cluster's id, validated on use like [`Self::cluster_name`].
+    pub fn cluster_id(&self) -> Result<Option<ClusterId>, Failure> {
+        let parsed = self.cluster_id.as_deref().map(str::parse::<ClusterId>);
+        parsed.transpose().map_err(|why| invalid("cluster_id", why))
     }
 
     /// Replaces the file as one step, readable by this user alone.
@@ -204,6 +214,7 @@ mod tests {
             app_secret: "secret".to_owned(),
             api_key: None,
             cluster: "throng".to_owned(),
+            cluster_id: Some("0".repeat(32)),
             tls: "tls".into(),
             nodes: vec![NodeRecord {
                 id: "core-2".to_owned(),

@@ -80,6 +80,7 @@ mod tests {
             app_secret: "a secret of at least thirty-two bytes".to_owned(),
             api_key: None,
             cluster: "throng".to_owned(),
+            cluster_id: None,
             tls: "tls".into(),
             nodes: Vec::new(),
         }

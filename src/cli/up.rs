@@ -227,6 +227,7 @@ impl System {
             admin.add_api_key(&self.file.app_id, key.kept()).await?;
             layout::key_is_given(held)?;
         }
+        self.file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
         self.file.write(&held.dir)?;
         let _page = page::serve(held, &self.file).await?;
         self.announce(&held.dir);
@@ -406,6 +407,7 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
         app_secret: layout.app_secret.clone(),
         api_key: layout.api_key.clone(),
         cluster: layout.cluster.clone(),
+        cluster_id: None,
         tls: tls.to_owned(),
         nodes: cores.chain(edges).collect(),
     }

@@ -21,6 +21,8 @@ pub struct Core {
     pub status: Option<NodeStatus>,
     /// The TLS error, if the query failed because either side rejected the other's certificate.
     pub untrusted: Option<String>,
+    /// Cause and remedy, if the node has the data of another cluster or incarnation. It has no status then.
+    pub stranger: Option<String>,
     pub about: About,
     /// The peer whose round-trip time is too long for the election timings, if the node reports one.
     pub too_far: Option<TooFar>,
@@ -68,6 +70,7 @@ impl fmt::Display for Core {
         let Some(status) = &self.status else {
             return f.write_str(match self.untrusted {
                 Some(_) => "cannot be queried: certificate mismatch",
+                None if self.stranger.is_some() => "has the wrong data",
                 None => "does not answer",
             });
         };
@@ -109,11 +112,12 @@ impl Seen {
         let silent: Vec<&str> = self
             .cores
             .iter()
-            .filter(|core| core.status.is_none() && core.untrusted.is_none())
+            .filter(|core| core.status.is_none() && core.untrusted.is_none() && core.stranger.is_none())
             .map(|core| &*core.name)
             .collect();
         let mut problems = Vec::new();
         problems.extend(self.trust_problem());
+        problems.extend(self.cores.iter().filter_map(stranger));
         let waits: Vec<String> = self.cores.iter().filter_map(waits).collect();
         match waits.is_empty() {
             true => problems.extend(self.core_problem(unled, leaders.len(), &silent)),
@@ -248,6 +252,7 @@ impl Seen {
         };
         match (unled, silent.len()) {
             (0, 0) => None,
+            (_, 0) if self.cores.iter().any(|core| core.stranger.is_some()) => Some(which),
             (0, gone) => {
                 let spare = (nodes - gone).saturating_sub(majority);
                 let then = match spare {
@@ -337,6 +342,11 @@ fn no_answer(silent: &[&str]) -> String {
     format!("{} {verb} not answer", silent.join(", "))
 }
 
+/// A node with the data of another cluster or incarnation.
+fn stranger(core: &Core) -> Option<String> {
+    Some(format!("{} {}", core.name, core.stranger.as_ref()?))
+}
+
 /// Why replicas of a node have stopped.
 fn stopped(core: &Core) -> Option<String> {
     let shards = core.status.iter().flat_map(|status| &status.shards);
@@ -418,6 +428,7 @@ mod tests {
             address: String::new(),
             status: leader.map(status),
             untrusted: None,
+            stranger: None,
             about: About::default(),
             too_far: None,
         };

@@ -82,6 +82,7 @@ impl Admin {
                 Ok(Err(Refusal::Code { text, .. })) | Err(Silence::Untrusted(text)) => last = text,
                 Ok(Err(_)) | Err(Silence::NoAnswer) => {}
                 Err(Silence::Older) => older += 1,
+                Err(Silence::Stranger(why)) => last = format!("a core node {why}"),
             }
         }
         if let Some(versions) = surveys.into_iter().max_by_key(|versions| versions.newest) {
@@ -156,6 +157,13 @@ impl Admin {
             .look_up()
             .await
             .map_err(|error| unreached(error.to_string()))?;
+        if let Err(Silence::Stranger(why)) = self.vet(node, addr).await {
+            return Err(Failure::new(
+                format!("{place} {why}"),
+                &place,
+                "back up another node",
+            ));
+        }
         let connection = self.pool.connection(PeerId::Core(node), addr).await;
         let connection = connection.map_err(|error| unreached(error.to_string()))?;
         if connection.version() < BACKUP_SINCE {

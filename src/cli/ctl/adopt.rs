@@ -65,6 +65,7 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let admin = Admin::connect(&file).await?;
     let (secret, new_keys) = secret_of(admin.app_keys(&file.app_id).await?, &file.app_secret)?;
     file.app_secret = secret;
+    file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
     let written = file.prepare(dir)?;
     // A cluster takes a key of the Server API only for an app that it knows. Where it refuses one, the next call finds
     // the secret that is registered here.
@@ -178,6 +179,7 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
         app_secret: secret.iter().map(|byte| format!("{byte:02x}")).collect(),
         api_key: None,
         cluster: args.name.clone(),
+        cluster_id: None,
         tls,
         nodes,
     })

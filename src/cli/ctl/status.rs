@@ -5,15 +5,20 @@ use std::path::PathBuf;
 
 use futures_util::future::join_all;
 use serde::Serialize;
+use throng_protocol::cluster::ClusterIdentity;
 use throng_protocol::ids::NodeId;
+use throng_protocol::placement::META_SHARD;
 
 use crate::cli::about::About;
-use crate::cli::admin::{Admin, NodeAnswer, Silence};
+use crate::cli::admin::{Admin, NodeAnswer, REJOIN, Silence};
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::health::{self, Health};
 use crate::cli::tell;
 use crate::cli::verdict::{Core, Edge, Seen};
+
+/// A recovery advances each log by at least 2^32 entries; no replica lags by half as many.
+const RECOVERY_GAP: u64 = 1 << 31;
 
 /// The arguments of `throng ctl status`.
 #[derive(Debug, Clone, clap::Args)]
@@ -53,6 +58,8 @@ struct NodeLine {
     version: Option<String>,
     wire: Option<u16>,
     answers: bool,
+    /// Cause and remedy, if it has the data of another cluster or incarnation.
+    wrong_data: Option<String>,
     leads: usize,
 }
 
@@ -80,6 +87,9 @@ struct Status {
     problems: Vec<String>,
     /// What all nodes can do, as the core nodes know it.
     level: Option<u16>,
+    /// None if no reachable node reports them.
+    cluster_id: Option<String>,
+    incarnation: Option<u32>,
     nodes: Vec<NodeLine>,
     edges: Vec<EdgeLine>,
 }
@@ -92,10 +102,11 @@ pub(in crate::cli) async fn look(file: &ClusterFile, admin: &Admin) -> Seen {
             admin.leaders(NodeId(id), None),
             health::about(node.observe.as_ref())
         );
-        let (status, untrusted) = match status {
-            Ok(status) => (Some(status), None),
-            Err(Silence::Untrusted(why)) => (None, Some(why)),
-            Err(Silence::NoAnswer | Silence::Older) => (None, None),
+        let (status, untrusted, stranger) = match status {
+            Ok(status) => (Some(status), None, None),
+            Err(Silence::Untrusted(why)) => (None, Some(why), None),
+            Err(Silence::Stranger(why)) => (None, None, Some(why)),
+            Err(Silence::NoAnswer | Silence::Older) => (None, None, None),
         };
         Core {
             id,
@@ -103,6 +114,7 @@ pub(in crate::cli) async fn look(file: &ClusterFile, admin: &Admin) -> Seen {
             address: node.addr.to_string(),
             status,
             untrusted,
+            stranger,
             about,
             // An older node says nothing of this.
             too_far: match leaders {
@@ -122,8 +134,27 @@ pub(in crate::cli) async fn look(file: &ClusterFile, admin: &Admin) -> Seen {
             about,
         }
     });
-    let (cores, edges) = tokio::join!(join_all(cores), join_all(edges));
+    let (mut cores, edges) = tokio::join!(join_all(cores), join_all(edges));
+    mark_superseded(&mut cores);
     Seen { cores, edges }
+}
+
+/// Recognizes nodes from before a recovery by their log index. Those that run an older release claim no incarnation.
+fn mark_superseded(cores: &mut [Core]) {
+    let last_log = |core: &Core| {
+        let mut shards = core.status.iter().flat_map(|status| &status.shards);
+        let meta = shards.find(|shard| shard.shard == META_SHARD && shard.waits().is_none());
+        meta.map(|meta| meta.last_log).filter(|index| *index > 0)
+    };
+    let newest = cores.iter().filter_map(last_log).max().unwrap_or_default();
+    for core in cores {
+        if last_log(core).is_some_and(|index| newest - index >= RECOVERY_GAP) {
+            core.status = None;
+            core.stranger = Some(format!(
+                "has data from before a recovery, and may still accept messages: {REJOIN}"
+            ));
+        }
+    }
 }
 
 /// Shows it.
@@ -131,7 +162,7 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     let file = ClusterFile::read(&args.cluster)?;
     let admin = Admin::connect(&file).await?;
     let seen = look(&file, &admin).await;
-    let status = status(&seen);
+    let status = status(&seen, admin.identity());
     if args.json {
         tell::say(serde_json::to_string(&status).unwrap_or_default());
     } else {
@@ -146,7 +177,7 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     Ok(if whole { Exit::Holds } else { Exit::Broken })
 }
 
-fn status(seen: &Seen) -> Status {
+fn status(seen: &Seen, identity: Option<ClusterIdentity>) -> Status {
     let verdict = seen.verdict();
     let silent = seen.cores.iter().filter(|core| core.status.is_none());
     let shards = seen.cores.iter().flat_map(|core| {
@@ -171,6 +202,8 @@ fn status(seen: &Seen) -> Status {
         verdict: verdict.text,
         problems: verdict.problems,
         level: seen.cores.iter().filter_map(|core| core.about.level).max(),
+        cluster_id: identity.map(|identity| identity.id().to_string()),
+        incarnation: identity.map(ClusterIdentity::incarnation),
         nodes: seen.cores.iter().map(node_line).collect(),
         edges: seen.edges.iter().map(edge_line).collect(),
     }
@@ -184,6 +217,7 @@ fn node_line(core: &Core) -> NodeLine {
         version: core.about.version.clone(),
         wire: core.about.wire,
         answers: core.status.is_some(),
+        wrong_data: core.stranger.clone(),
         leads: core.leads(),
     }
 }
@@ -222,6 +256,8 @@ fn text(seen: &Seen, status: &Status, shards: bool) -> String {
     for edge in &seen.edges {
         lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));
     }
+    let identity = status.cluster_id.as_ref().zip(status.incarnation);
+    lines.extend(identity.map(|(id, incarnation)| format!("cluster {id}, incarnation {incarnation}")));
     lines.extend(releases(seen, status.level));
     if shards {
         lines.push(String::new());
@@ -286,6 +322,7 @@ mod tests {
                 address: String::new(),
                 status: None,
                 untrusted: None,
+                stranger: None,
                 about,
                 too_far: None,
             };

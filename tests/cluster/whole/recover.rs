@@ -4,7 +4,10 @@ use std::os::unix::fs::chown;
 use std::path::Path;
 use std::process::Output;
 
+use throng_client::{Client, GroupId};
 use throng_cluster::nodes::Nodes;
+use throng_cluster::sdk::connect;
+use tokio::runtime::Runtime;
 
 use crate::by_hand::{chat, exported};
 use crate::throng;
@@ -26,6 +29,71 @@ fn refuses_to_write_what_the_node_cannot_read(data: &Path, recover: &[&str]) {
     }
 }
 
+fn eve(runtime: &Runtime, nodes: &Nodes) -> Client {
+    let connected = runtime.block_on(connect(&throng(), &nodes.cluster(), "eve", 0));
+    connected.expect("connected")
+}
+
+/// A user who signed up after the backup has lost her number. Her client must get a new session, under her new number.
+fn carries_on_as_the_same_user(runtime: &Runtime, nodes: &Nodes, from_before: &Client) {
+    let club = GroupId::new("club").expect("valid");
+    runtime
+        .block_on(from_before.create_group(&club))
+        .expect("created");
+    let groups = runtime.block_on(eve(runtime, nodes).groups(None));
+    assert_eq!(groups.expect("listed").groups, [club]);
+}
+
+/// Starts core node 3 on its data from before the recovery, and empties its data directory afterwards.
+fn status_names_an_old_node(nodes: &mut Nodes, data: &Path) {
+    nodes.start_core(3).expect("it listens");
+    let cluster = nodes.cluster().display().to_string();
+    let status = throng()
+        .run(["ctl", "status", "--cluster", &cluster])
+        .expect("it runs");
+    let printed = String::from_utf8_lossy(&status.stdout);
+    assert!(!status.status.success(), "{printed}");
+    assert!(
+        printed.contains("core-3 has data from before a recovery"),
+        "{printed}"
+    );
+    nodes.cores[2].kill().expect("killed");
+    std::fs::remove_dir_all(data).expect("removed");
+}
+
+fn ctl_refuses_another_cluster(nodes: &Nodes, dir: &Path) {
+    let file = std::fs::read(nodes.cluster().join("cluster.json")).expect("read");
+    let mut file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
+    assert!(file["cluster_id"].is_string());
+    file["cluster_id"] = "0".repeat(32).into();
+    std::fs::write(dir.join("cluster.json"), file.to_string()).expect("written");
+    let dir = dir.display().to_string();
+    let list = ["ctl", "api-key", "list", "--cluster", &dir];
+    let refused = throng().run(list).expect("it runs");
+    let printed = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        !refused.status.success() && printed.contains("another cluster"),
+        "{printed}"
+    );
+}
+
+fn add_the_others(nodes: &mut Nodes, cluster: &str) {
+    for id in [2, 3] {
+        nodes.start_core(id).expect("it waits");
+        let address = nodes.address(id).to_string();
+        done(&[
+            "ctl",
+            "node",
+            "add",
+            "--cluster",
+            cluster,
+            &id.to_string(),
+            "--address",
+            &address,
+        ]);
+    }
+}
+
 #[test]
 fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -37,6 +105,9 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let copy = dir.path().join("copy").display().to_string();
     done(&["ctl", "backup", "--cluster", &cluster, "core-2", &copy]);
     chat(dir.path(), &nodes.cluster(), "village", &[]);
+    let runtime = Runtime::new().expect("a runtime");
+    let client = eve(&runtime, &nodes);
+    ctl_refuses_another_cluster(&nodes, dir.path());
 
     let config = dir.path().join("core.toml").display().to_string();
     let recover = ["ctl", "recover", "--config", &config, "--id", "1"];
@@ -49,7 +120,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
         node.kill().expect("killed");
     }
     let data = |id: usize| dir.path().join(format!("throng-data-by-hand/core-{id}"));
-    (1..=3).for_each(|id| std::fs::remove_dir_all(data(id)).expect("removed"));
+    (1..=2).for_each(|id| std::fs::remove_dir_all(data(id)).expect("removed"));
     std::fs::create_dir(data(1)).expect("made");
 
     refuses_to_write_what_the_node_cannot_read(&data(1), &[&recover[..], &["--copy", &copy]].concat());
@@ -86,20 +157,9 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
         "after",
         &["--chaos", "client-drop=5"],
     );
-    for id in [2, 3] {
-        nodes.start_core(id).expect("it waits");
-        let address = nodes.address(id).to_string();
-        done(&[
-            "ctl",
-            "node",
-            "add",
-            "--cluster",
-            &cluster,
-            &id.to_string(),
-            "--address",
-            &address,
-        ]);
-    }
+    carries_on_as_the_same_user(&runtime, &nodes, &client);
+    status_names_an_old_node(&mut nodes, &data(3));
+    add_the_others(&mut nodes, &cluster);
     nodes.cores[0].kill().expect("killed");
     chat(dir.path(), &nodes.cluster(), "again", &[]);
     assert_eq!(exported(&nodes.cluster(), "town"), before);

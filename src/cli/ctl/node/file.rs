@@ -104,6 +104,7 @@ mod tests {
             app_secret: "secret".to_owned(),
             api_key: None,
             cluster: "throng".to_owned(),
+            cluster_id: None,
             tls: "tls".into(),
             nodes: vec![record("core-1", 1), record("core-3", 3), record("edge-1", 9)],
         };
