@@ -296,7 +296,7 @@ impl Gateway {
         let draining = self.shared.get().drain.borrow().is_some();
         self.missing().map(|_| match draining {
             true => "the edge is draining",
-            false if self.shared.upstream.missing().is_none() => "the edge's certificate has expired",
+            false if self.shared.get().upstream.missing().is_none() => "the edge's certificate has expired",
             false => "the edge cannot reach the shard leaders that it needs",
         })
     }

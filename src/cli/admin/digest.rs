@@ -44,6 +44,7 @@ impl Admin {
             Ok(Err(Refusal::Code { text, .. })) => Err(text),
             Ok(Err(_)) => Err("the replica is not running".to_owned()),
             Err(Silence::Untrusted(why)) => Err(why),
+            Err(Silence::Stranger(why)) => Err(format!("it {why}")),
             Err(_) => Err(Self::NO_ANSWER.to_owned()),
         }
     }

@@ -94,6 +94,7 @@ mod tests {
             address: String::new(),
             status: Some(NodeStatus { node, shards }),
             untrusted: None,
+            stranger: None,
             about: About::default(),
             too_far: None,
         }
