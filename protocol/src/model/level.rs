@@ -72,6 +72,18 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether users can be erased, so that a name may get a new number.
+    #[inline]
+    pub fn erases_users(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
+    /// Whether a group's creator loses the creator's permissions for good when the app kicks them.
+    #[inline]
+    pub fn demotes_kicked_creators(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether idempotency keys expire by a monotonic shard clock instead of entry timestamps.
     #[inline]
     pub fn has_shard_clock(self) -> bool {

@@ -68,9 +68,10 @@ impl<'a> Target<'a> {
             }
         }
         let Some(by) = by else { return Ok(()) };
-        let text = if self.number == group.creator {
+        let is_creator = |number| role::is_creator(view, self.app, self.group, group, number);
+        let text = if is_creator(self.number)? {
             format!("{} created {} and keeps every right in it", self.user, self.group)
-        } else if by != group.creator {
+        } else if !is_creator(by)? {
             if !has(by)? {
                 format!(
                     "only the creator of {} and who has the permission may do this",

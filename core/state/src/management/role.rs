@@ -15,8 +15,10 @@ use super::group;
 use crate::command::RoleChange;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
-use crate::record::{AssignedRole, GroupRecord, MemberRecord, MemberRolesRecord, RoleRecord, read};
-use crate::{ApplyError, Reply, View, keys};
+use crate::record::{
+    AssignedRole, GroupRecord, LedgerRecord, MemberRecord, MemberRolesRecord, RoleRecord, read,
+};
+use crate::{ApplyError, Reply, View, keys, level};
 
 /// What a member may do.
 pub(crate) fn permissions(
@@ -26,7 +28,7 @@ pub(crate) fn permissions(
     group: &GroupRecord,
     number: UserNumber,
 ) -> Result<Permissions, ApplyError> {
-    if number == group.creator {
+    if is_creator(view, app, of, group, number)? {
         return Ok(Permissions::ALL);
     }
     let mut permissions = of_everyone(view, app, of)?;
@@ -34,6 +36,21 @@ pub(crate) fn permissions(
         permissions = permissions.with(role.1.permissions);
     }
     Ok(permissions)
+}
+
+/// Whether a user has the creator's rights. Only the app can kick the creator, and that ends them for good.
+pub(super) fn is_creator(
+    view: &dyn View,
+    app: &AppId,
+    of: &GroupId,
+    group: &GroupRecord,
+    number: UserNumber,
+) -> Result<bool, ApplyError> {
+    if number != group.creator {
+        return Ok(false);
+    }
+    let ledger = read::<LedgerRecord>(view, &keys::ledger(app, of, number))?;
+    Ok(ledger.is_none_or(|ledger| ledger.kicked == 0) || !level::read(view)?.demotes_kicked_creators())
 }
 
 fn of_everyone(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Permissions, ApplyError> {
@@ -219,7 +236,7 @@ impl Roles<'_> {
             self.group,
             &record,
             target.number,
-        )?) && target.number != record.creator;
+        )?) && !is_creator(self.view, self.app, self.group, &record, target.number)?;
         let lost = before.iter().any(|role| !assigned.contains(role));
         let loses = match shrinks {
             _ if lost && record.private > 0 => Some(FenceKind::Access),
