@@ -10,6 +10,7 @@ mod channel;
 mod context;
 mod deletion;
 mod digest;
+pub(crate) mod erasure;
 mod fences;
 pub(crate) mod forward;
 mod grant;
@@ -40,8 +41,8 @@ use std::future::ready;
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use throng_protocol::cluster::{
-    Answer, Append, AppendChange, By, ChannelRequest, FenceRequest, GroupRequest, MetaRequest, NodeRequest,
-    NodesRequest, PeerId, Request, ShardRequest, Signal, UserRequest,
+    Answer, Append, AppendChange, By, ChannelRequest, ErasureRequest, FenceRequest, GroupRequest,
+    MetaRequest, NodeRequest, NodesRequest, PeerId, Request, ShardRequest, Signal, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;
@@ -69,6 +70,7 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         Request::Node(
             NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
         ) => peer == PeerId::Admin,
+        Request::Erasure(request) => erasure::permitted(peer, request),
         // An edge is ready when it reaches who leads.
         Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
@@ -129,7 +131,7 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Deletion { .. } => false,
         },
         Request::User(request) => !matches!(request, UserRequest::Online { .. }),
-        Request::Node(_) => false,
+        Request::Node(_) | Request::Erasure(_) => false,
     }
 }
 
@@ -191,6 +193,7 @@ async fn execute_other(ctx: &Context, request: Request) -> Answer {
         } => channel::read(ctx, ShardChannel { shard, channel }, request).await,
         Request::Shard { shard, request } => by_shard(ctx, shard, request).await,
         Request::User(request) => user::execute(ctx, request).await,
+        Request::Erasure(request) => erasure::execute(ctx, request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }
@@ -262,6 +265,7 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
             shard,
             request: request @ ShardRequest::Listed { .. },
         } => by_shard(ctx, shard, request).await,
+        Request::Erasure(request @ ErasureRequest::Step { .. }) => erasure::execute(ctx, request).await,
         _ => Err(refused(Code::Internal, "not a request between core nodes")),
     }
 }

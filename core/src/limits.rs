@@ -138,6 +138,25 @@ pub const LOG_AGE_SAMPLES_MAX: u32 = 1_000;
 /// How long a log compaction waits for its snapshot, which takes one checkpoint. The next compaction requests another.
 pub const COMPACTION_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Most users whose erasures share one scan. Their names take at most 10 KiB of each step.
+pub const ERASURE_BATCH_MAX: usize = 64;
+
+/// How long an erased user's name stays blocked after the notice to edges: three of their polls. It also exceeds the resolution of a
+/// token's `iat`, so a token issued afterwards is never taken for an old one.
+pub const ERASURE_GRACE: Duration = Duration::from_millis(1_200);
+
+/// The pause between two steps of an erasure on a shard, which leaves most of its time to other traffic.
+pub const ERASURE_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause before a failed step is retried.
+pub const ERASURE_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often a scan commits its cursor: the work that a new leader repeats.
+pub const ERASURE_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the log reports a step that keeps failing: longer than several elections.
+pub const ERASURE_WARN_INTERVAL: Duration = Duration::from_secs(30);
+
 /// Channels one feed lane may follow; an edge with more opens another lane. Each costs about 100
 /// bytes here.
 pub const FOLLOWED_PER_LANE_MAX: usize = 100_000;

@@ -28,6 +28,7 @@ use crate::counters::Counters;
 use crate::raft::GroupParts;
 use crate::settings::CoreSettings;
 pub(crate) use host::{Loaded, Opened, ShardHost, StartError, until_cancelled};
+pub(crate) use leader_task::while_leading;
 pub(crate) use observer::LogListener;
 use replica::Replica;
 

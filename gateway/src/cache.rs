@@ -68,6 +68,13 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         halves.old.remove(key);
     }
 
+    /// Drops the entries whose value fails a test. It visits every entry, so it suits only rare events.
+    pub fn retain_values(&self, keep: impl Fn(&V) -> bool) {
+        let mut halves = self.halves.lock();
+        halves.young.retain(|_, value| keep(value));
+        halves.old.retain(|_, value| keep(value));
+    }
+
     fn put(&self, halves: &mut Halves<K, V>, key: K, value: V) {
         if halves.young.len() >= self.half && !halves.young.contains_key(&key) {
             halves.old = std::mem::take(&mut halves.young);

@@ -114,6 +114,12 @@ impl Channels {
             .set(i64::try_from(unacked).unwrap_or(i64::MAX));
     }
 
+    /// Empties all hot rings, because the log's entries were rewritten. Subscribers that lag catch up from pages.
+    pub fn clear_rings(&self) {
+        let channels: Vec<_> = self.followed.lock().values().cloned().collect();
+        channels.iter().for_each(|channel| channel.clear_ring());
+    }
+
     /// Ends all feeds; nothing is delivered any more.
     pub fn stop(&self) {
         self.stop.cancel();

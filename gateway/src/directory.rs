@@ -2,6 +2,7 @@
 
 mod arrival;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -268,6 +269,11 @@ impl Directory {
     ) -> Result<(u64, Vec<ShardId>), Refused> {
         let (app, user) = (who.app.clone(), who.user.clone());
         extent(&self.upstream, app, group.clone(), Some(user), by).await
+    }
+
+    /// Forgets the names of erased users, which may get new numbers.
+    pub fn forget_users(&self, erased: &BTreeSet<UserNumber>) {
+        self.users.retain_values(|number| !erased.contains(number));
     }
 
     /// Forgets a user's grant, because the membership or a right has changed.

@@ -20,6 +20,7 @@ mod channels;
 mod clock;
 mod config;
 mod directory;
+mod erasures;
 mod error;
 mod floods;
 mod gateway;

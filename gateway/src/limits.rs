@@ -144,6 +144,15 @@ pub(crate) const USERS_MAX: usize = 100_000;
 /// Grants held: about 40 MB.
 pub(crate) const GRANTS_MAX: usize = 100_000;
 
+/// How often the edge polls for erased users. Core nodes block an erased name for three such intervals.
+pub(crate) const ERASURE_POLL: Duration = Duration::from_millis(400);
+
+/// How long an erased user is evicted again at each poll: longer than any login that was in flight.
+pub(crate) const ERASURE_REPEAT: Duration = Duration::from_secs(10);
+
+/// Most names, erased within the lifetime of a token, whose old tokens are refused; about 50 bytes each.
+pub(crate) const ERASED_NAMES_MAX: usize = 200_000;
+
 /// How long a message waits for what management says of a channel it quotes, where the edge knows something of it: some
 /// round trips between regions, and short of what a sender notices.
 pub(crate) const SOON: Duration = Duration::from_millis(400);

@@ -6,13 +6,13 @@
 mod lane;
 mod online;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{DeviceRead, EdgePlace};
-use throng_protocol::ids::{AppId, SessionId, ShardId, UserId};
-use throng_protocol::placement::PlacementKey;
+use throng_protocol::ids::{AppId, SessionId, ShardId, UserId, UserNumber};
+use throng_protocol::placement::{META_SHARD, PlacementKey};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -75,6 +75,12 @@ impl Presence {
         }
     }
 
+    /// Closes the sessions of erased users.
+    pub fn end_sessions(&self, erased: &BTreeSet<UserNumber>) {
+        let shards: Vec<Arc<Online>> = self.shards.lock().values().cloned().collect();
+        shards.iter().for_each(|online| online.end_sessions(erased));
+    }
+
     /// Ends all lanes.
     pub fn stop(&self) {
         self.stop.cancel();
@@ -83,13 +89,18 @@ impl Presence {
     /// The map is there, since whoever has a session was looked up by it. Shards stay what they are.
     fn shard_of(&self, app: &AppId, user: &UserId) -> Option<ShardId> {
         let map = self.upstream.current_map()?;
-        Some(map.shard_of(PlacementKey::Session(app, user))?.id)
+        // A cluster without session shards has no presence, but erasure must find its sessions too.
+        let shard = map.shard_of(PlacementKey::Session(app, user));
+        Some(shard.map_or(META_SHARD, |shard| shard.id))
     }
 
     fn of_shard(&self, shard: ShardId) -> Arc<Online> {
         let mut shards = self.shards.lock();
         let online = shards.entry(shard).or_insert_with(|| {
             let online = Arc::new(Online::default());
+            if shard == META_SHARD {
+                return online;
+            }
             let (upstream, place) = (Arc::clone(&self.upstream), Arc::clone(&self.place));
             let lane = Lane::new(self.clock, upstream, place, shard, Arc::clone(&online));
             self.runtime

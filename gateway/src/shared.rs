@@ -15,6 +15,7 @@ use crate::channels::Channels;
 use crate::clock::Clock;
 use crate::config::GatewayConfig;
 use crate::directory::Directory;
+use crate::erasures::RevokedTokens;
 use crate::floods::Floods;
 use crate::limits::LEAVING_PER_SECOND;
 use crate::lists::Lists;
@@ -87,6 +88,7 @@ pub(crate) struct Shared {
     pub reads: Arc<Reads>,
     pub lists: Arc<Lists>,
     pub presence: Presence,
+    pub revoked_tokens: RevokedTokens,
     pub metrics: Metrics,
     pub floods: Arc<Floods>,
     /// Set when the edge drains.
@@ -136,6 +138,7 @@ impl Shared {
             pages: Arc::clone(channels.pages()),
             channels,
             metrics,
+            revoked_tokens: RevokedTokens::default(),
             floods: Arc::default(),
             drain: watch::Sender::new(None),
             service: watch::Sender::new(service::given()),

@@ -514,7 +514,7 @@ fn changes(request: &Request) -> bool {
             UserRequest::Hide { .. } | UserRequest::Keep { .. } | UserRequest::ReadAll { .. }
         ),
         Request::Fence { .. } => true,
-        Request::Meta(_) | Request::Channel { .. } | Request::Node(_) => false,
+        Request::Meta(_) | Request::Channel { .. } | Request::Node(_) | Request::Erasure(_) => false,
     }
 }
 

@@ -12,6 +12,7 @@ mod arrival;
 mod backup;
 mod codes;
 mod digest;
+mod erasure;
 mod fence;
 mod grant;
 mod identity;
@@ -49,6 +50,10 @@ pub use access::{
 pub use arrival::{Arrival, FoundChannel};
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
 pub use digest::DigestReply;
+pub use erasure::{
+    ERASED_NAME, ErasureNotice, ErasureNotices, ErasurePhase, ErasureReply, ErasureRequest, ErasureStatus,
+    NameDigest, erased_user,
+};
 pub use fence::{FenceAt, FenceTable, Fenced};
 pub use grant::{By, Grant};
 pub use identity::{Claim, ClusterId, ClusterIdentity, FIRST_INCARNATION, IDENTITY_SINCE, InvalidClusterId};

@@ -23,6 +23,7 @@ mod channels;
 mod content;
 mod deciding;
 mod deletion;
+mod erasure;
 mod error;
 mod fields;
 mod found;
@@ -152,6 +153,8 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .routes(routes!(changes::expand_message, changes::read_expansion))
         .routes(routes!(signals::send_signal))
         .routes(routes!(users::make_token))
+        .routes(routes!(erasure::erase_user))
+        .routes(routes!(erasure::get_erasure))
         .routes(routes!(memberships::list_memberships))
         .routes(routes!(badges::count_unread))
         .routes(routes!(openapi::read_document))

@@ -49,3 +49,9 @@ pub const MUTE_SECONDS_MAX: u64 = 10 * 365 * 24 * 3_600;
 
 /// The `Retry-After` of retryable errors, in seconds.
 pub const RETRY_AFTER_S: u64 = 1;
+
+/// How long the response to an erasure waits until the user is revoked, which usually takes 1.3 s. It leaves time for an election.
+pub const ERASURE_WAIT: Duration = Duration::from_secs(5);
+
+/// How often the job's status is read meanwhile.
+pub const ERASURE_POLL: Duration = Duration::from_millis(100);

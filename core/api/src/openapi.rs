@@ -21,7 +21,7 @@ use crate::{Api, parameters};
     security(("key" = [])),
     modifiers(&WithKey),
     tags(
-        (name = "users", description = "Users and their tokens"),
+        (name = "users", description = "Users: tokens, groups, unread counts, erasure"),
         (name = "groups", description = "Groups"),
         (name = "channels", description = "Channels of groups"),
         (name = "members", description = "Membership: add, kick, mute"),

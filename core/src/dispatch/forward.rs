@@ -86,6 +86,7 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
         Request::Meta(MetaRequest::Map | MetaRequest::App { .. } | MetaRequest::ApiKeys { .. }) => {
             Ok(META_SHARD)
         }
+        Request::Erasure(_) => Ok(META_SHARD),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";
             Err(refused(Code::Forbidden, text))

@@ -69,5 +69,7 @@ pub(super) fn session_of(ctx: &Context, grant: &Grant) -> Result<(Arc<Replica>, 
     let shard = ctx
         .cluster
         .shard_of(PlacementKey::Session(&claims.app, &claims.user))?;
-    Ok((ctx.cluster.replica(shard)?, claims))
+    let replica = ctx.cluster.replica(shard)?;
+    super::erasure::refuse_erased(&replica, claims.number)?;
+    Ok((replica, claims))
 }

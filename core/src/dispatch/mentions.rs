@@ -46,6 +46,7 @@ pub(super) async fn of_shard(
             })
         })?,
         Plane::Session => {
+            super::erasure::refuse_erased(&replica, claims.number)?;
             let found = replica.read(|view| query::inbox_mentions(view, &claims, wanted))?;
             found.ok_or(Refusal::GrantStale)
         }

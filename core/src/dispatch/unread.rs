@@ -36,6 +36,13 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
     let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
     require_unread_support(&replica)?;
     let users: Vec<UserNumber> = reads.iter().map(|read| read.number).collect();
+    // Reports of erased users are echoed and not stored, so that the others of the batch succeed.
+    let (mut stored, mut echoes) = (Vec::with_capacity(reads.len()), Vec::with_capacity(reads.len()));
+    for read in reads {
+        let is_erased = super::erasure::is_erased(&replica, read.number)?;
+        echoes.push(is_erased.then_some(read.read));
+        stored.extend((!is_erased).then_some(read));
+    }
     let read = |read: UserRead| command::UserRead {
         app: read.app,
         user: read.user,
@@ -44,14 +51,18 @@ pub(super) async fn mark_read(ctx: &Context, shard: ShardId, reads: Vec<UserRead
         generation: read.read.generation,
         back: read.back,
     };
-    let reads = reads.into_iter().map(read).collect();
+    let reads = stored.into_iter().map(read).collect();
     match replica
         .propose(Command::Session(SessionCommand::Read { reads }))
         .await?
     {
         StateReply::Read(holds) => {
             ctx.presence.notify_list_changed(shard, &users);
-            Ok(Reply::Read(holds))
+            let mut holds = holds.into_iter();
+            let holds = echoes
+                .into_iter()
+                .filter_map(|echo| echo.or_else(|| holds.next()));
+            Ok(Reply::Read(holds.collect()))
         }
         other => Err(unexpected(&other)),
     }
@@ -67,6 +78,7 @@ pub(super) async fn mark_all_read(
     let shard = ctx.cluster.shard_of(PlacementKey::Session(of.app, of.user))?;
     let replica = ctx.cluster.replica(shard)?;
     require_unread_support(&replica)?;
+    super::erasure::refuse_erased(&replica, number)?;
     let cluster = ctx.cluster.state()?;
     // What a client holds may be of another cluster.
     shards.retain(|(shard, _)| {

@@ -21,7 +21,7 @@ const ATTEMPTS_MAX: usize = 4;
 pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<UserNumber, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(&app, &user))?;
     let replica = ctx.cluster.replica(shard)?;
-    // Numbers never change: one that is known needs no quorum.
+    require_current(&replica).await?;
     if let Some(number) = replica.read(|view| query::user_number(view, &app, &user))? {
         return Ok(number);
     }
@@ -43,12 +43,22 @@ pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<User
 pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(app, user))?;
     let replica = ctx.cluster.replica(shard)?;
+    require_current(&replica).await?;
     let read = || replica.read(|view| query::user_number(view, app, user));
     if let Some(number) = read()? {
         return Ok(Some(number));
     }
     replica.linearize().await?;
     read()
+}
+
+/// A known number needs no quorum. Once users can be erased it needs the leader lease: a lagging follower would return the number of the
+/// name's previous user, and edges cache it.
+async fn require_current(replica: &Replica) -> Result<(), Refusal> {
+    match replica.level()?.erases_users() {
+        true => replica.check_lease().await,
+        false => Ok(()),
+    }
 }
 
 /// Adds a range to a shard's stock, unless somebody else just has.

@@ -33,6 +33,7 @@ use crate::cluster::stale::{self, StoreChecks};
 use crate::cluster::{Cluster, bootstrap, membership, placement};
 use crate::counters::Counters;
 use crate::dispatch::Context;
+use crate::dispatch::erasure::coordinator;
 use crate::dispatch::list_notifier::{self, ListNotifier};
 use crate::feed::FeedRegistry;
 use crate::presence::Presence;
@@ -158,6 +159,7 @@ impl CoreNode {
         self.spawn(levels::follow_format(cluster()));
         self.spawn(membership::watch(cluster()));
         if let Some(meta) = self.cluster.shards.get(META_SHARD) {
+            self.spawn(coordinator::run(Arc::clone(&self.ctx), Arc::clone(&meta)));
             self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));
             self.spawn(bootstrap::begin(cluster(), meta, initial));
         }

@@ -7,7 +7,7 @@ use crate::raft::Leadership;
 /// Starts `work` at each term in which this replica leads, and cancels it when that term or the leadership ends.
 ///
 /// Returns when the Raft group stops, or when `work` returns, which it does only if the replica has failed.
-pub(super) async fn while_leading<F: Future<Output = ()>>(
+pub(crate) async fn while_leading<F: Future<Output = ()>>(
     mut leadership: watch::Receiver<Leadership>,
     mut work: impl FnMut() -> F,
 ) {

@@ -44,12 +44,15 @@ pub enum Command {
     /// To any shard: changes nothing, and makes every replica compute a [digest](crate::digest) of its state at this entry. Answer:
     /// [`Digesting`](crate::reply::Reply::Digesting).
     Digest,
+    /// To any shard but meta: a step of a user erasure.
+    Erase(crate::erasure::Step),
 }
 
 impl Command {
     /// The level that introduced the command. It is proposed only from that level on.
     pub fn since(&self) -> Level {
         match self {
+            Self::Erase(_) | Self::Meta(MetaCommand::Erasure(_)) => Level::THIRD,
             Self::Raise { level } => {
                 Level::new((*level).max(Level::SECOND.number())).unwrap_or(Level::NEWEST)
             }
@@ -175,6 +178,8 @@ pub enum MetaCommand {
         /// The leader's clock when it proposed this, Unix milliseconds.
         proposed_ms: u64,
     },
+    /// Changes the jobs that erase users.
+    Erasure(crate::erasure::JobCommand),
 }
 
 /// A command to a management shard.

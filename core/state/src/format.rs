@@ -84,6 +84,12 @@ records! {
     LeaseHeadRecord: FIRST 1;
     LeaseRecord: FIRST 1;
     BackupRecord: THIRD 1;
+    ErasuresRecord: THIRD 1;
+    ErasureRecord: THIRD 1;
+    ErasureJobRecord: THIRD 1;
+    ErasureNoticeRecord: THIRD 1;
+    ErasedRecord: THIRD 1;
+    RewrittenRecord: THIRD 1;
     NumberStockRecord: FIRST 1;
     UserRecord: FIRST 1;
     GroupRecord: FIRST 6;

@@ -3,6 +3,8 @@
 //! The encoding preserves order. Numbers are big-endian. Names end with a zero byte, which cannot occur in a
 //! name, so no key is a prefix of another and a table scan returns names in order.
 //!
+//! A table that holds a user's name must be covered by [`erasure`](crate::erasure).
+//!
 //! | tag  | plane      | parts                        | record                  | table |
 //! |------|------------|------------------------------|-------------------------|-------|
 //! | 0x01 | meta       |                              | `MapRecord`             | the cluster map |
@@ -12,6 +14,10 @@
 //! | 0x05 | meta       | shard u32                    | `LeaseRecord`           | the last lease of a management shard |
 //! | 0x06 | meta       | app                          | `ApiKeysRecord`         | keys of the Server API |
 //! | 0x0c | meta       |                              | `BackupRecord`          | the last completed backup |
+//! | 0x18 | meta       |                              | `ErasuresRecord`        | the salt of name digests, and the last notice |
+//! | 0x19 | meta       | name digest                  | `ErasureRecord`         | the last erasure under a name |
+//! | 0x1a | meta       | name digest, user number u64 | `ErasureJobRecord`      | unfinished erasures |
+//! | 0x1b | meta       | position u64                 | `ErasureNoticeRecord`   | notices of erasures for edges |
 //! | 0x20 | management |                              | `NumberStockRecord`     | leased numbers not issued yet |
 //! | 0x21 | management | app, user                    | `UserRecord`            | the user directory |
 //! | 0x22 | management | app, group                   | `GroupRecord`           | groups |
@@ -53,6 +59,7 @@
 //! | 0x54 | message    | channel u64                  | `UpgradedRecord`        | log heads at the upgrade to cluster version 2 |
 //! | 0x55 | message    |                              | `RecountRecord`         | backfill progress of the unread index |
 //! | 0x5c | message    | log index u64                | `DeletedChannelsRecord` | deleted channels, for session shards |
+//! | 0x5e | message    | channel u64                  | `RewrittenRecord`       | channels whose entries an erasure rewrote |
 //! | 0x60 | any        | target shard u32, number u64 | `OutgoingRecord`        | outbox |
 //! | 0x61 | any        | target shard u32             | `OutboxRecord`          | last number issued and acknowledged |
 //! | 0x62 | any        | source shard u32             | `InboxRecord`           | last number received |
@@ -67,9 +74,11 @@
 //! | 0x8c | session    | channel u64, app, user       | `ChannelMarkRecord`     | the index of 0x87 by channel |
 //! | 0x8d | session    | channel u64                  | `ChannelMarkRecord`     | tombstones of deleted channels |
 //! | 0x8e | session    |                              | `ForgettingRecord`      | progress in removing their drafts |
+//! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
 mod deletion;
+mod erasure;
 mod management;
 mod message;
 mod meta;
@@ -84,6 +93,7 @@ use throng_protocol::ids::{
 };
 
 pub use deletion::*;
+pub use erasure::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;

@@ -9,6 +9,7 @@ pub mod codec;
 pub mod command;
 pub mod digest;
 pub mod effect;
+pub mod erasure;
 pub mod format;
 pub mod keys;
 mod level;
@@ -110,6 +111,9 @@ pub fn apply_within(
         }
         (Plane::Session, Command::Session(command)) => {
             session::apply(view, index, bounds, command, &mut effects)
+        }
+        (Plane::Management | Plane::Message | Plane::Session, Command::Erase(step)) => {
+            erasure::apply(view, index, bounds, plane, step, &mut effects)
         }
         // Refusing would be a decision that a build with more commands takes differently.
         _ => {

@@ -166,6 +166,27 @@ pub const HIDDEN_BLOCK_SEQS: u64 = 1_024;
 /// all it can keeps 1.5 MB a channel.
 pub const HIDDEN_BLOCKS_MAX: u64 = 10_000;
 
+/// Most unfinished erasures. The coordinator reads them all to choose its next batch.
+pub const ERASURE_JOBS_MAX: usize = 1_000;
+
+/// Most records that one step of an erasure scans: a few milliseconds, during which the shard applies nothing else.
+pub const ERASURE_SCAN_MAX: usize = 2_000;
+
+/// Bytes of records after which such a step ends.
+pub const ERASURE_SCAN_BYTES_MAX: usize = 1024 * 1024;
+
+/// Most rewrites, message deletions and kicks of one step. Each costs about as much as an append.
+pub const ERASURE_WRITES_MAX: usize = 128;
+
+/// Notices of erasures that the meta shard keeps, of about 50 bytes each. An edge that starts needs those of the last day.
+pub const ERASURE_NOTICES_MAX: u64 = 200_000;
+
+/// Most notices in one reply to an edge: about 30 KiB.
+pub const ERASURE_NOTICES_PAGE: usize = 1_000;
+
+/// Most outboxes that an erasure waits for on one shard: more than a cluster has shards.
+pub const FLUSHED_OUTBOXES_MAX: usize = 1_024;
+
 /// Bounds that tests make small, to come to them. Everything else applies with the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {

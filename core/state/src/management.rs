@@ -7,6 +7,7 @@ mod channel;
 mod decide;
 mod directory;
 mod end;
+pub(crate) mod erase;
 mod fence;
 mod group;
 mod kick;

@@ -8,6 +8,7 @@ mod change;
 pub(crate) mod changes;
 pub(crate) mod dedupe;
 mod deliver;
+pub(crate) mod erase;
 pub(crate) mod fence;
 pub(crate) mod lived;
 pub(crate) mod mention;

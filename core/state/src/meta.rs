@@ -5,6 +5,7 @@ mod api_keys;
 mod app;
 mod backup;
 mod bootstrap;
+mod erasure;
 mod lease;
 
 use crate::View;
@@ -21,6 +22,7 @@ pub(crate) fn apply(view: &dyn View, command: &MetaCommand, effects: &mut Effect
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
         MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),
+        MetaCommand::Erasure(command) => erasure::apply(view, command, effects),
         MetaCommand::LeaseNumbers {
             shard,
             count,

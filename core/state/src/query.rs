@@ -3,6 +3,7 @@
 
 mod access;
 mod deletion;
+mod erasure;
 mod feed;
 mod hidden;
 mod management;
@@ -30,6 +31,7 @@ pub use access::{
     open_channels, user_group_members, user_groups,
 };
 pub use deletion::{deleted_channels, forgetting, is_deleting, issued_channels, kept_channels};
+pub use erasure::{erasure_jobs, erasure_notices, erasure_status};
 pub use feed::{FeedPosition, FeedStep, feed_step, fence_table};
 pub use hidden::hidden;
 pub use management::{

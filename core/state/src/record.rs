@@ -5,6 +5,7 @@
 //! [`keys`]: crate::keys
 
 mod deletion;
+mod erasure;
 mod management;
 mod message;
 mod meta;
@@ -25,6 +26,7 @@ use throng_protocol::model::{
 use throng_protocol::placement::ClusterMap;
 
 pub use deletion::*;
+pub use erasure::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;

@@ -137,6 +137,11 @@ pub enum Reply {
         /// The log index of the command.
         index: u64,
     },
+    /// To `Erase`.
+    Erased {
+        /// The cursor of the next step; `None` if the task is complete.
+        next: Option<Bytes>,
+    },
 }
 
 impl Reply {

@@ -2,6 +2,7 @@
 //! outboxes of other shards, which queue them while this plane is unavailable and never block on it. Other
 //! commands, such as hiding messages, come from the users.
 
+pub(crate) mod erase;
 mod forget;
 pub(crate) mod hidden;
 mod kept;

@@ -432,6 +432,11 @@ impl Channel {
         self.settle(&mut inner);
     }
 
+    /// Drops the frames of the hot ring.
+    pub(super) fn clear_ring(&self) {
+        self.inner.lock().fanout.clear_ring();
+    }
+
     /// The node whose feed counts.
     pub(super) fn source(&self) -> Option<NodeId> {
         self.inner.lock().node

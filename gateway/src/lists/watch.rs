@@ -27,6 +27,8 @@ struct State {
     /// The [salts](Watch::salt) of the followed groups, by their marks.
     groups: BTreeMap<u64, u64>,
     wanted: bool,
+    /// The user was erased, which overrides all other notifications.
+    erased: bool,
     /// When the client is told to ask.
     ask: Option<Instant>,
     /// The same with all others whom a change concerns.
@@ -62,6 +64,8 @@ pub(crate) enum Told {
     Ask,
     /// These frames.
     News(VecDeque<Bytes>),
+    /// That the user was erased, and the connection closes.
+    Erased,
 }
 
 /// The turns of an edge's clients.
@@ -148,6 +152,12 @@ impl Watch {
         }
     }
 
+    /// The user was erased. This reaches the connection even if the client follows no list.
+    pub fn user_erased(&self) {
+        self.state.lock().erased = true;
+        self.changed.notify_one();
+    }
+
     /// Something has changed that concerns this user.
     pub fn note(&self) {
         let mut state = self.state.lock();
@@ -207,6 +217,9 @@ impl Watch {
             let changed = self.changed.notified();
             let due = {
                 let state = self.state.lock();
+                if state.erased {
+                    return Told::Erased;
+                }
                 state.ask.into_iter().chain(state.crowd).chain(state.tell).min()
             };
             match due {

@@ -118,6 +118,14 @@ impl Online {
         sessions.iter().for_each(|session| session.list_changed());
     }
 
+    /// Closes the sessions of erased users.
+    pub fn end_sessions(&self, erased: &BTreeSet<UserNumber>) {
+        let users = self.users.lock();
+        let sessions: Vec<Arc<Outbox>> = erased.iter().flat_map(|user| users.of(*user)).cloned().collect();
+        drop(users);
+        sessions.iter().for_each(|session| session.user_erased());
+    }
+
     /// The same of all users: the shard may have told of changes while there was no lane.
     pub fn all_listed(&self) {
         let sessions: Vec<Arc<Outbox>> = self.users.lock().sessions.values().cloned().collect();

@@ -24,6 +24,7 @@ pub(super) async fn arrive(
     };
     let verified = shared.auth.verify(token, now_ms, by);
     let (verified, early) = tokio::try_join!(verified, early)?;
+    shared.revoked_tokens.check(token)?;
     let Verified {
         app,
         user,

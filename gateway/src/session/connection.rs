@@ -166,6 +166,7 @@ impl Connection {
             told = news(watch) => match told {
                 Told::Ask => self.session.list_changed(),
                 Told::News(frames) => self.session.list_news(frames),
+                Told::Erased => self.session.close(Code::TokenInvalid, "the user was erased"),
             },
             Ok(()) = self.drain.changed() => self.draining(),
             // All clients at once would answer, or leave, at once.

@@ -110,6 +110,13 @@ impl Outbox {
         }
     }
 
+    /// The user was erased: the connection must close.
+    pub fn user_erased(&self) {
+        if let Some(member) = self.member.upgrade() {
+            member.watch.user_erased();
+        }
+    }
+
     /// Another device of the user has read something: an encoded [`ListRead`](throng_protocol::message::ListRead).
     pub fn list_read(&self, frame: &Bytes) {
         if let Some(member) = self.member.upgrade() {

@@ -676,6 +676,7 @@ impl State {
             request,
             Request::Meta(MetaRequest::Map)
                 | Request::Meta(MetaRequest::App { .. })
+                | Request::Erasure(_)
                 | Request::Node(NodeRequest::Upgrade(_))
         );
         if node != LEADER && !any {

@@ -42,6 +42,7 @@ pub struct BlockState {
     /// The last change of any message in it; 0 if nothing has ever changed.
     pub version: Seq,
     /// The time of that change, or 0 if retention has taken it. A log that was put back to an earlier state may have another change at its place.
+    /// An erasure, which rewrites entries without a change, adds its log index, so compare this only for equality.
     pub ts: Ts,
 }
 

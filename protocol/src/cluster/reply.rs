@@ -237,6 +237,8 @@ pub enum Reply {
         /// From a session shard: the log index of each message shard through which it has removed the drafts of deleted channels.
         forgotten: Vec<(ShardId, u64)>,
     },
+    /// To `Erasure`.
+    Erasure(super::ErasureReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

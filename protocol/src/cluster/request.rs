@@ -59,6 +59,8 @@ pub enum Request {
     User(UserRequest),
     /// To the node itself.
     Node(NodeRequest),
+    /// About the erasure of users.
+    Erasure(super::ErasureRequest),
 }
 
 /// What is asked of the meta shard: the cluster's map, apps and their keys.

@@ -28,6 +28,7 @@ pub fn add(samples: &mut Samples) {
         log_reads(),
         sessions(),
         list_updates(),
+        vec![Reply::Erasure(ErasureReply::Step(None))],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));
@@ -37,6 +38,7 @@ pub fn add(samples: &mut Samples) {
             counts: vec![count],
         })
     });
+    samples.answers(erasures(), |reply| Ok(Reply::Erasure(reply)));
     samples.answers(upgrades(), |reply| Ok(Reply::Upgrade(reply)));
     samples.answers(nodes(), |reply| Ok(Reply::Nodes(reply)));
     let digests = vec![
@@ -50,6 +52,29 @@ pub fn add(samples: &mut Samples) {
         DigestReply::Missed("why".to_owned()),
     ];
     samples.answers(digests, |reply| Ok(Reply::Digest(reply)));
+}
+
+fn erasures() -> Vec<ErasureReply> {
+    let revoked = ErasureNotice::Revoked {
+        number: NUMBER,
+        digest: NameDigest([2; 16]),
+        requested_ms: 5_000,
+    };
+    vec![
+        ErasureReply::Status(ErasureStatus {
+            phase: ErasurePhase::Done,
+            messages: true,
+            requested_ms: 5_000,
+            finished_ms: 6_000,
+        }),
+        ErasureReply::Notices(ErasureNotices {
+            salt: [1; 16],
+            notices: vec![revoked, ErasureNotice::Scrubbed],
+            through: 300,
+            last: 301,
+        }),
+        ErasureReply::Step(Some(body())),
+    ]
 }
 
 fn meta() -> Vec<Reply> {

@@ -21,6 +21,7 @@ pub fn add(samples: &mut Samples) {
     samples.requests(channels(), |request| request.of(SHARD, CHANNEL));
     samples.requests([writes(), shard_reads()].concat(), |request| request.to(SHARD));
     samples.requests(users(), Request::User);
+    samples.requests(erasures(), Request::Erasure);
     let changes = vec![
         KeepChange::Pin(true),
         KeepChange::Hide(POSITION),
@@ -56,6 +57,26 @@ pub fn add(samples: &mut Samples) {
             force: true,
         })
     });
+}
+
+fn erasures() -> Vec<ErasureRequest> {
+    vec![
+        ErasureRequest::Begin {
+            app: app(),
+            user: user(),
+            number: Some(NUMBER),
+            messages: true,
+        },
+        ErasureRequest::Status {
+            app: app(),
+            user: user(),
+        },
+        ErasureRequest::Notices { after: 300 },
+        ErasureRequest::Step {
+            shard: SHARD,
+            command: body(),
+        },
+    ]
 }
 
 fn meta() -> Vec<MetaRequest> {

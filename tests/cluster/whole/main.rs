@@ -15,6 +15,7 @@ mod crashes;
 mod damage;
 mod disks;
 mod environment;
+mod erasure;
 mod errors;
 mod first_day;
 mod hangup;

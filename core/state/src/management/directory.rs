@@ -1,9 +1,11 @@
 //! The user directory: assigns each user of an app a number that is never reused.
 
+use throng_protocol::cluster::ERASED_NAME;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 
 use crate::effect::Effects;
+use crate::erasure::is_erased;
 use crate::limits::NUMBER_RANGES_MAX;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{NumberRange, NumberStockRecord, UserRecord, one_more, read};
@@ -13,7 +15,15 @@ use crate::{Reply, View, keys};
 pub(super) fn register_user(view: &dyn View, app: &AppId, user: &UserId, effects: &mut Effects) -> Outcome {
     let (key, stock_key) = (keys::user(app, user), keys::number_stock());
     if let Some(known) = read::<UserRecord>(view, &key)? {
+        if is_erased(view, known.number)? {
+            let text = "the previous user of this name is being erased; retry in a few seconds";
+            return Err(Stop::refused(Code::Unavailable, text));
+        }
         return Ok(Reply::User(known.number));
+    }
+    if effects.level().erases_users() && user.as_str() == ERASED_NAME {
+        let text = format!("the name {ERASED_NAME} is reserved; choose another");
+        return Err(Stop::refused(Code::InvalidField, text));
     }
     let Some(mut stock) = read::<NumberStockRecord>(view, &stock_key)? else {
         return Ok(Reply::NumbersExhausted);

@@ -26,6 +26,7 @@ pub(super) fn create_group(
     effects: &mut Effects,
 ) -> Outcome {
     nobody(number)?;
+    refuse_erased(view, number)?;
     let key = keys::group(app, group);
     if let Some(existing) = read::<GroupRecord>(view, &key)? {
         if existing.creator != number {
@@ -88,6 +89,14 @@ pub(super) fn channel_unknown(group: &GroupId, channel: &ChannelId) -> Stop {
 pub(super) fn nobody(number: UserNumber) -> Outcome<()> {
     match number == UserNumber(0) {
         true => Err(Stop::refused(Code::InvalidField, "0 is the number of no user")),
+        false => Ok(()),
+    }
+}
+
+/// Refuses the number of an erased user, which an edge may still have cached.
+pub(super) fn refuse_erased(view: &dyn View, number: UserNumber) -> Outcome<()> {
+    match crate::erasure::is_erased(view, number)? {
+        true => Err(Stop::refused(Code::Forbidden, "the user was erased")),
         false => Ok(()),
     }
 }

@@ -25,6 +25,7 @@ pub(super) fn join(
     effects: &mut Effects,
 ) -> Outcome {
     group::nobody(number)?;
+    group::refuse_erased(view, number)?;
     let GroupRef { app, group } = of;
     let group_key = keys::group(app, group);
     let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
@@ -66,6 +67,10 @@ pub(super) fn join_all(
     // A view is as of the last command: it does not know whom this one lets in.
     let (mut seen, mut joined) = (BTreeSet::new(), 0);
     for (user, number) in members {
+        // A user who was erased since the name was resolved counts as having joined before the erasure.
+        if crate::erasure::is_erased(view, *number)? {
+            continue;
+        }
         if seen.insert(number) && begin(view, of, &mut record, user, *number, at_ms, effects)? {
             joined += 1;
         }

@@ -183,6 +183,9 @@ fn delete(
     effects.delete(tail_key);
     // Sweeps look at channels that are there.
     effects.delete(keys::retained(channel));
+    if at.view.get(&keys::rewritten(channel))?.is_some() {
+        effects.delete(keys::rewritten(channel));
+    }
     purge::doom_log(channel, app, group, effects);
     let change = match log.private {
         0 => ListChange::Gone(log.info.channel, log.epoch),

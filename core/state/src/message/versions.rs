@@ -21,7 +21,8 @@ use super::page::before;
 use crate::effect::Effects;
 use crate::limits::VERSIONS_LOOKED_MAX;
 use crate::record::{
-    BlockRecord, EntryRecord, EntryStamp, LogRecord, Record, TailRecord, corrupt, read, read_present,
+    BlockRecord, EntryRecord, EntryStamp, LogRecord, Record, RewrittenRecord, TailRecord, corrupt, read,
+    read_present,
 };
 use crate::{ApplyError, View, keys};
 
@@ -46,6 +47,9 @@ pub(super) fn states(
     oldest: Seq,
     blocks: &BTreeSet<Block>,
 ) -> Result<Vec<BlockState>, ApplyError> {
+    // An erasure rewrites entries without a change, and must still outdate cached pages.
+    let rewritten =
+        read::<RewrittenRecord>(view, &keys::rewritten(channel))?.map_or(0, |record| record.index);
     let state = |&block: &Block| {
         let record: Option<BlockRecord> = read(view, &keys::block(channel, block))?;
         let version = record.map_or(Seq(0), |record| record.version);
@@ -53,6 +57,7 @@ pub(super) fn states(
             true => EntryStamp::read(view, &keys::entry(channel, version))?.ts,
             false => Ts(0),
         };
+        let ts = Ts(ts.0.wrapping_add(rewritten));
         Ok(BlockState { block, version, ts })
     };
     blocks.iter().map(state).collect()

@@ -280,9 +280,12 @@ pub fn channel_by_name(
     Ok(read::<ChannelRecord>(view, &keys::channel(app, group, channel))?.map(|record| record.info))
 }
 
-/// A user's number; `None` for a user who was never registered.
+/// A user's number; `None` for a user who was never registered, or is erased.
 pub fn user_number(view: &dyn View, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, ApplyError> {
-    Ok(read::<UserRecord>(view, &keys::user(app, user))?.map(|record| record.number))
+    match read::<UserRecord>(view, &keys::user(app, user))? {
+        Some(UserRecord { number }) if !crate::erasure::is_erased(view, number)? => Ok(Some(number)),
+        _ => Ok(None),
+    }
 }
 
 /// The user numbers a management shard has in stock.

@@ -5,6 +5,7 @@
 
 mod commands;
 mod deliveries;
+mod erasure;
 mod records;
 mod words;
 

@@ -10,6 +10,7 @@ mod clocks;
 mod decoding;
 mod deletion;
 mod end;
+mod erasure;
 mod fence_model;
 mod fences;
 mod golden;

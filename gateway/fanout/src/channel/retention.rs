@@ -39,6 +39,13 @@ impl ChannelFanout {
         current
     }
 
+    /// Drops all frames, as if the ring had overflowed: an erasure has rewritten entries in the log.
+    pub fn clear_ring(&mut self) {
+        if let Some(open) = &mut self.open {
+            open.ring.keep_from(open.ring.head().next());
+        }
+    }
+
     /// The next entry there is behind a session's cursor is `next`: the others are gone by retention. A subscription
     /// that ends before it has got everything.
     pub fn passed(&mut self, seat: Seat, epoch: Epoch, from: Seq, next: Seq) {

@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use throng_protocol::cluster::{
     Answer, AppKey, By, ChannelInfo, ChannelPlace, ChannelRead, ChannelRequest, ChannelUnread, Counted,
-    FenceKind, FenceRequest, Grant, GroupAsk, GroupRequest, Membership, Memberships, MetaRequest,
-    NodeRequest, OpenGroup, ReadUpTo, Refusal, Reply, Request, ShardRequest, TokenAlgorithm, UnreadAsk,
-    UpgradeReply, UserRead, UserReads, UserRequest,
+    ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant, GroupAsk, GroupRequest, Membership,
+    Memberships, MetaRequest, NodeRequest, OpenGroup, ReadUpTo, Refusal, Reply, Request, ShardRequest,
+    TokenAlgorithm, UnreadAsk, UpgradeReply, UserRead, UserReads, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId, UserNumber};
@@ -16,7 +16,10 @@ use super::{EPOCH, SECRET, State, info, no};
 
 impl State {
     pub(super) fn answer(&self, request: Request) -> Answer {
-        let any = matches!(request, Request::Meta(MetaRequest::Map | MetaRequest::App { .. }));
+        let any = matches!(
+            request,
+            Request::Meta(MetaRequest::Map | MetaRequest::App { .. }) | Request::Erasure(_)
+        );
         if self.no_leader.load(Ordering::SeqCst) && !any {
             return Err(Refusal::NotLeader { leader: None });
         }
@@ -28,6 +31,7 @@ impl State {
             Request::Shard { shard, request } => self.of_shard(shard, request),
             Request::User(request) => self.of_user(request),
             Request::Node(NodeRequest::Upgrade(_)) => Ok(Reply::Upgrade(UpgradeReply::Level(2))),
+            Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Node(_) => Ok(Reply::Done),
         }

@@ -9,6 +9,7 @@ use throng_state::command::{
     AppendMessage, ChangeMessage, ForgetStep, ManagementCommand, MessageCommand, MetaCommand, RoleChange,
     SessionCommand, SetRetention, UserRead,
 };
+use throng_state::erasure::JobCommand;
 use throng_state::outbox::Delivery;
 
 use super::words;
@@ -32,6 +33,7 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Forget(_)) => "session forget channels".to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
+        Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
     }
 }
 
@@ -48,6 +50,8 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::Bootstrap { .. } => "bootstrap",
         MetaCommand::PutApp { .. } => "put app",
         MetaCommand::LeaseNumbers { .. } => "lease numbers",
+        MetaCommand::Erasure(JobCommand::Begin { .. }) => "begin erasure",
+        MetaCommand::Erasure(JobCommand::Advance { .. }) => "advance erasure",
         MetaCommand::PutMap { .. } => "put map",
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::AddApiKey { .. } => "add api key",
@@ -122,6 +126,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([Command::Raise { level: 2 }]);
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup]);
+    let commands = commands.chain(super::erasure::commands());
     commands.map(|command| (name(&command), command)).collect()
 }
 

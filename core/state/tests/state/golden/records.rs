@@ -27,9 +27,9 @@ use super::words;
 use crate::support::{NOW, app, channel, group, role, user};
 
 /// The name of a record's type, and what it is written as.
-type Sample = (String, Box<dyn Fn(Level) -> Bytes>);
+pub type Sample = (String, Box<dyn Fn(Level) -> Bytes>);
 
-fn of<R: Record + Debug + PartialEq + 'static>(record: R) -> Sample {
+pub fn of<R: Record + Debug + PartialEq + 'static>(record: R) -> Sample {
     let name = std::any::type_name::<R>().rsplit("::").next().unwrap_or_default();
     let stored = R::read(&record.encode(Level::NEWEST));
     assert_eq!(
@@ -70,6 +70,7 @@ fn samples() -> Vec<Sample> {
     all.extend(of_logs());
     all.extend(of_messages());
     all.extend(of_fences());
+    all.extend(super::erasure::records());
     all.extend(of_users());
     all
 }

@@ -1,0 +1,144 @@
+//! The endpoints that erase a user and report the progress of that job.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{ErasurePhase, ErasureReply, ErasureRequest, ErasureStatus, Reply, Request};
+use throng_protocol::ids::{UserId, UserNumber};
+use tokio::time::{sleep, timeout};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Names, Parameters};
+use crate::limits::{ERASURE_POLL, ERASURE_WAIT};
+use crate::people::number_or_nobody;
+use crate::{Api, unexpected};
+
+/// The options of an erasure.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ErasureOptions {
+    /// `true` deletes the user's messages too. By default they stay, with the sender `(erased user)`.
+    messages: Option<bool>,
+}
+
+/// The phase of an erasure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ErasureState {
+    /// Sessions, memberships and per-user state are being removed.
+    Revoking,
+    /// The user is gone and the name is free; messages are being anonymized or deleted.
+    Scrubbing,
+    /// The erasure is complete.
+    Done,
+}
+
+/// The status of an erasure.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Erasure {
+    /// `revoking`, then `scrubbing`, then `done`.
+    state: ErasureState,
+    /// Whether the erasure is complete. A backup started 30 seconds later contains nothing that it removed.
+    done: bool,
+    /// Whether the user's messages are deleted too.
+    messages: bool,
+    /// The time of the request, in Unix milliseconds.
+    requested_ms: u64,
+    /// The time of completion, in Unix milliseconds; `null` before.
+    finished_ms: Option<u64>,
+}
+
+impl From<ErasureStatus> for Erasure {
+    fn from(status: ErasureStatus) -> Self {
+        let state = match status.phase {
+            ErasurePhase::Requested | ErasurePhase::Revoking => ErasureState::Revoking,
+            ErasurePhase::Scrubbing => ErasureState::Scrubbing,
+            ErasurePhase::Done => ErasureState::Done,
+        };
+        let done = state == ErasureState::Done;
+        Self {
+            state,
+            done,
+            messages: status.messages,
+            requested_ms: status.requested_ms,
+            finished_ms: done.then_some(status.finished_ms),
+        }
+    }
+}
+
+/// Erase a user
+///
+/// Starts a job that disconnects the user and removes the name, memberships and state. The response waits up to five seconds for the
+/// end of `revoking`; poll `GET /v1/users/{user}/erasure` until `done`. A repeated request returns the status of the same job, unless a
+/// new user has taken the name.
+#[utoipa::path(
+    delete,
+    path = "/v1/users/{user}",
+    tag = "users",
+    params(("user" = String, Path, description = "The user"), ErasureOptions),
+    responses(
+        (status = OK, description = "The status of the job", body = Erasure),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "The user never existed", body = ErrorBody),
+    ),
+)]
+pub async fn erase_user(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(user): Names<UserId>,
+    Parameters(options): Parameters<ErasureOptions>,
+) -> Result<Json<Erasure>, ApiError> {
+    let app = caller.app;
+    let number = number_or_nobody(&api, &app, &user).await?;
+    let begin = ErasureRequest::Begin {
+        app: app.clone(),
+        user: user.clone(),
+        number: (number != UserNumber::default()).then_some(number),
+        messages: options.messages.unwrap_or(false),
+    };
+    let mut erasure = status(&api, begin).await?;
+    let poll = ErasureRequest::Status { app, user };
+    let revoked = async {
+        while erasure.state == ErasureState::Revoking {
+            sleep(ERASURE_POLL).await;
+            if let Ok(newer) = status(&api, poll.clone()).await {
+                erasure = newer;
+            }
+        }
+    };
+    // The job is stored either way, and the state shows how far it is.
+    let _ = timeout(ERASURE_WAIT, revoked).await;
+    Ok(Json(erasure))
+}
+
+/// Get the status of a user's erasure
+///
+/// Reports the last erasure under the name, also after a new user has taken it.
+#[utoipa::path(
+    get,
+    path = "/v1/users/{user}/erasure",
+    tag = "users",
+    params(("user" = String, Path, description = "The erased user")),
+    responses(
+        (status = OK, description = "The status of the job", body = Erasure),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No user of this name was erased", body = ErrorBody),
+    ),
+)]
+pub async fn get_erasure(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(user): Names<UserId>,
+) -> Result<Json<Erasure>, ApiError> {
+    let app = caller.app;
+    status(&api, ErasureRequest::Status { app, user }).await.map(Json)
+}
+
+async fn status(api: &Api, request: ErasureRequest) -> Result<Erasure, ApiError> {
+    match api.ask(Request::Erasure(request)).await? {
+        Reply::Erasure(ErasureReply::Status(status)) => Ok(status.into()),
+        other => Err(unexpected(&other)),
+    }
+}

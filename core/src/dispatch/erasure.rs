@@ -1,0 +1,135 @@
+//! Requests of user erasure: jobs and notices on the meta shard, and steps on the other shards.
+
+pub(crate) mod coordinator;
+
+use bytes::Bytes;
+use throng_protocol::cluster::{Answer, ErasureReply, ErasureRequest, PeerId, Refusal, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
+use throng_protocol::placement::META_SHARD;
+use throng_state::command::{Command, MetaCommand};
+use throng_state::erasure::{self, JobCommand};
+use throng_state::{Effect, Reply as StateReply, query};
+
+use super::Context;
+use crate::refusal::{refused, unexpected};
+use crate::shard::replica::Replica;
+
+/// Whether a kind of peer may make a request.
+pub(super) fn permitted(peer: PeerId, request: &ErasureRequest) -> bool {
+    match request {
+        ErasureRequest::Begin { .. } | ErasureRequest::Status { .. } => !matches!(peer, PeerId::Edge(_)),
+        ErasureRequest::Notices { .. } => true,
+        ErasureRequest::Step { .. } => matches!(peer, PeerId::Core(_)),
+    }
+}
+
+pub(super) async fn execute(ctx: &Context, request: ErasureRequest) -> Answer {
+    let reply = match request {
+        ErasureRequest::Begin {
+            app,
+            user,
+            number,
+            messages,
+        } => {
+            let meta = ctx.cluster.replica(META_SHARD)?;
+            meta.linearize().await?;
+            require_support(&meta)?;
+            let begin = JobCommand::Begin {
+                app: app.clone(),
+                user: user.clone(),
+                number,
+                messages,
+                proposed_ms: ctx.cluster.now_ms(),
+            };
+            propose_unless_idle(&meta, Command::Meta(MetaCommand::Erasure(begin))).await?;
+            status(&meta, &app, &user)?
+        }
+        ErasureRequest::Status { app, user } => {
+            let meta = ctx.cluster.replica(META_SHARD)?;
+            meta.linearize().await?;
+            require_support(&meta)?;
+            status(&meta, &app, &user)?
+        }
+        ErasureRequest::Notices { after } => notices(ctx, after).await?,
+        ErasureRequest::Step { shard, command } => step(ctx, shard, &command).await?,
+    };
+    Ok(Reply::Erasure(reply))
+}
+
+/// Whether a replica has the tombstone of a user.
+pub(super) fn is_erased(replica: &Replica, number: UserNumber) -> Result<bool, Refusal> {
+    Ok(replica.level()?.erases_users() && replica.read(|view| erasure::is_erased(view, number))?)
+}
+
+/// Refuses a request under the number of an erased user: state under the name may belong to a new user by now.
+pub(super) fn refuse_erased(replica: &Replica, number: UserNumber) -> Result<(), Refusal> {
+    match is_erased(replica, number)? {
+        true => Err(refused(Code::Forbidden, "the user was erased")),
+        false => Ok(()),
+    }
+}
+
+fn require_support(meta: &Replica) -> Result<(), Refusal> {
+    let level = meta.level()?;
+    if level.erases_users() {
+        return Ok(());
+    }
+    let text = format!(
+        "erasing users needs cluster version 3, and this cluster is at {level}; upgrade all nodes, then run `throng ctl upgrade finish`"
+    );
+    Err(refused(Code::Forbidden, text))
+}
+
+fn status(meta: &Replica, app: &AppId, user: &UserId) -> Result<ErasureReply, Refusal> {
+    let status = meta.read(|view| query::erasure_status(view, app, user))?;
+    let unknown = || {
+        refused(
+            Code::TargetUnknown,
+            format!("no erasure of user {user} was requested"),
+        )
+    };
+    status.map(ErasureReply::Status).ok_or_else(unknown)
+}
+
+async fn notices(ctx: &Context, after: u64) -> Result<ErasureReply, Refusal> {
+    let meta = ctx.cluster.replica(META_SHARD)?;
+    let read = || meta.read(|view| query::erasure_notices(view, after));
+    let notices = read()?;
+    if notices.last >= after {
+        return Ok(ErasureReply::Notices(notices));
+    }
+    // Either this replica lags, or the cluster was recovered; only the leader can distinguish the two.
+    meta.linearize().await?;
+    read().map(ErasureReply::Notices)
+}
+
+async fn step(ctx: &Context, shard: ShardId, command: &Bytes) -> Result<ErasureReply, Refusal> {
+    let (Ok(Command::Erase(mut step)), false) = (Command::decode(command), shard == META_SHARD) else {
+        return Err(refused(Code::Internal, "not a step of an erasure"));
+    };
+    let replica = ctx.cluster.replica(shard)?;
+    replica.linearize().await?;
+    // It becomes the time of logs here, so it must come from this leader's clock.
+    step.proposed_ms = ctx.cluster.now_ms();
+    match propose_unless_idle(&replica, Command::Erase(step)).await? {
+        StateReply::Erased { next } => Ok(ErasureReply::Step(next)),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Proposes a command only if a dry run on the linearized state has effects. Most of a scan finds nothing and so costs no log entry, and
+/// a repeated request does not write the erased name to the log again.
+async fn propose_unless_idle(replica: &Replica, command: Command) -> Result<StateReply, Refusal> {
+    let encoded = replica.encode(&command)?;
+    let (index, bytes) = (replica.applied() + 1, command.encode(replica.level()?));
+    let effects = replica.read(|view| throng_state::apply(replica.plane(), view, index, &bytes))?;
+    match &effects[..] {
+        [Effect::Reply(reply)] => match StateReply::decode(reply) {
+            Ok(StateReply::Refused { code, text }) => Err(refused(code, text)),
+            Ok(reply) => Ok(reply),
+            Err(error) => Err(refused(Code::Internal, error.to_string())),
+        },
+        _ => replica.commit(encoded).await,
+    }
+}

@@ -1,0 +1,235 @@
+//! The coordinator of erasure jobs: a saga that the leader of the meta shard drives across all other shards.
+//!
+//! Jobs and their checkpoints are replicated state, and every step is idempotent, so a new leader resumes at the last checkpoint. Each
+//! phase has its own worker, so that a long scan never delays a revocation. A worker takes jobs in batches, which share their steps.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::{join, join_all, join3};
+use throng_protocol::cluster::{ErasurePhase, ErasureReply, ErasureRequest, Refusal, Reply, Request};
+use throng_protocol::ids::ShardId;
+use throng_protocol::model::Level;
+use throng_protocol::placement::{PlacementKey, Plane};
+use throng_state::command::{Command, MetaCommand};
+use throng_state::erasure::{Checkpoint, JobCommand, Step, Task};
+use throng_state::query;
+use throng_state::record::ErasureJobRecord;
+use tokio::time::{Instant, sleep};
+
+use crate::dispatch::{Context, forward};
+use crate::limits::{
+    ERASURE_BATCH_MAX, ERASURE_CHECKPOINT_INTERVAL, ERASURE_GRACE, ERASURE_PAUSE, ERASURE_RETRY_PAUSE,
+    ERASURE_WARN_INTERVAL,
+};
+use crate::shard::replica::Replica;
+use crate::shard::while_leading;
+
+/// The tasks that end a user's rights and drain the mentions that are on their way to the user's inbox.
+const REVOKE: [(Task, Plane); 5] = [
+    (Task::Leave, Plane::Management),
+    (Task::Flush, Plane::Management),
+    (Task::Mark, Plane::Session),
+    (Task::Mark, Plane::Message),
+    (Task::Flush, Plane::Message),
+];
+
+/// The tasks that free the name, once no edge has a session of the user.
+const RELEASE: [(Task, Plane); 2] = [
+    (Task::Release, Plane::Session),
+    (Task::Release, Plane::Management),
+];
+
+/// The tasks that remove the remaining references. Checkpoints count them, so the order is fixed.
+const SCRUB: [(Task, Plane); 4] = [
+    (Task::Scrub, Plane::Management),
+    (Task::Scrub, Plane::Message),
+    (Task::Flush, Plane::Message),
+    (Task::Scrub, Plane::Session),
+];
+
+/// Runs the jobs whenever this node leads the meta shard. Ends when the replica stops.
+pub(crate) async fn run(ctx: Arc<Context>, meta: Arc<Replica>) {
+    let (ctx, meta) = (&*ctx, &*meta);
+    while_leading(meta.handle().watch_leadership(), || async move {
+        join3(
+            work(ctx, meta, ErasurePhase::Requested),
+            work(ctx, meta, ErasurePhase::Revoking),
+            work(ctx, meta, ErasurePhase::Scrubbing),
+        )
+        .await;
+    })
+    .await;
+}
+
+/// Completes one phase of all jobs that reach it. Returns only if the replica has failed.
+async fn work(ctx: &Context, meta: &Replica, phase: ErasurePhase) {
+    let mut applied = meta.watch_applied();
+    loop {
+        applied.mark_unchanged();
+        let Ok(jobs) = meta.read(query::erasure_jobs) else {
+            return;
+        };
+        let Some(mut batch) = Batch::next(ctx, meta, phase, jobs) else {
+            match applied.changed().await {
+                Ok(()) => continue,
+                Err(_) => return,
+            }
+        };
+        let completed = match phase {
+            ErasurePhase::Requested => batch.block().await,
+            ErasurePhase::Revoking => batch.revoke().await,
+            ErasurePhase::Scrubbing | ErasurePhase::Done => batch.scrub().await,
+        };
+        if let Err(refusal) = completed {
+            tracing::debug!(?refusal, "an erasure checkpoint was not committed");
+            sleep(ERASURE_RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Jobs at the same checkpoint.
+struct Batch<'a> {
+    ctx: &'a Context,
+    meta: &'a Replica,
+    jobs: Vec<ErasureJobRecord>,
+    checkpoint: Checkpoint,
+}
+
+impl<'a> Batch<'a> {
+    /// The most advanced jobs of a phase, and of those the oldest.
+    fn next(
+        ctx: &'a Context,
+        meta: &'a Replica,
+        phase: ErasurePhase,
+        mut jobs: Vec<ErasureJobRecord>,
+    ) -> Option<Self> {
+        jobs.retain(|job| job.checkpoint.phase == phase);
+        let checkpoint = jobs.iter().map(|job| &job.checkpoint).max()?.clone();
+        jobs.retain(|job| job.checkpoint == checkpoint);
+        jobs.sort_by_key(|job| job.requested_ms);
+        jobs.truncate(ERASURE_BATCH_MAX);
+        Some(Self {
+            ctx,
+            meta,
+            jobs,
+            checkpoint,
+        })
+    }
+
+    /// Blocks the names in the directory. The checkpoint then publishes the notices, so no edge can resolve the old numbers again.
+    async fn block(&mut self) -> Result<(), Refusal> {
+        let mut directories = Vec::new();
+        for ErasureJobRecord { subject, .. } in &self.jobs {
+            let key = PlacementKey::Directory(&subject.app, &subject.user);
+            directories.push(self.ctx.cluster.shard_of(key)?);
+        }
+        directories.sort_unstable();
+        directories.dedup();
+        self.complete(Task::Mark, directories).await;
+        self.advance(Checkpoint::start_of(ErasurePhase::Revoking)).await
+    }
+
+    async fn revoke(&mut self) -> Result<(), Refusal> {
+        let (revoked, ()) = join(self.complete_all(&REVOKE), sleep(ERASURE_GRACE)).await;
+        revoked?;
+        self.complete_all(&RELEASE).await?;
+        self.advance(Checkpoint::start_of(ErasurePhase::Scrubbing)).await
+    }
+
+    /// Scans one shard at a time.
+    async fn scrub(&mut self) -> Result<(), Refusal> {
+        let mut plan = Vec::new();
+        for (task, plane) in SCRUB {
+            plan.extend(self.shards(plane)?.into_iter().map(|shard| (task, shard)));
+        }
+        let (resumed, mut saved) = (self.checkpoint.clone(), Instant::now());
+        for (done, (task, shard)) in (0_u32..).zip(plan).skip(resumed.task as usize) {
+            let mut next = Some(match done == resumed.task {
+                true => resumed.cursor.clone(),
+                false => Bytes::new(),
+            });
+            while let Some(cursor) = next {
+                if saved.elapsed() >= ERASURE_CHECKPOINT_INTERVAL {
+                    let checkpoint = Checkpoint {
+                        phase: ErasurePhase::Scrubbing,
+                        task: done,
+                        cursor: cursor.clone(),
+                    };
+                    self.advance(checkpoint).await?;
+                    saved = Instant::now();
+                }
+                next = self.step(task, shard, cursor).await;
+            }
+        }
+        self.advance(Checkpoint::start_of(ErasurePhase::Done)).await?;
+        tracing::info!(users = self.jobs.len(), "users erased");
+        Ok(())
+    }
+
+    fn shards(&self, plane: Plane) -> Result<Vec<ShardId>, Refusal> {
+        let state = self.ctx.cluster.state()?;
+        let of_plane = state.map.shards.iter().filter(|shard| shard.plane == plane);
+        Ok(of_plane.map(|shard| shard.id).collect())
+    }
+
+    /// Completes tasks in order, each on all shards of its plane.
+    async fn complete_all(&self, tasks: &[(Task, Plane)]) -> Result<(), Refusal> {
+        for &(task, plane) in tasks {
+            let shards = self.shards(plane)?;
+            self.complete(task, shards).await;
+        }
+        Ok(())
+    }
+
+    /// Completes a task on some shards concurrently.
+    async fn complete(&self, task: Task, shards: Vec<ShardId>) {
+        let on_shard = |shard: ShardId| async move {
+            let mut next = Some(Bytes::new());
+            while let Some(cursor) = next {
+                next = self.step(task, shard, cursor).await;
+            }
+        };
+        join_all(shards.into_iter().map(on_shard)).await;
+    }
+
+    /// Retries one step until it succeeds, and returns the cursor of the next.
+    async fn step(&self, task: Task, shard: ShardId, cursor: Bytes) -> Option<Bytes> {
+        let step = Step {
+            task,
+            subjects: self.jobs.iter().map(|job| job.subject.clone()).collect(),
+            cursor,
+            proposed_ms: 0,
+        };
+        let command = Command::Erase(step).encode(Level::THIRD);
+        let request = Request::Erasure(ErasureRequest::Step { shard, command });
+        let mut warned = Instant::now();
+        loop {
+            match forward::call(self.ctx, shard, &request).await {
+                Ok(Reply::Erasure(ErasureReply::Step(None))) => return None,
+                Ok(Reply::Erasure(ErasureReply::Step(next))) => {
+                    sleep(ERASURE_PAUSE).await;
+                    return next;
+                }
+                answer if warned.elapsed() >= ERASURE_WARN_INTERVAL => {
+                    tracing::warn!(%shard, ?task, ?answer, "an erasure is waiting for a shard; retrying");
+                    warned = Instant::now();
+                }
+                _ => {}
+            }
+            sleep(ERASURE_RETRY_PAUSE).await;
+        }
+    }
+
+    /// Commits a checkpoint.
+    async fn advance(&mut self, to: Checkpoint) -> Result<(), Refusal> {
+        let advance = JobCommand::Advance {
+            jobs: self.jobs.iter().map(ErasureJobRecord::job_ref).collect(),
+            from: std::mem::replace(&mut self.checkpoint, to.clone()),
+            to,
+            proposed_ms: self.ctx.cluster.now_ms(),
+        };
+        let command = Command::Meta(MetaCommand::Erasure(advance));
+        self.meta.propose(command).await.map(drop)
+    }
+}

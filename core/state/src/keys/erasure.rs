@@ -1,0 +1,90 @@
+//! Record keys of user erasure.
+
+use throng_protocol::cluster::NameDigest;
+
+use super::*;
+
+const ERASURES: u8 = 0x18;
+const ERASURE: u8 = 0x19;
+const ERASURE_JOB: u8 = 0x1a;
+const ERASURE_NOTICE: u8 = 0x1b;
+const REWRITTEN: u8 = 0x5e;
+const ERASED: u8 = 0xe0;
+
+/// The management tables whose keys end with the number of a user who may no longer be a member.
+pub(crate) const SCRUBBED_MANAGEMENT: [u8; 3] = [LEDGER, LISTED, IN_USER_GROUP];
+
+/// The message tables that refer to users. Entries come first, because an edit copies the sender's name into a new mention.
+pub(crate) const SCRUBBED_MESSAGE: [u8; 4] = [ENTRY, FENCE, LET_IN, MENTION];
+
+/// The session tables that refer to other users than their owner.
+pub(crate) const SCRUBBED_SESSION: [u8; 1] = [USER_MENTION];
+
+/// The salt of name digests, and the position of the last notice.
+pub fn erasures() -> Key {
+    Parts::new(ERASURES).done()
+}
+
+fn of_digest(tag: u8, digest: NameDigest) -> Parts {
+    let mut parts = Parts::new(tag);
+    parts.0.extend_from_slice(&digest.0);
+    parts
+}
+
+/// The last erasure under a name.
+pub fn erasure(digest: NameDigest) -> Key {
+    of_digest(ERASURE, digest).done()
+}
+
+/// An unfinished job.
+pub fn erasure_job(digest: NameDigest, number: UserNumber) -> Key {
+    of_digest(ERASURE_JOB, digest).u64(number.0).done()
+}
+
+/// All unfinished jobs, as a range.
+pub fn erasure_jobs() -> (Bytes, Bytes) {
+    (
+        Parts::new(ERASURE_JOB).bytes(),
+        Parts::new(ERASURE_JOB + 1).bytes(),
+    )
+}
+
+/// A notice for edges.
+pub fn erasure_notice(position: u64) -> Key {
+    Parts::new(ERASURE_NOTICE).u64(position).done()
+}
+
+/// The last in-place rewrite of a channel's entries.
+pub fn rewritten(channel: ChannelNumber) -> Key {
+    Parts::new(REWRITTEN).u64(channel.0).done()
+}
+
+/// The tombstone of an erased user.
+pub fn erased(number: UserNumber) -> Key {
+    Parts::new(ERASED).u64(number.0).done()
+}
+
+/// All records of a session shard that are keyed by a user's name, as ranges.
+pub(crate) fn of_session_user(app: &AppId, user: &UserId) -> Vec<(Bytes, Bytes)> {
+    let range = |table| {
+        let start = Parts::of_user(table, app, user).0;
+        let mut end = start.clone();
+        // The name ends with a zero byte.
+        if let Some(last) = end.last_mut() {
+            *last = 1;
+        }
+        (Bytes::copy_from_slice(&start), Bytes::copy_from_slice(&end))
+    };
+    (USER_MENTIONS..=KEPT_CHANNEL).map(range).collect()
+}
+
+/// The number that a key ends with.
+pub(crate) fn last_number(key: &[u8]) -> Option<u64> {
+    key.last_chunk().copied().map(u64::from_be_bytes)
+}
+
+/// The channel and seq of a key of [`entry`]; `None` for any other key.
+pub(crate) fn entry_place(key: &[u8]) -> Option<(ChannelNumber, Seq)> {
+    let channel = key.strip_prefix(&[ENTRY])?.first_chunk().copied()?;
+    Some((ChannelNumber(u64::from_be_bytes(channel)), entry_seq(key)?))
+}

@@ -1,0 +1,79 @@
+//! User erasure on a management shard: memberships, the directory entry, and records that outlive memberships.
+
+use bytes::Bytes;
+use throng_protocol::cluster::erased_user;
+use throng_protocol::ids::{GroupId, UserNumber};
+use throng_protocol::model::FenceKind;
+
+use super::fence::{Change, Target};
+use super::membership;
+use crate::effect::Effects;
+use crate::erasure::{Batch, Marked, Subject, is_among};
+use crate::outcome::Outcome;
+use crate::record::{GroupRecord, UserRecord, corrupt, read};
+use crate::{View, keys};
+
+/// Ends the next memberships. Makes no progress while the membership index is incomplete or an outbox is full.
+pub(crate) fn leave(batch: &mut Batch<'_>, subjects: &[Marked<'_>], now_ms: u64) -> Outcome<Option<Bytes>> {
+    if !membership::are_known(&*batch)? {
+        return Ok(Some(Bytes::new()));
+    }
+    for Marked { subject, .. } in subjects {
+        let (from, to) = keys::memberships_after(&subject.app, subject.number, None);
+        while let Some((key, _)) = batch.scan(&from, &to, 1)?.pop() {
+            let group = keys::membership_group(&key).and_then(|name| GroupId::new(name).ok());
+            let group = group.ok_or_else(|| corrupt(&key, "the key has no valid group".to_owned()))?;
+            if batch.is_full()
+                || !batch.run(|view, effects| leave_group(view, subject, &group, now_ms, effects))?
+            {
+                return Ok(Some(Bytes::new()));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Kicks the user under the anonymous name. Returns `false` while an outbox is full.
+fn leave_group(
+    view: &dyn View,
+    Subject { app, number, .. }: &Subject,
+    group: &GroupId,
+    now_ms: u64,
+    effects: &mut Effects,
+) -> Outcome<bool> {
+    let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
+        // The group is deleted, and its members await the purge.
+        effects.delete(keys::member(app, group, *number));
+        membership::end(app, group, *number, effects);
+        return Ok(true);
+    };
+    let name = erased_user();
+    let target = Target::new(app, group, &name, *number);
+    let change = Change::begin(view, &target, record, now_ms)?;
+    Ok(change.end_membership(FenceKind::Kick, effects)?.is_some())
+}
+
+/// Removes the directory entries, unless a new user has the name already.
+pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome<Option<Bytes>> {
+    for Marked { subject, .. } in subjects {
+        let key = keys::user(&subject.app, &subject.user);
+        if read::<UserRecord>(&*batch, &key)?.is_some_and(|user| user.number == subject.number) {
+            batch.delete(&key)?;
+        }
+    }
+    Ok(None)
+}
+
+/// Removes the users' mutes, kicks and places on access lists, also in groups that they had left.
+pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8]) -> Outcome<Option<Bytes>> {
+    batch.visit_tables(
+        &keys::SCRUBBED_MANAGEMENT,
+        cursor,
+        |batch, key, _| match keys::last_number(key)
+            .is_some_and(|number| is_among(subjects, UserNumber(number)))
+        {
+            true => batch.delete(key),
+            false => Ok(()),
+        },
+    )
+}

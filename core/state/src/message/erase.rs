@@ -1,0 +1,243 @@
+//! User erasure on a message shard: a scan that anonymizes entries, mentions and fences in place, and deletes messages on request.
+//!
+//! Names are replaced, never removed: a message without targets would be public. Entries keep the sender's number, on which unread
+//! counts depend. A message is deleted by an ordinary change of the app, so counts, quotes and clients follow as usual.
+
+mod expansion;
+
+use bytes::Bytes;
+use throng_protocol::cluster::erased_user;
+use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, Position, Seq, UserId, UserNumber};
+use throng_protocol::model::{Change, EntryKind, GrantClaims, Hole, KeptQualities, Permissions};
+
+use super::{At, change};
+use crate::command::ChangeMessage;
+use crate::effect::Effects;
+use crate::erasure::{Batch, Marked, is_among};
+use crate::limits::Bounds;
+use crate::outbox::everybody;
+use crate::outcome::Outcome;
+use crate::record::{
+    ChangedRecord, DoomedRecord, EntryRecord, FenceRecord, LogRecord, MentionRecord, Record, RewrittenRecord,
+    TailRecord, read, read_present,
+};
+use crate::{ApplyError, View, keys};
+
+/// One step of the scan.
+pub(crate) struct Scrub<'a> {
+    pub(crate) subjects: &'a [Marked<'a>],
+    /// The log index of the step.
+    pub(crate) index: u64,
+    pub(crate) bounds: &'a Bounds,
+    /// The leader's clock, Unix milliseconds.
+    pub(crate) now_ms: u64,
+}
+
+impl Scrub<'_> {
+    /// Scans from `cursor` on. Returns the next cursor, or `None` at the end.
+    pub(crate) fn step(&self, batch: &mut Batch<'_>, cursor: &[u8]) -> Outcome<Option<Bytes>> {
+        batch.visit_tables(&keys::SCRUBBED_MESSAGE, cursor, |batch, key, value| {
+            if let Some((channel, seq)) = keys::entry_place(key) {
+                self.entry(batch, channel, seq, &EntryRecord::decode(key, value)?)
+            } else if keys::fence_version(key).is_some() {
+                batch.run(|_, effects| self.fence(key, value, effects))
+            } else if let Some(index) = keys::mention_index(key) {
+                batch.run(|_, effects| self.mention(key, value, index, effects))
+            } else if keys::last_number(key).is_some_and(|number| is_among(self.subjects, UserNumber(number)))
+            {
+                // A place on an access list.
+                batch.delete(key)
+            } else {
+                Ok(())
+            }
+        })
+    }
+
+    fn fence(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Outcome<()> {
+        let mut fence = FenceRecord::decode(key, value)?;
+        if is_among(self.subjects, fence.number) && fence.user != erased_user() {
+            fence.user = erased_user();
+            effects.put(key, &fence);
+        }
+        Ok(())
+    }
+
+    /// Anonymizes a mention record that was written at log index `index`.
+    fn mention(&self, key: &[u8], value: &[u8], index: u64, effects: &mut Effects) -> Outcome<()> {
+        let before = MentionRecord::decode(key, value)?;
+        let mut mention = before.clone();
+        if is_among(self.subjects, mention.sender_number) {
+            mention.sender = erased_user();
+        }
+        let app = keys::group_of(key).map(|(app, _)| app);
+        for Marked { subject, tombstone } in self.subjects {
+            if app.as_ref() == Some(&subject.app) && index < tombstone.index {
+                replace(&mut mention.mentions.said.users, &subject.user);
+            }
+        }
+        if mention != before {
+            effects.put(key, &mention);
+        }
+        Ok(())
+    }
+
+    fn entry(
+        &self,
+        batch: &mut Batch<'_>,
+        channel: ChannelNumber,
+        seq: Seq,
+        entry: &EntryRecord,
+    ) -> Outcome<()> {
+        let names = |user: &UserId| {
+            let said = entry.qualities.as_deref().map(|kept| &kept.said);
+            said.is_some_and(|said| said.targets.contains(user) || said.mentions.users.contains(user))
+        };
+        let mut subjects = self.subjects.iter();
+        let sender = subjects.find(|marked| marked.subject.number == entry.sender_number);
+        if sender.is_none() && !self.subjects.iter().any(|marked| names(&marked.subject.user)) {
+            return Ok(());
+        }
+        let log = read::<LogRecord>(&*batch, &keys::log(channel))?;
+        let deletes =
+            entry.kind == EntryKind::Message && sender.is_some_and(|sender| sender.subject.messages);
+        batch.run(|view, effects| {
+            let mut after = entry.clone();
+            if let Some(sender) = sender {
+                after.sender = erased_user();
+                let sent = keys::sent(channel, entry.sender_number, entry.client_message_id);
+                if view.get(&sent)?.is_some() {
+                    effects.delete(sent);
+                }
+                expansion::scrub(view, sender, channel, &mut after, effects)?;
+            }
+            if let Some(qualities) = after.qualities.as_deref_mut()
+                && let Some(app) = app_of(view, channel, log.as_ref())?
+            {
+                let written = mentions_index(view, channel, seq, entry)?;
+                for marked in self.subjects.iter().filter(|marked| marked.subject.app == app) {
+                    if anonymize(qualities, marked, written) {
+                        effects.delete(keys::mentioning(channel, marked.subject.user.as_str(), seq));
+                    }
+                }
+            }
+            if deletes && log.is_none() {
+                // The channel is deleted, and its entries await the purge.
+                after.body = Bytes::new();
+            }
+            if after != *entry {
+                effects.put(keys::entry(channel, seq), &after);
+                self.invalidate(view, channel, effects)?;
+            }
+            Ok(())
+        })?;
+        match log.filter(|_| deletes) {
+            Some(log) => batch.run(|view, effects| self.delete(view, &log, seq, effects)),
+            None => Ok(()),
+        }
+    }
+
+    /// Outdates the channel's rows in channel lists, and its pages in history caches.
+    fn invalidate(&self, view: &dyn View, channel: ChannelNumber, effects: &mut Effects) -> Outcome<()> {
+        let index = self.index;
+        if let Some(mut tail) = read::<TailRecord>(view, &keys::tail(channel))? {
+            tail.changed = index;
+            effects.put(keys::tail(channel), &tail);
+            effects.put(keys::rewritten(channel), &RewrittenRecord { index });
+        }
+        Ok(())
+    }
+
+    /// Deletes a message in the name of the app, unless its content is gone already.
+    fn delete(&self, view: &dyn View, log: &LogRecord, seq: Seq, effects: &mut Effects) -> Outcome<()> {
+        let channel = log.info.number;
+        let tail: TailRecord = read_present(view, &keys::tail(channel))?;
+        let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
+        if seq < tail.oldest || changed.hole != Hole::None {
+            return Ok(());
+        }
+        let message = ChangeMessage {
+            channel,
+            claims: GrantClaims {
+                app: log.info.app.clone(),
+                group: log.info.group.clone(),
+                user: everybody(&log.info.app)?,
+                number: UserNumber(0),
+                version: u64::MAX,
+                since: 0,
+                issued_ms: self.now_ms,
+                muted_until: 0,
+                fenced: 0,
+                permissions: Permissions::ALL,
+                roles: Vec::new(),
+                user_groups: Vec::new(),
+                limits: None,
+            },
+            // Unique in the channel: the head grows with every deletion.
+            client_message_id: ClientMessageId(u64::MAX - tail.head.0),
+            first_attempt_ms: self.now_ms,
+            proposed_ms: self.now_ms,
+            target: Position {
+                epoch: log.epoch,
+                seq,
+            },
+            change: Change::Delete.into(),
+        };
+        let at = At {
+            view,
+            index: self.index,
+            bounds: self.bounds,
+            level: effects.level(),
+        };
+        change::change(&at, &message, effects).map(drop)
+    }
+}
+
+/// The app of a channel, which may be deleted and await its purge.
+fn app_of(
+    view: &dyn View,
+    channel: ChannelNumber,
+    log: Option<&LogRecord>,
+) -> Result<Option<AppId>, ApplyError> {
+    if let Some(log) = log {
+        return Ok(Some(log.info.app.clone()));
+    }
+    let doomed = read::<DoomedRecord>(view, &keys::doomed_log(channel))?;
+    Ok(doomed.and_then(|doomed| doomed.group).map(|(app, _)| app))
+}
+
+/// The log index at which a message got its current mentions: when it was sent, or by an edit.
+fn mentions_index(
+    view: &dyn View,
+    channel: ChannelNumber,
+    seq: Seq,
+    entry: &EntryRecord,
+) -> Result<u64, ApplyError> {
+    let changed: ChangedRecord = read(view, &keys::changed(channel, seq))?.unwrap_or_default();
+    let edit = read::<EntryRecord>(view, &keys::entry(channel, changed.mentions))?;
+    Ok(edit.map_or(entry.index, |edit| edit.index))
+}
+
+/// Replaces a user among the targets, and among the mentions if those were `written` before the tombstone. Returns whether a mention
+/// was replaced.
+fn anonymize(
+    qualities: &mut KeptQualities,
+    Marked { subject, tombstone }: &Marked<'_>,
+    written: u64,
+) -> bool {
+    for (target, number) in qualities.said.targets.iter_mut().zip(&qualities.target_numbers) {
+        // A target has number 0 if no user had the name when the message was sent.
+        if *target == subject.user && [subject.number, UserNumber(0)].contains(number) {
+            *target = erased_user();
+        }
+    }
+    written < tombstone.index && replace(&mut qualities.said.mentions.users, &subject.user)
+}
+
+/// Replaces a name by the anonymous one. Returns whether it was there.
+fn replace(users: &mut [UserId], user: &UserId) -> bool {
+    let was_there = users.contains(user);
+    for named in users.iter_mut().filter(|named| **named == *user) {
+        *named = erased_user();
+    }
+    was_there
+}

@@ -1,0 +1,96 @@
+//! Erasure of key-value extensions that a user set and that name the user, such as the reaction `👍/ann`.
+//!
+//! Other keys stay: an extension has no owner, and a key such as `likes` is shared.
+
+use throng_protocol::ids::ChannelNumber;
+use throng_protocol::model::EntryKind;
+
+use crate::effect::Effects;
+use crate::erasure::Marked;
+use crate::limits::CHANGES_LOOKED_MAX;
+use crate::record::{ChangedRecord, EntryRecord, ExpansionRecord, Record, Touched, read};
+use crate::{ApplyError, View, keys};
+
+/// Replaces a removed key in the change entry, which must still name one.
+const ERASED_KEY: &str = "erased";
+
+/// Removes the keys that `change`, an entry of the user, touched and that name the user.
+pub(super) fn scrub(
+    view: &dyn View,
+    Marked { subject, tombstone }: &Marked<'_>,
+    channel: ChannelNumber,
+    change: &mut EntryRecord,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    let mut touched = touched_keys(channel, change)?;
+    if touched.is_empty() {
+        return Ok(());
+    }
+    let (name, changed_key) = (subject.user.as_str(), keys::changed(channel, change.target));
+    let before: ChangedRecord = read(view, &changed_key)?.unwrap_or_default();
+    let newer = touched_since(view, channel, &before, tombstone.index)?;
+    let mut changed = before.clone();
+    for key in touched.iter().filter(|key| !newer.contains(key)) {
+        let stored = keys::expansion(channel, change.target, key);
+        if let Some(ExpansionRecord { value }) = read(view, &stored)?
+            && (names(key, name) || value == name)
+        {
+            effects.delete(stored);
+            let bytes = u32::try_from(key.len() + value.len()).unwrap_or(u32::MAX);
+            changed.keys = changed.keys.saturating_sub(1);
+            changed.keys_bytes = changed.keys_bytes.saturating_sub(bytes);
+        }
+    }
+    if changed != before {
+        effects.put(changed_key, &changed);
+    }
+    let count = touched.len();
+    touched.retain(|key| !names(key, name));
+    if touched.len() < count {
+        if touched.is_empty() {
+            touched.push(ERASED_KEY.to_owned());
+        }
+        change.body = Touched { keys: touched }.encode(effects.level());
+    }
+    Ok(())
+}
+
+/// The keys that an entry touched; none for other kinds, and for a tombstone of retention.
+fn touched_keys(channel: ChannelNumber, entry: &EntryRecord) -> Result<Vec<String>, ApplyError> {
+    if entry.kind != EntryKind::Expand || entry.body.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(Touched::decode(&keys::entry(channel, entry.target), &entry.body)?.keys)
+}
+
+/// The keys of a message that were touched after a log index: a new user of the same name may have set them.
+fn touched_since(
+    view: &dyn View,
+    channel: ChannelNumber,
+    changed: &ChangedRecord,
+    index: u64,
+) -> Result<Vec<String>, ApplyError> {
+    let (mut touched, mut seq) = (Vec::new(), changed.version);
+    for _ in 0..CHANGES_LOOKED_MAX {
+        let entry = read::<EntryRecord>(view, &keys::entry(channel, seq))?;
+        let Some(entry) = entry.filter(|entry| entry.index > index) else {
+            break;
+        };
+        touched.extend(touched_keys(channel, &entry)?);
+        seq = entry.before;
+    }
+    Ok(touched)
+}
+
+/// Whether a key that the user touched names the user: literally, or by the hash that SDKs put after `/~` in a reaction's key.
+fn names(key: &str, name: &str) -> bool {
+    has_word(key, name) || key.contains("/~")
+}
+
+/// Whether `word` occurs in `text` with no letter or digit next to it.
+fn has_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(at, _)| {
+        !text[..at].ends_with(char::is_alphanumeric)
+            && !text[at + word.len()..].starts_with(char::is_alphanumeric)
+    })
+}

@@ -1,0 +1,75 @@
+//! The records of user erasure.
+
+use throng_protocol::cluster::{ErasureNotice, NameDigest};
+
+use super::*;
+use crate::erasure::{Checkpoint, JobRef, Subject};
+
+/// Meta: the state that all erasures share.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasuresRecord {
+    /// The salt of name digests.
+    pub salt: [u8; 16],
+    /// The position of the last notice; 0 for none.
+    pub notices: u64,
+}
+
+/// Meta: the last erasure under a name. It outlives the job, and does not contain the name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureRecord {
+    /// The user's number.
+    pub number: UserNumber,
+    /// Whether the user's messages are deleted too.
+    pub messages: bool,
+    /// When it was requested, Unix milliseconds.
+    pub requested_ms: u64,
+    /// When it was done, Unix milliseconds; 0 before.
+    pub finished_ms: u64,
+}
+
+/// Meta: an unfinished erasure.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureJobRecord {
+    /// The user.
+    pub subject: Subject,
+    /// The digest of the user's name.
+    pub digest: NameDigest,
+    /// When it was requested, Unix milliseconds.
+    pub requested_ms: u64,
+    /// Where a new leader resumes.
+    pub checkpoint: Checkpoint,
+}
+
+impl ErasureJobRecord {
+    /// Identifies the job in commands.
+    pub fn job_ref(&self) -> JobRef {
+        JobRef {
+            digest: self.digest,
+            number: self.subject.number,
+            messages: self.subject.messages,
+        }
+    }
+}
+
+/// Meta: an entry of the log that edges poll.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureNoticeRecord {
+    /// The notice.
+    pub notice: ErasureNotice,
+}
+
+/// Management, message and session: the tombstone of an erased user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasedRecord {
+    /// The log index at which it was written. Later mentions of the name refer to another user.
+    pub index: u64,
+    /// On a session shard: the state under the name was removed, so any state there now belongs to another user.
+    pub released: bool,
+}
+
+/// Message: a channel whose entries an erasure has rewritten in place, without a change entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RewrittenRecord {
+    /// The log index of the last rewrite.
+    pub index: u64,
+}

@@ -1,0 +1,46 @@
+//! User erasure on a session shard: the user's own state, and the user's name in the mention inboxes of others.
+
+use bytes::Bytes;
+use throng_protocol::cluster::erased_user;
+
+use crate::erasure::{Batch, Marked, is_among};
+use crate::limits::PURGED_MAX;
+use crate::outcome::Outcome;
+use crate::record::{ErasedRecord, MentionRecord, Record};
+use crate::{keys, purge};
+
+/// Removes the next records under the users' names. A repeated step never touches the state of a name's next user.
+pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome<Option<Bytes>> {
+    for Marked { subject, tombstone } in subjects.iter().filter(|marked| !marked.tombstone.released) {
+        let mut ranges = keys::of_session_user(&subject.app, &subject.user);
+        batch.run(|view, effects| {
+            purge::remove(view, &mut ranges, PURGED_MAX, effects)?;
+            let tombstone = ErasedRecord {
+                released: ranges.is_empty(),
+                ..*tombstone
+            };
+            effects.put(keys::erased(subject.number), &tombstone);
+            Ok(())
+        })?;
+        if !ranges.is_empty() || batch.is_full() {
+            return Ok(Some(Bytes::new()));
+        }
+    }
+    Ok(None)
+}
+
+/// Anonymizes the sender of mentions.
+pub(crate) fn scrub(batch: &mut Batch<'_>, subjects: &[Marked<'_>], cursor: &[u8]) -> Outcome<Option<Bytes>> {
+    let anonymous = erased_user();
+    batch.visit_tables(&keys::SCRUBBED_SESSION, cursor, |batch, key, value| {
+        let mut mention = MentionRecord::decode(key, value)?;
+        if !is_among(subjects, mention.sender_number) || mention.sender == anonymous {
+            return Ok(());
+        }
+        mention.sender = anonymous.clone();
+        batch.run(|_, effects| {
+            effects.put(key, &mention);
+            Ok(())
+        })
+    })
+}
