@@ -62,6 +62,7 @@ pub(crate) struct Cluster {
     /// The operator's leader preferences.
     pub placement: Leaders,
     pub levels: Levels,
+    pub local: membership::LocalNode,
     /// Cancelled when the node begins a graceful shutdown.
     pub draining: CancellationToken,
     /// Cancelled when the node gives up leadership until its next restart.
@@ -173,6 +174,11 @@ impl Cluster {
     /// Whether an operator has taken this node out of the cluster.
     pub fn is_removed(&self) -> bool {
         self.state().is_ok() && !self.peers.members().contains(&self.id())
+    }
+
+    /// Whether this node was removed and no shard counts its vote any more, so that it can be stopped.
+    pub fn is_released(&self) -> bool {
+        self.is_removed() && self.local.has_no_vote()
     }
 
     /// Extends a timeout for a quorum by the round trips to the farthest peer.

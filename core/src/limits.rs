@@ -295,6 +295,9 @@ pub const RECONCILE_PAUSE: Duration = Duration::from_millis(500);
 /// vote.
 pub const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How often a member checks whether a shard has removed it, as after a cancelled replacement: longer than an election.
+pub const VOTE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// How long a node with no data and no known peer waits for incoming connections before it bootstraps a cluster. Nodes that have
 /// lost a peer try to reach it more than once a second.
 pub const SOLO_BOOTSTRAP_DELAY: Duration = Duration::from_millis(1_500);

@@ -152,6 +152,11 @@ impl CoreNode {
         self.observe
     }
 
+    /// Publishes this node's configured health and Server API addresses, as `host:port`, for discovery by operators' tools.
+    pub fn publish_addresses(&self, observe: Option<String>, server_api: Option<String>) {
+        self.cluster.local.publish(observe, server_api);
+    }
+
     /// What this node hosts.
     pub fn status(&self) -> NodeStatus {
         self.cluster.status()

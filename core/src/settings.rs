@@ -12,6 +12,7 @@ use throng_protocol::ids::{NodeId, Region};
 use throng_protocol::limits::{
     BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, MENTIONS_MAX, TARGETS_MAX,
 };
+use throng_protocol::model::Level;
 use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 use throng_protocol::settings;
 use throng_protocol::settings::{Kind, Value};
@@ -29,6 +30,11 @@ settings! {
     pub struct CoreSettings {
         /// Whether clients may create groups. If false, only back ends can, through the Server API. Use the same value on all nodes.
         clients_create_groups: bool = true => Live;
+        /// The cluster version (level) of a new cluster. Unset: the newest. Use the same value on all nodes.
+        ///
+        /// A lower version lets edges of an older release connect, and keeps a rollback open until `throng ctl upgrade finish`.
+        /// Older releases reject this key, so remove it once the cluster runs.
+        initial_level: Option<u16> = None => NewCluster, commented(2);
         /// The shards of a new cluster. An existing cluster keeps its shards, and a node that joins it needs the same numbers.
         ///
         /// If the numbers of a joining node differ, its log names the right ones.
@@ -174,6 +180,12 @@ impl CoreSettings {
     pub fn check(&self) -> Result<(), String> {
         let limits = self.group_limits.limits().check();
         limits.map_err(|error| format!("group_limits.{error}"))?;
+        if let Some(level) = self.initial_level.filter(|level| Level::new(*level).is_none()) {
+            return Err(format!(
+                "initial_level is {level}, but must be 1 to {}",
+                Level::NEWEST
+            ));
+        }
         let shards = self.shards;
         let zero = [
             ("shards.management", shards.management == 0),

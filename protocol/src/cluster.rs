@@ -63,8 +63,8 @@ pub use membership::{ChannelPlace, MEMBERSHIP_CHANNELS_MAX, Membership, Membersh
 pub use mention::MentionsPage;
 pub use news::{Gone, GroupNews, Whom};
 pub use nodes::{
-    ClusterNodes, GroupMembers, Hindrance, NewNode, NodeGroups, NodeStanding, NodesChange, NodesReply,
-    NodesRequest,
+    ClusterNodes, GroupMembers, Hindrance, NewNode, NodeDirectory, NodeGroups, NodeStanding, NodesChange,
+    NodesReply, NodesRequest,
 };
 pub use pages::{
     BlockState, PAGE_BLOCKS_MAX, PAGE_READERS_MAX, PageAnswer, PagePlace, PageQuestion, STRETCH_BYTES_MAX,

@@ -1,8 +1,8 @@
 //! Cluster bootstrap, and the task that keeps this node's copy of the cluster metadata current.
 //!
 //! Every node of a new cluster derives the same initial map from its settings and starts its replicas from it. The first voter of
-//! each shard initializes the Raft group (see `join`); the leader of the meta shard then commits the map and the first cluster
-//! key. All steps are idempotent, so they run at every start.
+//! each shard initializes the Raft group (see `join`); the leader of the meta shard then raises all shards to the initial cluster
+//! version, and last commits the map and the first cluster key. All steps are idempotent, so they run at every start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,11 +25,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Commits the first map and key whenever this node leads the meta shard and there are none.
 pub(crate) async fn begin(cluster: Arc<Cluster>, meta: Arc<Replica>, map: ClusterMap) {
     let mut leadership = meta.handle().watch_leadership();
+    let mut logged = String::new();
     while leadership.wait_for(|now| now.leads).await.is_ok() {
         match commit(&cluster, &meta, &map).await {
             Ok(()) => return,
             Err(reason) => {
-                tracing::warn!(reason, "cluster bootstrap failed; retrying");
+                if reason != logged {
+                    tracing::warn!(reason, "cluster bootstrap failed; retrying");
+                    logged = reason;
+                }
                 sleep(RETRY_PAUSE).await;
             }
         }
@@ -42,6 +46,7 @@ async fn commit(cluster: &Cluster, meta: &Replica, map: &ClusterMap) -> Result<(
     if refresh(cluster, meta) {
         return Ok(());
     }
+    super::levels::raise_new_cluster(cluster, meta, map).await?;
     let command = MetaCommand::Bootstrap {
         map: map.clone(),
         cluster_key: ClusterKey {

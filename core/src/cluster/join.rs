@@ -96,8 +96,8 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
                 }
                 Err(reason) => {
                     // Who leads may have come after this configuration was written.
-                    learn_nodes(cluster, &others.hold).await;
-                    wait(replica, others.lost(me, &reason)).await;
+                    let map = learn_nodes(cluster, &others.hold).await;
+                    wait(replica, others.lost(me, map.as_ref(), &reason)).await;
                 }
             }
         } else if others.unreachable.is_empty()
@@ -254,22 +254,33 @@ impl PeerStates {
         )
     }
 
-    /// The wait reason while peers have data but do not admit this replica.
-    fn lost(&self, me: NodeId, reason: &str) -> String {
-        let mut empty = self.new.clone();
-        empty.push(me);
+    /// The wait reason while peers have data but do not admit this replica. Only the nodes of their `map` count for a majority.
+    fn lost(&self, me: NodeId, map: Option<&ClusterMap>, reason: &str) -> String {
+        let is_member = |node: &NodeId| map.is_none_or(|map| map.has(*node));
+        if !is_member(&me) {
+            return format!(
+                "core node {me} is not a member of the cluster: add it with `throng ctl node add`"
+            );
+        }
+        let mut empty: Vec<NodeId> = self.new.iter().copied().filter(is_member).chain([me]).collect();
         empty.sort();
-        let all =
-            empty.len() + self.found.len() + self.hold.len() + self.older.len() + self.unreachable.len();
+        let others = self.found.len() + self.hold.len() + self.older.len() + self.unreachable.len();
+        let all = map.map_or(empty.len() + others, |map| map.nodes.len());
         let (empty_list, hold) = (list(&empty, NAMED_MAX), list(&self.hold, NAMED_MAX));
         if empty.len() > all / 2 {
             return format!(
                 "a majority of the core nodes has lost its data ({empty_list}), and no new cluster is bootstrapped while others \
-             have theirs ({hold}): put the lost data directories back, or restore all nodes from one backup \
-             (docs/operate/backup.md)"
+                 have theirs ({hold}): put the lost data directories back, or stop all core nodes and run `throng ctl recover` on one \
+                 that has data (docs/operate/backup.md)"
             );
         }
-        format!("this node's store is empty, and others have data ({hold}): {reason}")
+        let mut text = format!("this node's store is empty, and others have data ({hold}): {reason}");
+        let silent: Vec<NodeId> = self.unreachable.iter().copied().filter(is_member).collect();
+        if !silent.is_empty() && (empty.len() + silent.len()) * 2 >= all {
+            let silent = list(&silent, NAMED_MAX);
+            text += &format!("; start {silent}, or run `throng ctl recover` if their data is lost too");
+        }
+        text
     }
 }
 
@@ -304,7 +315,7 @@ async fn query_peers(cluster: &Cluster, replica: &Replica) -> PeerStates {
 }
 
 /// Sends a join request to each node in turn, until it reaches the leader.
-async fn request_join(
+pub(super) async fn request_join(
     cluster: &Cluster,
     replica: &Replica,
     nodes: &[NodeId],
@@ -382,16 +393,25 @@ mod tests {
             hold: nodes(&[3]),
             ..PeerStates::default()
         };
-        let text = two_lost.lost(NodeId(1), "nobody leads");
+        let text = two_lost.lost(NodeId(1), None, "nobody leads");
+        assert!(text.contains("`throng ctl recover`"), "{text}");
         assert!(
             text.contains("majority") && text.contains("(1, 2)") && text.contains("(3)"),
             "{text}"
         );
+        // The same peers after a recovery, which has left only node 3 in the map.
+        let survivor = throng_protocol::placement::NodeInfo {
+            id: NodeId(3),
+            address: String::new(),
+        };
+        let recovered = ClusterMap::initial(vec![survivor], (1, 1, 0), 1);
+        let text = two_lost.lost(NodeId(1), Some(&recovered), "nobody leads");
+        assert!(text.ends_with("add it with `throng ctl node add`"), "{text}");
         let one_lost = PeerStates {
             hold: nodes(&[2, 3]),
             ..PeerStates::default()
         };
-        let text = one_lost.lost(NodeId(1), "nobody leads");
+        let text = one_lost.lost(NodeId(1), None, "nobody leads");
         assert!(text.ends_with("others have data (2, 3): nobody leads"), "{text}");
     }
 }

@@ -3,9 +3,11 @@
 //! An operator, or `throng up`, requests the upgrade from the leader of the meta shard, which proceeds only if no node is absent
 //! or runs an older release ([`finish`]). Every core node first raises the format of its data directory and stops accepting older
 //! nodes. Only then is the level committed in the meta shard, and the leaders of the other shards follow on their own
-//! ([`follow`]). An interruption at any step leaves a state from which the same release can continue.
+//! ([`follow`]). An interruption at any step leaves a state from which the same release can continue. A new cluster is raised
+//! during its bootstrap ([`raise_new_cluster`]).
 
 mod edges;
+mod initial;
 mod survey;
 
 use std::collections::BTreeSet;
@@ -15,6 +17,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use throng_protocol::cluster::{BUILD, NEWEST_VERSION, NodeVersions, PeerId, Refusal, versions_at};
 use throng_protocol::model::Level;
+use throng_protocol::placement::META_SHARD;
 use throng_raft_store::NodeStore;
 use throng_state::{Command, Reply};
 use throng_transport::{ClusterConnection, ClusterEndpoint};
@@ -27,6 +30,7 @@ use crate::shard::replica::Replica;
 
 use edges::{Connected, Edges};
 
+pub(crate) use initial::raise_new_cluster;
 pub(crate) use survey::{finish, survey};
 
 /// The format of this node's data directory, and the versions of the peers that connect.
@@ -70,7 +74,7 @@ impl Levels {
     }
 
     /// Raises the data directory's format to a level, and stops accepting peers that do not support it.
-    pub async fn hold(&self, level: Level) -> io::Result<()> {
+    async fn hold(&self, level: Level) -> io::Result<()> {
         if self.store.level() < level {
             self.store.hold(level).await?;
             tracing::info!(%level, "data directory format raised for the new cluster version; older releases refuse it from now on");
@@ -83,6 +87,15 @@ impl Levels {
 }
 
 impl Cluster {
+    /// Raises the data directory's format to a level, and disconnects from the peers that do not support it. A core node that an upgrade
+    /// gave up on may only be paused, with its connections still open.
+    pub async fn hold(&self, level: Level) -> io::Result<()> {
+        self.levels.hold(level).await?;
+        self.peers
+            .close_other_versions(versions_at(self.levels.store.level()));
+        Ok(())
+    }
+
     /// The cluster version as this node knows it.
     pub fn level(&self) -> Level {
         self.metadata.current().map_or(Level::FIRST, |state| state.level)
@@ -108,7 +121,7 @@ pub(crate) async fn follow_format(cluster: Arc<Cluster>) {
     let mut metadata = cluster.metadata.subscribe();
     loop {
         metadata.mark_unchanged();
-        while let Err(error) = cluster.levels.hold(cluster.level()).await {
+        while let Err(error) = cluster.hold(cluster.level()).await {
             tracing::error!(%error, "the data directory format could not be raised");
             sleep(RAISE_RETRY_PAUSE).await;
         }
@@ -127,14 +140,20 @@ async fn raise(replica: &Replica, level: Level) -> Result<(), Refusal> {
     }
 }
 
-/// Raises the level of a shard to that of the cluster whenever this node leads it and it is below.
+/// Raises the level of a shard to that of the meta shard whenever this node leads it and it is below.
 pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
-    let (mut metadata, mut leadership) = (cluster.metadata.subscribe(), replica.handle().watch_leadership());
+    // Not the cluster metadata: a new cluster has none until its shards are raised.
+    let Some(meta) = cluster.shards.get(META_SHARD) else {
+        return;
+    };
+    let (mut applied, mut leadership) = (meta.watch_applied(), replica.handle().watch_leadership());
     loop {
-        metadata.mark_unchanged();
+        applied.mark_unchanged();
         let leads = leadership.borrow_and_update().leads;
-        let level = cluster.level();
-        if leads && replica.level().is_ok_and(|own| own < level) {
+        if leads
+            && let Ok(level) = meta.level()
+            && replica.level().is_ok_and(|own| own < level)
+        {
             match raise(&replica, level).await {
                 Ok(()) => {
                     tracing::debug!(shard = %replica.shard(), %level, "shard raised to the cluster version")
@@ -147,7 +166,7 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
             }
         }
         tokio::select! {
-            changed = metadata.changed() => if changed.is_err() { return },
+            changed = applied.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
         }
     }

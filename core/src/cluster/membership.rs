@@ -3,10 +3,12 @@
 //! An operator sends the change to the leader of the meta shard, which surveys all nodes and commits a new map if the
 //! preconditions hold (`plan`). Everything else is reconciled from the map: the replicas of a new node request a vote (`join`),
 //! and shard leaders remove the voters that the map no longer has (`reconcile`). An interrupted change therefore leaves nothing
-//! half done.
+//! half done. Removing a node that is still joining cancels its change, and the node that it was to replace stays (`regain`).
 
+mod local;
 mod plan;
 mod reconcile;
+mod regain;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, META_SHARD};
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo};
 use throng_raft_store::wire::Stand;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply as StateReply, query};
@@ -28,7 +30,9 @@ use crate::limits::CALL_ATTEMPT_TIMEOUT;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
+pub(crate) use local::LocalNode;
 pub(crate) use reconcile::{follow, watch};
+pub(crate) use regain::regain_votes;
 
 use plan::{Candidate, Survey};
 
@@ -37,6 +41,7 @@ pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
     let reply = match request {
         NodesRequest::Look => NodesReply::Node(groups(cluster)),
         NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_map(cluster).await?.version),
+        NodesRequest::Directory => NodesReply::Directory(local::directory(cluster)),
         NodesRequest::Drain => NodesReply::Drained(drain(cluster).await),
         NodesRequest::Survey => {
             let map = confirmed_map(cluster).await?;
@@ -91,14 +96,22 @@ pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
 
 /// Queries all nodes of a map, and any voters that it does not list.
 async fn survey(cluster: &Cluster, map: ClusterMap) -> Survey {
-    let mut nodes = query_nodes(cluster, map.nodes.iter().map(|node| node.id)).await;
-    let seen = Survey { map, nodes };
+    let nodes = query_nodes(cluster, map.nodes.iter().map(|node| node.id)).await;
+    let meta = cluster.shards.get(META_SHARD);
+    let mut seen = Survey {
+        map,
+        nodes,
+        leaving: Vec::new(),
+        past: meta.and_then(|meta| meta.read(query::past_nodes).ok().flatten()),
+    };
     let others: Vec<NodeId> = seen.voters().filter(|node| !seen.map.has(*node)).collect();
-    nodes = query_nodes(cluster, others).await;
-    Survey {
-        nodes: seen.nodes.into_iter().chain(nodes).collect(),
-        ..seen
+    for id in others.iter().copied() {
+        let address = cluster.peers.address_of(id);
+        seen.leaving
+            .extend(address.map(|address| NodeInfo { id, address }));
     }
+    seen.nodes.extend(query_nodes(cluster, others).await);
+    seen
 }
 
 async fn query_nodes(
@@ -143,7 +156,7 @@ async fn change_members(
     };
     let seen = survey(cluster, map).await;
     if !cluster.replica(META_SHARD)?.level()?.allows_reconfiguration() {
-        return Ok(NodesReply::Hindered(plan::upgrade_unfinished()));
+        return Ok(NodesReply::Hindered(seen.upgrade_unfinished()));
     }
     let map = match seen.plan(change, &candidate, force) {
         Ok(Some(map)) => map,

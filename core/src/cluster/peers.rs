@@ -187,6 +187,11 @@ impl Peers {
         map
     }
 
+    /// Closes this node's outgoing connections whose wire version is not among `versions`.
+    pub fn close_other_versions(&self, versions: &[u16]) {
+        self.pool.close_other_versions(versions);
+    }
+
     /// Puts the permanent addresses into a map, also for nodes that are currently reached elsewhere.
     pub fn use_configured_addresses(&self, map: &mut ClusterMap) {
         let addresses = self.addresses.read();

@@ -48,6 +48,8 @@ async fn api_keys(ctx: &Context, app: &AppId) -> Answer {
 
 /// Changes what is known of an app.
 async fn change(ctx: &Context, command: MetaCommand) -> Answer {
+    // A new cluster has its initial version only once it has a map.
+    ctx.cluster.state()?;
     let meta = ctx.cluster.replica(META_SHARD)?;
     match meta.propose(Command::Meta(command)).await? {
         StateReply::Done => Ok(Reply::Done),

@@ -13,7 +13,9 @@ pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {
     match request {
         UpgradeRequest::Level => true,
         UpgradeRequest::Look | UpgradeRequest::Hold { .. } => matches!(peer, PeerId::Core(_)),
-        UpgradeRequest::Survey { .. } | UpgradeRequest::Finish { .. } => peer == PeerId::Admin,
+        UpgradeRequest::Survey { .. }
+        | UpgradeRequest::Finish { .. }
+        | UpgradeRequest::FinishWithout { .. } => peer == PeerId::Admin,
     }
 }
 
@@ -26,7 +28,10 @@ pub(super) async fn execute(ctx: &Context, request: UpgradeRequest) -> Answer {
             UpgradeReply::Cluster(levels::survey(&ctx.cluster, &without).await?)
         }
         UpgradeRequest::Finish { without } => {
-            UpgradeReply::Cluster(levels::finish(&ctx.cluster, &without).await?)
+            UpgradeReply::Cluster(levels::finish(&ctx.cluster, &without, &[]).await?)
+        }
+        UpgradeRequest::FinishWithout { edges, cores } => {
+            UpgradeReply::Cluster(levels::finish(&ctx.cluster, &edges, &cores).await?)
         }
     };
     Ok(Reply::Upgrade(reply))
@@ -37,7 +42,7 @@ async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
         let text = format!("this node supports levels up to {}, not {level}", Level::NEWEST);
         return Err(refused(Code::InvalidField, text));
     };
-    let held = ctx.cluster.levels.hold(level).await;
+    let held = ctx.cluster.hold(level).await;
     held.map_err(|error| {
         refused(
             Code::StoreFailed,

@@ -14,12 +14,17 @@ use crate::text::{NAMED_MAX, list};
 const CATCHING_UP: &str =
     "the replica is catching up after its start: stop no other core node until it is ready";
 
+/// The last resort for shards without a quorum.
+const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`";
+
 /// A snapshot of the facts that decide a node's readiness.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Readiness {
     pub draining: bool,
     /// Whether an operator has taken the node out of the cluster.
     pub removed: bool,
+    /// Whether the shards have followed, so that a removed node has no vote any more.
+    pub released: bool,
     /// Why the node's data must not be served.
     pub halted: Option<String>,
     /// Whether the cluster has begun.
@@ -49,6 +54,7 @@ impl Readiness {
         let mut readiness = Self {
             draining: cluster.draining.is_cancelled(),
             removed: cluster.is_removed(),
+            released: cluster.is_released(),
             halted: cluster.shards.halted().map(str::to_owned),
             has_map: cluster.state().is_ok(),
             shards: replicas.len() + missing.len(),
@@ -105,13 +111,26 @@ impl Readiness {
         }
         if self.removed {
             // What else is missing no longer matters.
-            return vec!["this node was removed from its cluster: stop it".to_owned()];
+            let text = match self.released {
+                true => "this node was removed from its cluster: stop it",
+                false => {
+                    "this node is leaving its cluster, but shards may still need its vote: keep it running; `throng ctl node list` \
+                     shows the progress"
+                }
+            };
+            return vec![text.to_owned()];
         }
         if self.draining {
             reasons.push("the node is draining".to_owned());
         }
         if !self.has_map {
             reasons.push("the cluster has no map yet".to_owned());
+            if self.waiting.is_empty() && !self.unreachable.is_empty() {
+                let silent = list(&self.unreachable, NAMED_MAX);
+                reasons.push(format!(
+                    "a new cluster forms only when all its core nodes run: start {silent}"
+                ));
+            }
         }
         let stopped = self.stopped.iter();
         reasons.extend(stopped.map(|(shard, reason)| format!("shard {shard} {reason}")));
@@ -156,13 +175,13 @@ impl Readiness {
         let majority = self.nodes / 2 + 1;
         if self.unreachable.is_empty() {
             return format!(
-                "{which}, though all {} core nodes answer; if this persists, check the logs of the other nodes",
+                "{which}, though all {} core nodes answer; if this persists, check the logs of the other nodes. {RECOVER}",
                 self.nodes
             );
         }
         format!(
             "{which}: core nodes that do not answer: {}. {majority} of {} must run and reach each other; start them, or fix \
-             the network to them",
+             the network to them. {RECOVER}",
             list(&self.unreachable, NAMED_MAX),
             self.nodes
         )
@@ -215,7 +234,7 @@ mod tests {
                 },
                 &[
                     "none of the 15 shards has a leader: core nodes that do not answer: 1, 2. 2 of 3 must run and reach \
-                   each other; start them, or fix the network to them",
+                   each other; start them, or fix the network to them. If a majority has lost its data, run `throng ctl recover`",
                 ],
             ),
             (
@@ -225,7 +244,7 @@ mod tests {
                 },
                 &[
                     "2 of 15 shards have no leader (3, 4), though all 3 core nodes answer; if this persists, check the logs of \
-                   the other nodes",
+                   the other nodes. If a majority has lost its data, run `throng ctl recover`",
                 ],
             ),
             (

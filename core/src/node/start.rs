@@ -97,6 +97,7 @@ pub(super) async fn start(
         store_checks: StoreChecks::default(),
         placement: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
+        local: membership::LocalNode::default(),
         draining: CancellationToken::new(),
         abdicated,
         shards,
@@ -158,6 +159,7 @@ impl CoreNode {
         self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
         self.spawn(levels::follow_format(cluster()));
         self.spawn(membership::watch(cluster()));
+        self.spawn(membership::regain_votes(cluster()));
         if let Some(meta) = self.cluster.shards.get(META_SHARD) {
             self.spawn(coordinator::run(Arc::clone(&self.ctx), Arc::clone(&meta)));
             self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));

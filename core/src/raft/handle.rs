@@ -243,6 +243,11 @@ impl ShardHandle {
         self.ticks.silences()
     }
 
+    /// Whether this follower has received nothing from its leader for as long as a lease.
+    pub fn is_leader_silent(&self) -> bool {
+        self.liveness.is_silent()
+    }
+
     /// Enables the group's ticks while its leader is silent, and disables them otherwise.
     pub fn update_ticking(&self) {
         if let Some(group) = self.group.get()

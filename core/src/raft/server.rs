@@ -229,7 +229,8 @@ impl Group {
         let level = self.reader.read(|view, _| throng_state::query::level(view));
         if !level.map_err(text)?.allows_reconfiguration() {
             return Err(
-                "the cluster upgrade must be finished first, since older releases cannot admit such a replica"
+                "the cluster upgrade must be finished first, since older releases cannot admit such a replica: run `throng ctl \
+                 upgrade finish`"
                     .to_owned(),
             );
         }

@@ -78,6 +78,7 @@ stored! {
 
 records! {
     MapRecord: FIRST 1;
+    PastNodesRecord: THIRD 1;
     ClusterKeyRecord: FIRST 1;
     AppRecord: FIRST 1;
     ApiKeysRecord: FIRST 1;

@@ -27,6 +27,9 @@ pub const NUMBER_RANGES_MAX: usize = 16;
 /// Most token keys of an app: the current, the next, and slack for rotation.
 pub const APP_KEYS_MAX: usize = 16;
 
+/// Most ids of present and former core nodes that are remembered: decades of replacements in one small record.
+pub const PAST_NODES_MAX: usize = 1_024;
+
 /// Most keys of the Server API of an app: one for each of its back ends, each twice while it is rotated.
 pub const API_KEYS_MAX: usize = 64;
 

@@ -13,6 +13,7 @@ mod message;
 mod meta;
 mod news;
 mod outbox;
+mod past_nodes;
 mod reads;
 mod unread;
 
@@ -50,6 +51,7 @@ pub use news::{ChannelNews, channel_news, gone_since};
 pub use outbox::{
     OutboxStatus, Pending, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,
 };
+pub use past_nodes::past_nodes;
 pub use reads::{channel_read, draft, read_all};
 pub use unread::{has_changed, unread};
 

@@ -20,7 +20,7 @@ use crate::support::{TestCluster, TestPeer, app, group, until, until_async};
 const SESSION: ShardId = ShardId(201);
 
 /// Three nodes whose background tasks poll often.
-async fn start(change: impl Fn(&mut CoreSettings)) -> TestCluster {
+pub async fn start(change: impl Fn(&mut CoreSettings)) -> TestCluster {
     let mut cluster = TestCluster::prepare();
     for (place, config) in cluster.configs.clone().into_iter().enumerate() {
         let tls =
@@ -72,7 +72,7 @@ async fn delete(admin: &TestPeer, info: &ChannelInfo) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn drafts_go_with_channels_deleted_before_and_after_the_upgrade() {
-    let mut cluster = start(|_| {}).await;
+    let mut cluster = TestCluster::start_at(throng_protocol::model::Level::SECOND).await;
     let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
     let ann = edge.create_group("town", "ann").await;
     let grant = edge.grant("town", "ann", ann).await.unwrap();

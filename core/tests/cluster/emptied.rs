@@ -107,7 +107,7 @@ fn says(node: &CoreNode, part: &str) -> bool {
 /// Peers on wire 10 report that they hold data. To ignore that would give the empty node its old vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_at(Level::FIRST).await;
     Writer::new(&cluster).await.write(3).await;
     cluster.kill(0).await;
     let folder = cluster.closed_store(0).await;
@@ -147,7 +147,6 @@ async fn an_emptied_node_does_not_vote_among_peers_of_the_previous_release() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_gets_everything_back_and_votes_again() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(30).await;
     // The second time its first replacement is lost as well.
@@ -175,7 +174,6 @@ async fn an_emptied_node_gets_everything_back_and_votes_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     cluster.kill(0).await;
     cluster.empty(0).await;
     cluster.ready().await;
@@ -194,7 +192,6 @@ async fn a_node_on_a_disk_that_was_replaced_is_not_ready_and_says_what_to_do() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     for place in 0..3 {
@@ -211,7 +208,7 @@ async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
         says(
             cluster.node(0),
             "a majority of the core nodes has lost its data (1, 2)",
-        )
+        ) && says(cluster.node(0), "`throng ctl recover`")
     })
     .await;
     assert!(
@@ -230,7 +227,7 @@ async fn two_emptied_nodes_begin_nothing_anew_beside_one_that_has_everything() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     cluster.kill(2).await;
@@ -247,7 +244,7 @@ async fn a_node_that_is_emptied_during_an_upgrade_waits_for_its_end() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_with_a_wrong_clock_gives_the_only_whole_log_to_another() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(5).await;
     cluster.kill(1).await;

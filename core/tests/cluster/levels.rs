@@ -11,6 +11,13 @@ use crate::support::{TestCluster, TestPeer, until_async};
 
 const EDGE: PeerId = PeerId::Edge(EdgeId(2));
 
+impl TestCluster {
+    /// Three nodes that found their cluster at a level. After a restart they run with the default settings.
+    pub async fn start_at(level: Level) -> Self {
+        crate::deletion::start(|settings| settings.initial_level = Some(level.number())).await
+    }
+}
+
 impl TestPeer {
     async fn upgrade(&self, request: UpgradeRequest) -> ClusterVersions {
         match self.ask(&Request::Node(NodeRequest::Upgrade(request))).await {
@@ -52,7 +59,7 @@ async fn an_edge_of_the_second_release_blocks_the_upgrade_and_is_refused_after_i
 }
 
 async fn upgrade_past_an_edge_of(versions: &[u16]) {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let admin = cluster.peer(PeerId::Admin);
     let older = cluster.peer_speaking(EDGE, versions);
     assert!(!older.map_of(0).await.shards.is_empty());
@@ -107,7 +114,7 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_core_node_that_is_away_holds_the_level_back() {
-    let mut cluster = TestCluster::start().await;
+    let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let admin = cluster.peer(PeerId::Admin);
     cluster.kill(2).await;
     let third = PeerId::Core(NodeId(3));
@@ -118,4 +125,50 @@ async fn a_core_node_that_is_away_holds_the_level_back() {
         .until("all are there", |seen| seen.holding_back().next().is_none())
         .await;
     assert_eq!(admin.finish(&[]).await, (Level::NEWEST.number(), vec![]));
+}
+
+/// Whether all core nodes report this format, and this level in all their replicas.
+fn all_at(seen: &ClusterVersions, level: Level) -> bool {
+    let level = Some(level.number());
+    seen.nodes
+        .iter()
+        .all(|node| (node.format, node.level) == (level, level))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_new_cluster_is_at_the_newest_level_once_it_is_ready() {
+    let cluster = TestCluster::start().await;
+    let admin = cluster.peer(PeerId::Admin);
+    for place in 0..3 {
+        let request = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Level));
+        let newest = Reply::Upgrade(UpgradeReply::Level(Level::NEWEST.number()));
+        assert_eq!(admin.ask_node(place, &request).await, Some(Ok(newest)));
+    }
+    admin
+        .until("all replicas have it", |seen| all_at(seen, Level::NEWEST))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_upgrade_gives_up_on_a_dead_node_which_catches_up_if_it_returns() {
+    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let admin = cluster.peer(PeerId::Admin);
+    admin
+        .until("it starts as configured", |seen| all_at(seen, Level::SECOND))
+        .await;
+    let older = cluster.peer_speaking(PeerId::Core(NodeId(3)), &[10]);
+    cluster.kill(2).await;
+    // Like a paused node of the previous release, it has a connection and answers nothing.
+    let (_writer, mut reader) = older.lane(0, throng_protocol::cluster::REQUEST_LANE).await;
+    let (edges, cores) = (Vec::new(), vec![NodeId(3)]);
+    let seen = admin
+        .upgrade(UpgradeRequest::FinishWithout { edges, cores })
+        .await;
+    assert_eq!(seen.level, Level::NEWEST.number());
+    let closed = tokio::time::timeout(crate::support::PATIENCE, reader.next()).await;
+    assert!(closed.unwrap().is_err() && older.refused_by(0).await.is_some());
+    cluster.start_node(2).await;
+    admin
+        .until("it has caught up", |seen| all_at(seen, Level::NEWEST))
+        .await;
 }

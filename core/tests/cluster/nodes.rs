@@ -75,7 +75,6 @@ fn says(cluster: &TestCluster, place: usize, part: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_comes_and_another_goes_while_people_write() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
     // Nobody has added it, so it waits, and harms nobody.
@@ -140,7 +139,6 @@ async fn a_node_comes_and_another_goes_while_people_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     cluster.prepare_another();
     writer.know_all(&cluster);
@@ -196,7 +194,6 @@ async fn a_node_that_its_own_map_lacks_goes_on_with_all_shards() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn of_two_changes_at_once_one_is_made_and_the_other_told_why_not() {
     let cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let remove = |id| cluster.change(NodesChange::Remove(NodeId(id)), true);
     let (first, second) = tokio::join!(remove(2), remove(3));
     let hindrance = match (first, second) {
@@ -220,7 +217,6 @@ async fn of_two_changes_at_once_one_is_made_and_the_other_told_why_not() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_new_node_takes_the_place_of_a_dead_one() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(20).await;
     cluster.kill(2).await;
@@ -254,6 +250,47 @@ async fn a_new_node_takes_the_place_of_a_dead_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
+    let mut cluster = TestCluster::start().await;
+    let mut writer = Writer::new(&cluster).await;
+    writer.write(3).await;
+    cluster.prepare_another();
+    writer.know_all(&cluster);
+    cluster.start_node(3).await;
+    // The replacement completes in all shards but one.
+    cluster.node(3).stop_replica(writer.hall.shard).await.unwrap();
+    let (old, new) = (NodeId(2), cluster.new_node(3));
+    cluster
+        .change(NodesChange::Replace { old, new }, false)
+        .await
+        .unwrap();
+    until_async("the old node has one vote left", async || {
+        let NodesReply::Cluster(seen) = cluster.ask_nodes(NodesRequest::Survey).await else {
+            return false;
+        };
+        let votes: Vec<u32> = seen.nodes.iter().map(|node| node.votes).collect();
+        votes == [seen.shards, 1, seen.shards, seen.shards - 1]
+    })
+    .await;
+    until("it asks to be kept running", || {
+        says(&cluster, 1, "keep it running")
+    })
+    .await;
+    assert!(!says(&cluster, 1, "stop it"));
+    let cancel = || NodesChange::Remove(NodeId(4));
+    until_async("nothing is in the way", async || {
+        cluster.change(cancel(), false).await.is_ok()
+    })
+    .await;
+    cluster.change_and_wait(cancel(), false).await;
+    let unknown = cluster.change(NodesChange::Remove(NodeId(5)), false).await;
+    assert!(unknown.unwrap_err().what.contains("has no core-5"));
+    cluster.kill(3).await;
+    cluster.kill(2).await;
+    writer.write(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_drained_node_leads_nothing_until_it_is_started_again() {
     let mut cluster = TestCluster::start().await;
     let mut writer = Writer::new(&cluster).await;
@@ -282,7 +319,6 @@ async fn a_drained_node_leads_nothing_until_it_is_started_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_new_node_with_other_shards_in_its_configuration_says_which_are_right() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     cluster.prepare_another();
     cluster.configs[3].shards.message = 3;
     cluster.start_node(3).await;
@@ -317,7 +353,6 @@ impl TestCluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_emptied_node_whose_configuration_names_nobody_begins_no_cluster_of_its_own() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     writer.write(10).await;
     cluster.kill(0).await;

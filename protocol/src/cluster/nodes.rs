@@ -27,6 +27,8 @@ pub enum NodesRequest {
         /// Also where the cluster then bears the loss of no node.
         force: bool,
     },
+    /// The addresses that the node knows, answered locally. Admin only.
+    Directory,
 }
 
 /// A change of which core nodes a cluster has.
@@ -67,6 +69,26 @@ pub enum NodesReply {
     Cluster(ClusterNodes),
     /// To `Change`, of which nothing was done.
     Hindered(Hindrance),
+    /// To `Directory`.
+    Directory(NodeDirectory),
+}
+
+/// One core node's view of the cluster's addresses, for service discovery by operators' tools.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeDirectory {
+    /// The version of the node's map; 0 if it has none, or has stopped serving.
+    pub version: u64,
+    /// The cluster addresses of the map's nodes, and of leaving nodes that still vote.
+    pub nodes: Vec<(NodeId, String)>,
+    /// The former core nodes; `None` if nodes may have left without a record.
+    pub past: Option<Vec<NodeId>>,
+    /// This node's health and metrics address, as configured.
+    pub observe: Option<String>,
+    /// This node's Server API address, as configured.
+    pub server_api: Option<String>,
+    /// Whether this node has given up leadership until its next start.
+    pub is_drained: bool,
 }
 
 /// Why a change cannot be made now.

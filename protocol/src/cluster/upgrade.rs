@@ -31,6 +31,13 @@ pub enum UpgradeRequest {
         /// As in `Survey`.
         without: Vec<EdgeId>,
     },
+    /// `Finish` that also gives up on dead core nodes. Admin only.
+    FinishWithout {
+        /// As `without` in `Survey`.
+        edges: Vec<EdgeId>,
+        /// Core nodes that do not block the upgrade if they are unreachable.
+        cores: Vec<NodeId>,
+    },
 }
 
 /// What is answered with [`Reply::Upgrade`](super::Reply::Upgrade).
@@ -116,6 +123,15 @@ pub enum HoldsBack {
 }
 
 impl ClusterVersions {
+    /// Stops waiting for those of `cores` that are unreachable. One that runs an older release still blocks the upgrade.
+    pub fn give_up(&mut self, cores: &[NodeId]) {
+        for node in &mut self.nodes {
+            if matches!(node.peer, PeerId::Core(id) if cores.contains(&id)) {
+                node.holds_back.take_if(|why| *why == HoldsBack::Away);
+            }
+        }
+    }
+
     /// The nodes on whose account the level cannot rise.
     pub fn holding_back(&self) -> impl Iterator<Item = (PeerId, HoldsBack)> {
         let nodes = self.nodes.iter();

@@ -109,6 +109,10 @@ impl Request {
                 request: ShardRequest::Deletion { .. },
                 ..
             } => Some(THIRD_LEVEL_SINCE),
+            Self::Node(
+                NodeRequest::Nodes(super::NodesRequest::Directory)
+                | NodeRequest::Upgrade(super::UpgradeRequest::FinishWithout { .. }),
+            ) => Some(THIRD_LEVEL_SINCE),
             _ => None,
         }
     }

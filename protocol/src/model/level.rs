@@ -96,6 +96,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether the meta shard records the ids of former core nodes.
+    #[inline]
+    pub fn records_past_nodes(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether Raft membership can change: core nodes are added, replaced or removed, and a node with an emptied disk rejoins.
     #[inline]
     pub fn allows_reconfiguration(self) -> bool {

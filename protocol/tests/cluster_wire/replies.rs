@@ -554,7 +554,15 @@ fn nodes() -> Vec<NodesReply> {
         votes: 7,
         leads: 2,
     };
+    let mut directory = NodeDirectory::default();
+    directory.version = 3;
+    directory.nodes = vec![(NodeId(1), "core-1:7600".into())];
+    directory.past = Some(vec![NodeId(1), NodeId(2)]);
+    directory.observe = Some("0.0.0.0:7201".into());
+    directory.server_api = Some("core-1:7401".into());
+    directory.is_drained = true;
     vec![
+        NodesReply::Directory(directory),
         NodesReply::Node(NodeGroups {
             holds: true,
             takes_part: false,

@@ -522,6 +522,10 @@ fn upgrades() -> Vec<UpgradeRequest> {
         UpgradeRequest::Hold { level: 2 },
         UpgradeRequest::Survey { without: without() },
         UpgradeRequest::Finish { without: without() },
+        UpgradeRequest::FinishWithout {
+            edges: without(),
+            cores: vec![NodeId(3)],
+        },
     ]
 }
 
@@ -536,5 +540,6 @@ fn nodes() -> Vec<NodesRequest> {
             dry_run: true,
             force: false,
         },
+        NodesRequest::Directory,
     ]
 }

@@ -170,6 +170,18 @@ impl ClusterPool {
         entry.way.lock().path()
     }
 
+    /// Closes the connections whose wire version is not among `versions`.
+    pub fn close_other_versions(&self, versions: &[u16]) {
+        let peers: Vec<Arc<Peer>> = self.peers.lock().values().cloned().collect();
+        for peer in peers {
+            let latest = peer.way.lock().latest.clone();
+            if let Some(connection) = latest.filter(|latest| !versions.contains(&latest.version())) {
+                let code = throng_protocol::code::Code::VersionUnsupported.number();
+                connection.close(code.into(), "the cluster no longer accepts this wire version");
+            }
+        }
+    }
+
     /// Forgets a node and closes its connection once nobody uses it any more.
     pub fn forget(&self, peer: PeerId) {
         self.peers.lock().remove(&peer);

@@ -143,9 +143,6 @@ pub async fn run(orders: &Orders) -> Result<Report> {
         nodes,
     };
     status::await_whole(&system.binary, &system.nodes.cluster(), PATIENCE)?;
-    // Older releases know no nodes but those that a cluster begins with.
-    let finished = system.give("upgrade", &["finish", "--without-backup"].map(str::to_owned))?;
-    finished.map_err(|said| anyhow!("the level does not rise: {said}"))?;
     let channels = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
     let cluster = system.nodes.cluster();
     let mut load = Load::start(&orders.binary, &cluster, USERS, channels, random.random()).await?;

@@ -53,8 +53,6 @@ fn messages_are_taken_and_retries_known_whatever_the_clock_was_when_the_system_s
         if run == 0 {
             api.call("PUT", "time", &json!({"creator": "ann"}));
             api.call("PUT", "time/channels/hall", &json!({}));
-            // On the first level a channel goes by its last time stamp.
-            throng().finish_upgrade(&data).expect("finished");
         }
         keys.push(format!("run-{run}"));
         for (earlier, key) in keys.iter().enumerate() {

@@ -79,6 +79,8 @@ pub struct Core {
     pub is_restored: bool,
     /// Whether it has declared the store on this disk stale.
     pub has_declared_stale: bool,
+    /// The cluster version at which it founds the cluster.
+    initial_level: u16,
     node: Arc<Mutex<Slot<CoreNode>>>,
 }
 
@@ -123,6 +125,7 @@ impl Core {
             lost: 0,
             is_restored: false,
             has_declared_stale: false,
+            initial_level: crate::levels::initial(seed).number(),
             node: Arc::new(Mutex::new(Slot::Starting)),
         }
     }
@@ -134,6 +137,8 @@ impl Core {
         // A node that was there before has died with its host.
         self.node = Arc::new(Mutex::new(Slot::Starting));
         let slot = Arc::clone(&self.node);
+        let mut settings = core_config(id).settings();
+        settings.initial_level = Some(self.initial_level);
         self.host.spawn(async move {
             let peer = PeerId::Core(NodeId(id.into()));
             let names = vec![node_name(peer, CLUSTER)];
@@ -151,7 +156,7 @@ impl Core {
                         observe: None,
                         sweep_every: SWEEP_EVERY,
                     };
-                    let started = CoreNode::start_on(core_config(id), parts).await;
+                    let started = CoreNode::start_on_with_settings(core_config(id), settings, parts).await;
                     started.map_err(|error| error.to_string())
                 }
                 Err(error) => Err(error.to_string()),

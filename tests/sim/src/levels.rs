@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rand::Rng as _;
 use throng_protocol::cluster::{NodeRequest, Reply, Request, UpgradeReply, UpgradeRequest};
+use throng_protocol::model::Level;
 use tokio::time::sleep;
 
 use crate::clients::BackEnd;
@@ -25,6 +26,13 @@ pub fn due(seed: u64, lasts: Us) -> Option<Us> {
         1 => Some(0),
         _ => Some(random.random_range(0..lasts)),
     }
+}
+
+/// The level at which the cluster of a seed is founded: the newest in half of the runs that rise at once, and otherwise the first.
+#[must_use]
+pub fn initial(seed: u64) -> Level {
+    let is_new = due(seed, Us::MAX) == Some(0) && stream(seed, "initial level").random_bool(0.5);
+    if is_new { Level::NEWEST } else { Level::FIRST }
 }
 
 /// Asks for the rise from a host until the cluster has it, and tells so.

@@ -1,4 +1,4 @@
-//! The edges that have connected to this node, with their builds and wire versions.
+//! The edges that have connected to this node, with their builds and wire versions, and the incoming connections of core nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +15,8 @@ use crate::limits::EDGES_KNOWN_MAX;
 #[derive(Debug, Default)]
 pub(super) struct Edges {
     known: Mutex<BTreeMap<EdgeId, Edge>>,
+    /// The open connections from core nodes; bounded by the listener's connection limit.
+    cores: Mutex<Vec<ClusterConnection>>,
 }
 
 #[derive(Debug)]
@@ -34,6 +36,10 @@ pub(crate) struct Connected<'a> {
 
 impl Drop for Connected<'_> {
     fn drop(&mut self) {
+        self.edges
+            .cores
+            .lock()
+            .retain(|open| !open.is_same(self.connection));
         if let PeerId::Edge(edge) = self.connection.peer()
             && let Some(edge) = self.edges.known.lock().get_mut(&edge)
         {
@@ -43,8 +49,11 @@ impl Drop for Connected<'_> {
 }
 
 impl Edges {
-    /// Notes a peer that has connected, if it is an edge.
+    /// Notes a peer that has connected, if it is an edge or a core node.
     pub fn connected<'a>(&'a self, connection: &'a ClusterConnection) -> Connected<'a> {
+        if let PeerId::Core(_) = connection.peer() {
+            self.cores.lock().push(connection.clone());
+        }
         if let PeerId::Edge(edge) = connection.peer() {
             let mut known = self.known.lock();
             if known.len() < EDGES_KNOWN_MAX || known.contains_key(&edge) || forget_one(&mut known) {
@@ -77,8 +86,8 @@ impl Edges {
 
     /// Closes the connections that speak none of these versions.
     pub fn close_others(&self, spoken: &[u16]) {
-        let known = self.known.lock();
-        for connection in known.values().flat_map(|edge| &edge.open) {
+        let (known, cores) = (self.known.lock(), self.cores.lock());
+        for connection in known.values().flat_map(|edge| &edge.open).chain(cores.iter()) {
             close_other(connection, spoken);
         }
     }

@@ -21,7 +21,7 @@ use crate::refusal::refused;
 
 /// A core node's versions, or the reason they are unknown.
 #[derive(Debug)]
-enum SurveyAnswer {
+pub(super) enum SurveyAnswer {
     Versions(NodeVersions),
     /// It does not know the question.
     Older,
@@ -30,17 +30,21 @@ enum SurveyAnswer {
 
 /// Collects the versions of all core nodes and their edges. Edges in `without` do not block the upgrade while they are absent.
 pub(crate) async fn survey(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
-    let state = cluster.state()?;
-    let nodes = state.map.nodes.iter().map(|node| node.id);
-    let queries = nodes.map(|node| async move {
+    let nodes: Vec<NodeId> = cluster.state()?.map.nodes.iter().map(|node| node.id).collect();
+    let replies = query_all(cluster, &nodes).await;
+    Ok(summarize(cluster.level(), replies, without))
+}
+
+/// Queries the versions of core nodes, this one included.
+pub(super) async fn query_all(cluster: &Cluster, nodes: &[NodeId]) -> Vec<(NodeId, SurveyAnswer)> {
+    let queries = nodes.iter().copied().map(|node| async move {
         let reply = match node == cluster.id() {
             true => SurveyAnswer::Versions(cluster.versions()),
             false => query_versions(cluster, node).await,
         };
         (node, reply)
     });
-    let replies = join_all(queries).await;
-    Ok(summarize(cluster.level(), replies, without))
+    join_all(queries).await
 }
 
 async fn query_versions(cluster: &Cluster, node: NodeId) -> SurveyAnswer {
@@ -155,11 +159,17 @@ fn core_node(node: NodeId, reply: SurveyAnswer) -> KnownNode {
 }
 
 /// Raises the cluster version unless a node blocks it, and returns the versions of all nodes. Runs on the leader of the meta
-/// shard.
-pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<ClusterVersions, Refusal> {
+/// shard. Unreachable nodes among `edges` and `cores` do not block it. Those core nodes are a minority, since this one leads. If one
+/// returns, its wire version is refused, or it raises its format when it applies the new level.
+pub(crate) async fn finish(
+    cluster: &Cluster,
+    edges: &[EdgeId],
+    cores: &[NodeId],
+) -> Result<ClusterVersions, Refusal> {
     let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    let seen = survey(cluster, without).await?;
+    let mut seen = survey(cluster, edges).await?;
+    seen.give_up(cores);
     let level = meta.level()?;
     if level >= Level::NEWEST || seen.holding_back().next().is_some() {
         // What this node has told itself of the cluster may be a moment older.
@@ -168,17 +178,13 @@ pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<Clus
             ..seen
         });
     }
-    let nodes = cluster
-        .state()?
-        .map
-        .nodes
-        .iter()
-        .map(|node| node.id)
-        .collect::<Vec<_>>();
-    let held = join_all(nodes.into_iter().map(|node| hold(cluster, node))).await;
-    if let Some(failure) = held.into_iter().find_map(Result::err) {
-        return Err(refused(Code::Unavailable, failure));
-    }
+    let reachable = seen.nodes.iter().filter_map(|node| match node.peer {
+        PeerId::Core(id) if node.wire.is_some() => Some(id),
+        _ => None,
+    });
+    let reachable: Vec<NodeId> = reachable.collect();
+    let held = hold_all(cluster, &reachable, Level::NEWEST).await;
+    held.map_err(|failure| refused(Code::Unavailable, failure))?;
     raise(&meta, Level::NEWEST).await?;
     tracing::info!(level = %Level::NEWEST, "cluster version raised: nodes of older releases can no longer join");
     Ok(ClusterVersions {
@@ -187,14 +193,20 @@ pub(crate) async fn finish(cluster: &Cluster, without: &[EdgeId]) -> Result<Clus
     })
 }
 
+/// Raises the data directory format of core nodes.
+pub(super) async fn hold_all(cluster: &Cluster, nodes: &[NodeId], level: Level) -> Result<(), String> {
+    let held = join_all(nodes.iter().copied().map(|node| hold(cluster, node, level))).await;
+    held.into_iter().collect()
+}
+
 /// Has a core node hold the level, this one or another.
-async fn hold(cluster: &Cluster, node: NodeId) -> Result<(), String> {
+async fn hold(cluster: &Cluster, node: NodeId, level: Level) -> Result<(), String> {
     if node == cluster.id() {
-        let held = cluster.levels.hold(Level::NEWEST).await;
+        let held = cluster.hold(level).await;
         return held
             .map_err(|error| format!("core node {node} cannot raise its data directory format: {error}"));
     }
-    let level = Level::NEWEST.number();
+    let level = level.number();
     match send(cluster, node, UpgradeRequest::Hold { level }).await {
         Ok(Ok(Reply::Upgrade(UpgradeReply::Held))) => Ok(()),
         Ok(Err(Refusal::Code { text, .. })) => Err(format!("core node {node}: {text}")),
@@ -275,6 +287,17 @@ mod tests {
         assert_eq!(
             holding_back(replies, &[]),
             blocking.map(|peer| (peer, HoldsBack::Older))
+        );
+    }
+
+    #[test]
+    fn only_an_unreachable_core_node_can_be_given_up() {
+        let replies = [versions(1, &[]), SurveyAnswer::Older, SurveyAnswer::Unreachable];
+        let mut seen = summarize(Level::FIRST, (1..).map(NodeId).zip(replies).collect(), &[]);
+        seen.give_up(&[NodeId(2), NodeId(3)]);
+        assert!(
+            seen.holding_back()
+                .eq([(PeerId::Core(NodeId(2)), HoldsBack::Older)])
         );
     }
 

@@ -16,6 +16,10 @@ use crate::text::{NAMED_MAX, list};
 pub(super) struct Survey {
     pub map: ClusterMap,
     pub nodes: BTreeMap<NodeId, Option<NodeGroups>>,
+    /// The voters that the map no longer has, as far as their addresses are known.
+    pub leaving: Vec<NodeInfo>,
+    /// The former nodes; `None` if there is no record of them.
+    pub past: Option<Vec<NodeId>>,
 }
 
 /// The result of querying a node that is to be added.
@@ -34,14 +38,6 @@ fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
         what: what.into(),
         next: next.into(),
     }
-}
-
-/// Nodes of the first release know no members but those that a group began with.
-pub(super) fn upgrade_unfinished() -> Hindrance {
-    hindrance(
-        "the last cluster upgrade is not finished, and older releases do not support membership changes",
-        "finish it with `throng ctl upgrade finish`",
-    )
 }
 
 /// Two operators change the nodes at once.
@@ -85,6 +81,25 @@ impl Survey {
             .flat_map(|group| group.voters.iter().copied())
             .collect();
         voters.into_iter()
+    }
+
+    /// Whether every shard has a leader, and `node` votes in none.
+    pub fn is_without(&self, node: NodeId) -> bool {
+        self.groups().len() == self.map.shards.len() && self.voters().all(|voter| voter != node)
+    }
+
+    /// Nodes of the first release know no members but those that a group began with.
+    pub fn upgrade_unfinished(&self) -> Hindrance {
+        let dead = self.nodes.iter().filter(|(_, groups)| groups.is_none());
+        let flags: Vec<String> = dead.map(|(node, _)| format!("--without-core {node}")).collect();
+        let advice = match flags.is_empty() {
+            true => String::new(),
+            false => format!("; add `{}` to give up on dead nodes", flags.join(" ")),
+        };
+        hindrance(
+            "the last cluster upgrade is not finished, and older releases do not support membership changes",
+            format!("finish it with `throng ctl upgrade finish`{advice}"),
+        )
     }
 
     /// What operators are told.
@@ -152,7 +167,7 @@ impl Survey {
 
     fn replace(&self, old: NodeId, new: &NewNode, candidate: &Candidate) -> Planned {
         if !self.map.has(old) {
-            return match self.map.has(new.node) {
+            return match self.map.has(new.node) && self.was_member(old) {
                 true => Ok(None),
                 false => Err(self.unknown(old)),
             };
@@ -162,6 +177,13 @@ impl Survey {
                 format!("core-{} is already a member of the cluster", new.node),
                 "name a new node, or remove the old one: `throng ctl node remove`",
             ));
+        }
+        if self.is_joining(old) && self.voters().any(|voter| voter == new.node) {
+            let stays = NodeInfo {
+                id: new.node,
+                address: new.address.clone(),
+            };
+            return self.cancel(old, Some(&stays));
         }
         if self.map.nodes.len() == 1 {
             return Err(hindrance(
@@ -181,7 +203,18 @@ impl Survey {
 
     fn remove(&self, node: NodeId, force: bool) -> Planned {
         if !self.map.has(node) {
-            return Ok(None);
+            return match self.was_member(node) {
+                true => Ok(None),
+                false => Err(self.unknown(node)),
+            };
+        }
+        let answers = |info: &NodeInfo| matches!(self.nodes.get(&info.id), Some(Some(_)));
+        let replaced = self.leaving.iter().max_by_key(|info| answers(info));
+        // With `force`, a dead predecessor leaves too.
+        let replaced = replaced.filter(|info| answers(info) || !force);
+        let is_addition = self.voters().all(|voter| self.map.has(voter));
+        if self.map.nodes.len() > 1 && self.is_joining(node) && (replaced.is_some() || is_addition) {
+            return self.cancel(node, replaced);
         }
         let stay: Vec<NodeId> = self.ids().into_iter().filter(|id| *id != node).collect();
         if stay.is_empty() {
@@ -204,6 +237,26 @@ impl Survey {
             ));
         }
         Ok(Some(self.with(None, Some(node))))
+    }
+
+    /// Cancels the change that brings in `new`. The node that it was to replace `stays`.
+    fn cancel(&self, new: NodeId, stays: Option<&NodeInfo>) -> Planned {
+        self.check_settled(Some(new))?;
+        let others = self.map.nodes.iter().filter(|node| node.id != new);
+        let map = self.map.with_nodes(others.chain(stays).cloned().collect());
+        let ids: Vec<NodeId> = map.nodes.iter().map(|node| node.id).collect();
+        self.check_quorum(&ids)?;
+        Ok(Some(map))
+    }
+
+    /// Whether a node of the map lacks its vote in some shard.
+    fn is_joining(&self, node: NodeId) -> bool {
+        self.groups().values().any(|group| !group.voters.contains(&node))
+    }
+
+    /// Whether a node that the map lacks may have been in it.
+    fn was_member(&self, node: NodeId) -> bool {
+        self.past.as_ref().is_none_or(|past| past.contains(&node)) || self.voters().any(|voter| voter == node)
     }
 
     fn ids(&self) -> Vec<NodeId> {
@@ -257,7 +310,11 @@ impl Survey {
             .any(|node| Some(node.node) == except && node.address.is_some());
         let matters =
             |node: &&NodeStanding| Some(node.node) != except && !(never_came && node.address.is_none());
-        let changing = report.changing().find(matters);
+        // A joining node first: a leaving one only waits for it.
+        let changing = report
+            .changing()
+            .filter(matters)
+            .min_by_key(|node| node.address.is_none());
         match changing {
             None => Ok(()),
             Some(NodeStanding {
@@ -275,7 +332,7 @@ impl Survey {
                     true => "wait for that change to complete: `throng ctl node list` shows its progress"
                         .to_owned(),
                     false => format!(
-                        "start core-{node}, which does not answer, or remove it with `throng ctl node remove`"
+                        "start core-{node}, which does not answer, or cancel the change with `throng ctl node cancel {node}`"
                     ),
                 };
                 Err(hindrance(
@@ -381,6 +438,13 @@ mod tests {
         Survey {
             map: ClusterMap::initial(nodes.iter().copied().map(info).collect(), (1, 1, 0), nodes.len()),
             nodes: all.into_iter().map(|id| (NodeId(id), reported(id))).collect(),
+            leaving: voters
+                .iter()
+                .copied()
+                .filter(|id| !nodes.contains(id))
+                .map(info)
+                .collect(),
+            past: Some(vec![NodeId(7)]),
         }
     }
 
@@ -528,5 +592,34 @@ mod tests {
         assert!(of_four.plan(&remove(3), &new(), false).is_ok());
         // Asked again after it has gone.
         assert_eq!(three.plan(&remove(7), &new(), false), Ok(None));
+        refused(&three, &remove(8), &new(), "has no core-8", "one of these");
+        let (old, member) = (NodeId(8), at(3));
+        let replace = NodesChange::Replace { old, new: member };
+        refused(&three, &replace, &new(), "has no core-8", "one of these");
+    }
+
+    #[test]
+    fn removing_a_joining_node_restores_the_previous_members() {
+        let after = |seen: Survey, change, force| ids(&seen.plan(&change, &new(), force).unwrap().unwrap());
+        let remove = |id| NodesChange::Remove(NodeId(id));
+        let stalled = |silent| seen(&[1, 3, 4], &[1, 2, 3], silent);
+        assert_eq!(after(stalled(&[4]), remove(4), false), [1, 2, 3]);
+        assert_eq!(after(stalled(&[4]), remove(4), true), [1, 2, 3]);
+        assert_eq!(after(stalled(&[2, 4]), remove(4), false), [1, 2, 3]);
+        assert_eq!(after(stalled(&[2, 4]), remove(4), true), [1, 3]);
+        let back = NodesChange::Replace {
+            old: NodeId(4),
+            new: at(2),
+        };
+        assert_eq!(after(stalled(&[4]), back, false), [1, 2, 3]);
+        assert_eq!(after(seen(&[1, 2], &[1], &[2]), remove(2), false), [1]);
+        let add = NodesChange::Add(at(2));
+        refused(
+            &stalled(&[4]),
+            &add,
+            &new(),
+            "core-4 is still joining",
+            "node cancel 4",
+        );
     }
 }

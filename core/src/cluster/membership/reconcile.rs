@@ -62,24 +62,44 @@ pub(crate) async fn watch(cluster: Arc<Cluster>) {
     loop {
         metadata.mark_unchanged();
         let is_removed = cluster.is_removed();
-        if is_removed && !logged {
+        let is_released = is_removed && (logged || has_no_vote(&cluster).await);
+        cluster.local.set_has_no_vote(is_released);
+        if is_released && !logged {
             tracing::warn!(
                 "this node was removed from its cluster: stop it; its data directory is no longer needed"
             );
         }
-        logged = is_removed;
+        logged = is_released;
+        let is_leaving = is_removed && !is_released;
+        let pause = if is_leaving {
+            RECONCILE_PAUSE
+        } else {
+            REMOVAL_CHECK_INTERVAL
+        };
         tokio::select! {
             changed = metadata.changed() => if changed.is_err() { return },
-            () = sleep(REMOVAL_CHECK_INTERVAL) => check_removal(&cluster).await,
+            () = sleep(pause) => check_removal(&cluster).await,
         }
     }
 }
 
+/// Whether the leaders of all shards have removed this node. Its own replicas may never receive that change.
+async fn has_no_vote(cluster: &Cluster) -> bool {
+    let Some(state) = cluster.metadata.current() else {
+        return false;
+    };
+    super::survey(cluster, state.map.clone())
+        .await
+        .is_without(cluster.id())
+}
+
+/// Adopts a newer map that removes this node, or that restores it after a cancelled replacement.
 async fn check_removal(cluster: &Cluster) {
     let (Ok(meta), Some(known)) = (cluster.replica(META_SHARD), cluster.metadata.current()) else {
         return;
     };
-    if meta.handle().has_leader() {
+    let is_removed = cluster.is_removed();
+    if meta.handle().has_leader() && !is_removed {
         return;
     }
     for node in cluster.others() {
@@ -88,7 +108,7 @@ async fn check_removal(cluster: &Cluster) {
             .request(node, &Request::Meta(MetaRequest::Map), CALL_ATTEMPT_TIMEOUT);
         if let Ok(Ok(Reply::Map(map))) = asked.await
             && map.version > known.map.version
-            && !map.has(cluster.id())
+            && (is_removed || !map.has(cluster.id()))
         {
             adopt_map(cluster, &known, map);
             return;

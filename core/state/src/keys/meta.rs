@@ -7,6 +7,11 @@ pub fn map() -> Key {
     Parts::new(MAP).done()
 }
 
+/// The ids that core nodes have had.
+pub fn past_nodes() -> Key {
+    Parts::new(PAST_NODES).done()
+}
+
 /// A key that seals grants.
 pub fn cluster_key(id: u32) -> Key {
     Parts::new(CLUSTER_KEY).u32(id).done()

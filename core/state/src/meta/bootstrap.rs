@@ -5,8 +5,9 @@ use throng_protocol::placement::ClusterMap;
 
 use crate::command::ClusterKey;
 use crate::effect::Effects;
+use crate::limits::PAST_NODES_MAX;
 use crate::outcome::{Outcome, Stop};
-use crate::record::{ClusterKeyRecord, MapRecord, read};
+use crate::record::{ClusterKeyRecord, MapRecord, PastNodesRecord, read};
 use crate::{Reply, View, keys};
 
 /// Stores the first map and key. Every node proposes this when it starts on an empty shard; the
@@ -20,6 +21,7 @@ pub(super) fn bootstrap(
     if read::<MapRecord>(view, &keys::map())?.is_some() {
         return Ok(Reply::Bootstrapped { first: false });
     }
+    record_nodes(view, &[map], effects)?;
     effects.put(keys::map(), &MapRecord { map: map.clone() });
     effects.put(
         keys::cluster_key(cluster_key.id),
@@ -50,5 +52,26 @@ pub(super) fn put_map(view: &dyn View, map: &ClusterMap, effects: &mut Effects) 
         return Err(Stop::refused(Code::InvalidField, text));
     }
     effects.put(keys::map(), &MapRecord { map: map.clone() });
+    record_nodes(view, &[&current.map, map], effects)?;
     Ok(Reply::Done)
+}
+
+/// Records the node ids of maps. Current members count too, because a recovery drops them without a command.
+fn record_nodes(
+    view: &dyn View,
+    maps: &[&ClusterMap],
+    effects: &mut Effects,
+) -> Result<(), crate::ApplyError> {
+    if !effects.level().records_past_nodes() {
+        return Ok(());
+    }
+    let record = read::<PastNodesRecord>(view, &keys::past_nodes())?;
+    let mut nodes = record.map(|record| record.nodes).unwrap_or_default();
+    for node in maps.iter().flat_map(|map| &map.nodes) {
+        nodes.retain(|known| *known != node.id);
+        nodes.push(node.id);
+    }
+    nodes.drain(..nodes.len().saturating_sub(PAST_NODES_MAX));
+    effects.put(keys::past_nodes(), &PastNodesRecord { nodes });
+    Ok(())
 }

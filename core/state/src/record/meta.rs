@@ -10,6 +10,13 @@ pub struct MapRecord {
     pub map: ClusterMap,
 }
 
+/// Meta: the ids that core nodes have had, so that a repeated removal can be distinguished from a typing error.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastNodesRecord {
+    /// The ids, the current members last.
+    pub nodes: Vec<throng_protocol::ids::NodeId>,
+}
+
 /// Meta: a key that seals grants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterKeyRecord {

@@ -78,6 +78,9 @@ fn samples() -> Vec<Sample> {
 fn meta() -> Vec<Sample> {
     vec![
         of(MapRecord { map: words::map() }),
+        of(throng_state::record::PastNodesRecord {
+            nodes: vec![throng_protocol::ids::NodeId(2)],
+        }),
         of(ClusterKeyRecord {
             key: words::cluster_key(),
         }),
