@@ -2,6 +2,7 @@
 
 mod access;
 mod digest;
+mod discovery;
 mod identity;
 mod nodes;
 mod upgrade;
@@ -98,6 +99,7 @@ pub struct Admin {
     choosing: tokio::sync::Mutex<()>,
     nodes: Places,
     file: ClusterFile,
+    discovered: discovery::Discovered,
 }
 
 impl Admin {
@@ -121,6 +123,7 @@ impl Admin {
             choosing: tokio::sync::Mutex::default(),
             nodes,
             file: file.clone(),
+            discovered: discovery::Discovered::default(),
         })
     }
 

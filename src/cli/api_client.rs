@@ -11,6 +11,7 @@ use hyper_util::rt::TokioIo;
 use throng_transport::tcp::{TcpLink, TcpTrust};
 use tokio::time::timeout;
 
+use super::admin::Admin;
 use super::cluster_file::{CA_CERT_SOURCE, ClusterFile};
 use super::failure::Failure;
 use super::host_port::HostPort;
@@ -51,7 +52,10 @@ pub async fn ask_once(
         let what = "the key has a control character, such as a line break";
         return Err(Failure::usage(what, "`api_key` in cluster.json", "correct it"));
     }
-    let (addr, link) = connect(file).await?;
+    let (addr, link) = match connect(file).await {
+        Ok(connected) => connected,
+        Err(failure) => connect_to_discovered(file).await.ok_or(failure)?,
+    };
     let mut request = Request::builder();
     if let Some(key) = idempotency_key {
         request = request.header("idempotency-key", key);
@@ -81,6 +85,18 @@ pub async fn ask_once(
             &addr,
         )),
     }
+}
+
+/// Connects to a Server API that the cluster reports and the file lacks.
+async fn connect_to_discovered(file: &ClusterFile) -> Option<(HostPort, TcpLink)> {
+    let mut found = Admin::connect(file).await.ok()?.discover().await.members();
+    found.server_api = None;
+    found.nodes.retain(|node| {
+        file.nodes
+            .iter()
+            .all(|known| known.server_api != node.server_api || known.server_api.is_none())
+    });
+    connect(&found).await.ok()
 }
 
 async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {

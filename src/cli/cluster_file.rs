@@ -129,6 +129,26 @@ impl ClusterFile {
         Prepared::new(&path, &text).map_err(|error| Failure::io("writing", &path, &error))
     }
 
+    /// Adds a core node after the others, with their roles, unless it is listed.
+    pub fn add_core(&mut self, id: u64, addr: HostPort) {
+        if self.cores().any(|(known, _)| known == id) {
+            return;
+        }
+        let last = self.nodes.iter().rposition(|node| node.core_id().is_some());
+        let record = NodeRecord {
+            id: format!("core-{id}"),
+            roles: last
+                .map(|last| self.nodes[last].roles.clone())
+                .unwrap_or_default(),
+            pid: None,
+            addr,
+            observe: None,
+            server_api: None,
+            dir: None,
+        };
+        self.nodes.insert(last.map_or(0, |last| last + 1), record);
+    }
+
     /// The core nodes, by number.
     pub fn cores(&self) -> impl Iterator<Item = (u64, &NodeRecord)> {
         self.nodes

@@ -154,6 +154,9 @@ async fn run_core(
     let node = start_core(take_over, &file, &config, &ports)
         .await
         .map_err(naming_path)?;
+    let me = own(&file)?;
+    let text = |address: &Option<super::host_port::HostPort>| address.as_ref().map(ToString::to_string);
+    node.publish_addresses(text(&me.observe), text(&me.server_api));
     claim(&file, &config.data).await?;
     let running = RunningCore {
         args,

@@ -130,9 +130,9 @@ async fn pass_on(hangups: &mut Hangups, to_nodes: &watch::Sender<()>, held: &Loc
     }
 }
 
-/// Lets the cluster do what only this release can, now that all its nodes run it. What fails is tried again at the next start.
+/// Finishes the upgrade of a directory that an older release created; a new cluster needs none. The next start retries a failure.
 async fn raise_level(admin: &Admin) {
-    let why = match admin.finish_upgrade(Vec::new()).await {
+    let why = match admin.finish_upgrade(Vec::new(), Vec::new()).await {
         Ok(versions) if versions.level >= versions.newest => return,
         Ok(versions) => {
             let away: Vec<String> = versions

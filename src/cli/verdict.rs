@@ -11,6 +11,12 @@ use super::about::{self, About};
 use super::health::Health;
 use super::tls::RENEW_ADMIN;
 
+/// The remedy for a node that will not return, while the others have a quorum.
+const REPLACE: &str = "If a node is lost for good, run `throng ctl node replace`";
+
+/// The last resort without a quorum.
+const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`";
+
 /// A core node and its reported status.
 #[derive(Debug, Clone)]
 pub struct Core {
@@ -260,14 +266,17 @@ impl Seen {
                     1 => "the quorum tolerates 1 more failure".to_owned(),
                     spare => format!("the quorum tolerates {spare} more failures"),
                 };
-                Some(format!("{}: start {them} again; {then}", no_answer(silent)))
+                Some(format!(
+                    "{}: start {them} again; {then}. {REPLACE}",
+                    no_answer(silent)
+                ))
             }
             (_, 0) => Some(format!(
                 "{which}, though all core nodes answer: if this persists, check their logs"
             )),
             _ => Some(format!(
                 "{which}, and {}: {majority} of {nodes} core nodes must run and reach each other; start {them} again, or \
-                 fix the network to {them}",
+                 fix the network to {them}. {RECOVER}",
                 no_answer(silent)
             )),
         }
@@ -493,14 +502,16 @@ mod tests {
                 seen([Some(1), None, Some(1)], &[READY]),
                 Some(true),
                 "clients are served, but there are problems:",
-                "core-2 does not answer: start it again; one more failure loses the quorum",
+                "core-2 does not answer: start it again; one more failure loses the quorum. If a node is lost for good, run \
+                 `throng ctl node replace`",
             ),
             (
                 seen([Some(0), None, None], &[lost()]),
                 Some(false),
                 "nothing is served:",
                 "none of the 4 shards has a leader, and core-2, core-3 do not answer: 2 of 3 core nodes must run and \
-                 reach each other; start them again, or fix the network to them",
+                 reach each other; start them again, or fix the network to them. If a majority has lost its data, run `throng ctl \
+                 recover`",
             ),
             (
                 seen([None; 3], &[lost()]),

@@ -101,10 +101,17 @@ impl Admin {
         }
     }
 
-    /// Raises the level of the cluster, unless a node keeps it from that; edges that are away may be given up.
-    pub async fn finish_upgrade(&self, without: Vec<EdgeId>) -> Result<ClusterVersions, Failure> {
-        let request = Request::Node(NodeRequest::Upgrade(UpgradeRequest::Finish { without }));
-        match self.ask(request).await? {
+    /// Raises the level of the cluster, unless a node keeps it from that. Gives up on those of `edges` and `cores` that are unreachable.
+    pub async fn finish_upgrade(
+        &self,
+        edges: Vec<EdgeId>,
+        cores: Vec<NodeId>,
+    ) -> Result<ClusterVersions, Failure> {
+        let request = match cores.is_empty() {
+            true => UpgradeRequest::Finish { without: edges },
+            false => UpgradeRequest::FinishWithout { edges, cores },
+        };
+        match self.ask(Request::Node(NodeRequest::Upgrade(request))).await? {
             Reply::Upgrade(UpgradeReply::Cluster(versions)) => Ok(versions),
             other => Err(surprise(&other)),
         }

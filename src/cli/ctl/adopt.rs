@@ -62,10 +62,16 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let dir = &args.cluster;
     std::fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     own_folder::ignore_itself(dir, own_folder::OF_CLUSTER);
-    let admin = Admin::connect(&file).await?;
+    let admin = Admin::connect(&file).await?.discover_all().await;
+    let file_before = ClusterFile::read(dir).ok();
+    file.clone_from(admin.file());
     let (secret, new_keys) = secret_of(admin.app_keys(&file.app_id).await?, &file.app_secret)?;
     file.app_secret = secret;
     file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
+    if new_keys.is_none() && file_before.as_ref() == Some(&file) {
+        tell::say("cluster.json is up to date, and the app is registered; nothing was changed");
+        return Ok(Exit::Holds);
+    }
     let written = file.prepare(dir)?;
     // A cluster takes a key of the Server API only for an app that it knows. Where it refuses one, the next call finds
     // the secret that is registered here.
@@ -84,7 +90,7 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     tell::say(format_args!(
         "wrote {} with {} and {}",
         dir.join(cluster_file::NAME).display(),
-        counted(args.cores.len(), "core node"),
+        counted(file.cores().count(), "core node"),
         counted(args.edges.len(), "edge")
     ));
     Ok(Exit::Holds)

@@ -81,7 +81,7 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     let file = ClusterFile::read(&args.cluster)?;
     // Missing credentials and bad settings are reported before any connection is made.
     let object = place.map(Object::at).transpose()?;
-    let admin = Admin::connect(&file).await?;
+    let admin = Admin::connect(&file).await?.discover().await;
     let copied = match place.zip(object) {
         None => copy(&admin, NodeId(args.node), &args.folder).await?,
         Some((place, object)) => copy_away(&admin, NodeId(args.node), place, &object).await?,

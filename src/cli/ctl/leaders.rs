@@ -14,7 +14,6 @@ use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::{Instant, sleep};
 
 use crate::cli::admin::{Admin, NodeAnswer};
-use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
 
@@ -79,9 +78,8 @@ pub async fn run(args: LeadersArgs) -> Result<Exit, Failure> {
         (Some(LeadersCommand::Spread(args)), _) => spread::run(args).await,
         (None, dir) => {
             // The command line asks for it.
-            let file = ClusterFile::read(&dir.unwrap_or_default())?;
-            let admin = Admin::connect(&file).await?;
-            let seen = Seen::look(&file, &admin).await;
+            let admin = Admin::open(&dir.unwrap_or_default()).await?;
+            let seen = Seen::look(&admin).await;
             tell::say(match args.json {
                 true => serde_json::to_string(&seen.report()).unwrap_or_default(),
                 false => seen.text(),
@@ -101,7 +99,8 @@ struct Seen {
 }
 
 impl Seen {
-    async fn look(file: &ClusterFile, admin: &Admin) -> Self {
+    async fn look(admin: &Admin) -> Self {
+        let file = admin.members();
         let asked = file.cores().map(|(id, _)| async move {
             let node = NodeId(id);
             (node, admin.leaders(node, None).await)
@@ -298,12 +297,23 @@ fn named(shards: &[ShardId]) -> String {
 
 /// Hands shards to the node that the operator names.
 async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
-    let file = ClusterFile::read(&args.cluster)?;
-    let admin = Admin::connect(&file).await?;
-    let seen = Seen::look(&file, &admin).await;
+    let admin = Admin::open(&args.cluster).await?;
+    let seen = Seen::look(&admin).await;
     let to = NodeId(args.to);
     can_lead(&seen, to)?;
     let wanted = wanted(&seen, &args)?;
+    if wanted
+        .iter()
+        .all(|shard| seen.shards.get(shard) == Some(&Some(to)))
+    {
+        let shards: Vec<ShardId> = wanted.into_iter().collect();
+        tell::say(format!(
+            "core-{to} leads {} already; nothing was changed",
+            named(&shards)
+        ));
+        return Ok(Exit::Holds);
+    }
+    admin.remember(&args.cluster, |_| ());
     Ok(take(&admin, &seen, wanted, to).await)
 }
 

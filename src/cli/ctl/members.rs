@@ -30,9 +30,16 @@ pub struct MemberArgs {
 /// What taking a right away came to, as the Server API answers.
 #[derive(Debug, Deserialize)]
 struct Fenced {
+    version: u64,
     done: bool,
     pending: Vec<String>,
     more: u32,
+}
+
+/// A group, whose version increases with every change.
+#[derive(Debug, Deserialize)]
+struct Group {
+    version: u64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -81,20 +88,30 @@ async fn fence(
         part(&args.group),
         part(&args.user)
     );
+    let group = format!("/v1/groups/{}", part(&args.group));
+    let (status, answer) = api_client::ask(&file, Method::GET, &group, String::new()).await?;
+    if !status.is_success() {
+        return Err(refused(&answer, &path));
+    }
+    let before: Group = serde_json::from_slice(&answer).map_err(|error| strange(&error, &group))?;
     let (status, answer) = api_client::ask(&file, method, &path, body).await?;
     if !status.is_success() {
         return Err(refused(&answer, &path));
     }
+    let fenced: Fenced = serde_json::from_slice(&answer).map_err(|error| strange(&error, &path))?;
+    // A repeated request is answered with the version of the original change.
+    let is_repeat = fenced.version <= before.version;
+    let unchanged = if is_repeat { "; nothing was changed" } else { "" };
     if args.json {
         tell::say(String::from_utf8_lossy(&answer));
-        return Ok(Exit::Holds);
-    }
-    let fenced: Fenced = serde_json::from_slice(&answer).map_err(|error| strange(&error, &path))?;
-    if fenced.done {
-        tell::say(format_args!("{what}, in every channel"));
+        if is_repeat {
+            tell::note("nothing was changed");
+        }
+    } else if fenced.done {
+        tell::say(format_args!("{what}, in every channel{unchanged}"));
     } else {
         tell::say(format_args!(
-            "{what}; pending in channels {} and {} more. It takes effect there once their shard has a quorum",
+            "{what}; pending in channels {} and {} more. It takes effect there once their shard has a quorum{unchanged}",
             fenced.pending.join(", "),
             fenced.more
         ));

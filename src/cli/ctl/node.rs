@@ -1,26 +1,23 @@
 //! `throng ctl node`: online membership changes and draining of core nodes.
 
+mod change;
 mod file;
 mod spare;
 
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use throng_protocol::cluster::{ClusterNodes, NewNode, NodeStanding, NodesChange};
+use throng_protocol::cluster::{ClusterNodes, NodeStanding};
 use throng_protocol::ids::NodeId;
-use tokio::time::sleep;
 
+use self::change::Change;
 use super::leaders::core_node;
 use crate::cli::admin::Admin;
-use crate::cli::cluster_file::{ClusterFile, NodeRecord};
+use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::host_port::HostPort;
 use crate::cli::tell;
-
-/// Between two looks at how far a change is.
-const PAUSE: Duration = Duration::from_millis(250);
 
 /// The subcommands of `throng ctl node`.
 #[derive(Debug, Clone, Subcommand)]
@@ -35,6 +32,14 @@ pub enum NodeCommand {
     Remove(RemoveArgs),
     /// Prepare a core node to be stopped: if the cluster can spare it, transfer its leadership away until its next start
     Drain(DrainArgs),
+    /// Cancel an unfinished `add` or `replace`: the new node leaves, and the node that it was to replace stays
+    Cancel(CancelArgs),
+    /// Write the current core nodes and their addresses into cluster.json
+    Refresh {
+        /// Directory that contains cluster.json
+        #[arg(long, value_name = "DIR")]
+        cluster: PathBuf,
+    },
 }
 
 /// The arguments of `throng ctl node list`.
@@ -65,7 +70,7 @@ struct Place {
     /// The new node's cluster address, HOST:PORT
     #[arg(long)]
     address: HostPort,
-    /// The new node's health and metrics address, for `throng ctl status`
+    /// The new node's health and metrics address, if it differs from the one that the node reports
     #[arg(long)]
     observe: Option<HostPort>,
 }
@@ -110,6 +115,16 @@ pub struct RemoveArgs {
     force: bool,
 }
 
+/// The arguments of `throng ctl node cancel`.
+#[derive(Debug, Clone, Args)]
+pub struct CancelArgs {
+    #[command(flatten)]
+    common: Common,
+    /// The new core node, as `4` or `core-4`
+    #[arg(value_parser = core_node)]
+    node: u64,
+}
+
 /// The arguments of `throng ctl node drain`.
 #[derive(Debug, Clone, Args)]
 pub struct DrainArgs {
@@ -125,127 +140,36 @@ pub async fn run(command: NodeCommand) -> Result<Exit, Failure> {
     match command {
         NodeCommand::List(args) => list(args).await,
         NodeCommand::Add(AddArgs { common, node, place }) => {
-            let change = NodesChange::Add(new_node(node, &place));
-            let done = format!(
-                "core-{node} has all the data and is a voter; run `throng ctl leaders spread` to give it shards to lead"
-            );
-            Order::new(common, node, change, done)
-                .carry_out(false, Some(place))
-                .await
+            change::run(common, node, Change::Add(place)).await
         }
         NodeCommand::Replace(ReplaceArgs {
             common,
             node,
             with,
             place,
-        }) => {
-            let change = NodesChange::Replace {
-                old: NodeId(node),
-                new: new_node(with, &place),
-            };
-            let done = format!(
-                "core-{with} has all the data and replaces core-{node}: stop the old node if it runs; its data directory is no longer \
-                 needed"
-            );
-            Order::new(common, with, change, done)
-                .carry_out(false, Some(place))
-                .await
-        }
+        }) => change::run(common, with, Change::Replace { old: node, place }).await,
         NodeCommand::Remove(RemoveArgs { common, node, force }) => {
-            let change = NodesChange::Remove(NodeId(node));
-            let done = format!(
-                "core-{node} is removed from the cluster: stop it, and delete it from `nodes` of the other nodes and edges; its data \
-                 directory is no longer needed"
-            );
-            Order::new(common, node, change, done)
-                .carry_out(force, None)
-                .await
+            change::run(common, node, Change::Remove { force }).await
         }
+        NodeCommand::Cancel(CancelArgs { common, node }) => change::run(common, node, Change::Cancel).await,
         NodeCommand::Drain(args) => drain(args).await,
+        NodeCommand::Refresh { cluster } => refresh(&cluster).await,
     }
 }
 
-fn new_node(node: u64, place: &Place) -> NewNode {
-    NewNode {
-        node: NodeId(node),
-        address: place.address.to_string(),
-    }
-}
-
-/// A change that an operator wants.
-struct Order {
-    common: Common,
-    /// The node that it is about.
-    node: u64,
-    change: NodesChange,
-    /// What is said when all shards have followed.
-    done: String,
-}
-
-impl Order {
-    fn new(common: Common, node: u64, change: NodesChange, done: String) -> Self {
-        Self {
-            common,
-            node,
-            change,
-            done,
-        }
-    }
-
-    async fn carry_out(self, force: bool, place: Option<Place>) -> Result<Exit, Failure> {
-        let Common { cluster, dry_run } = self.common;
-        let mut file = ClusterFile::read(&cluster)?;
-        let admin = Admin::connect(&file).await?;
-        let answer = admin.change_nodes(self.change, dry_run, force).await?;
-        let seen = answer.map_err(|hindrance| {
-            Failure::usage(hindrance.what, format!("core-{}", self.node), hindrance.next)
-        })?;
-        if dry_run {
-            tell::say("dry run: the operation is possible; nothing was changed");
-            return Ok(Exit::Holds);
-        }
-        let comes = place.is_some();
-        if let Some(Place { address, .. }) = &place {
-            // What the file knew of a former node with this number is over.
-            let is_former = |node: &NodeRecord| node.core_id() == Some(self.node) && node.addr != *address;
-            file.nodes.retain(|node| !is_former(node));
-        }
-        let observe = place
-            .and_then(|place| place.observe)
-            .map(|observe| (self.node, observe));
-        file::take_over(&mut file, &cluster, &seen, observe)?;
-        // Who comes may lead from now on.
-        let admin = Admin::connect(&file).await?;
-        let seen = follow(&admin, seen, comes.then_some(self.node)).await?;
-        file::take_over(&mut file, &cluster, &seen, None)?;
-        tell::say(self.done);
-        let nodes: Vec<String> = seen
-            .nodes
-            .iter()
-            .map(|node| format!("core-{}", node.node))
-            .collect();
-        tell::say(format!("the core nodes are {}", nodes.join(", ")));
-        Ok(Exit::Holds)
-    }
-}
-
-/// Waits until all shards have followed a change, and a node that comes takes part in them. Says how far they are.
-async fn follow(admin: &Admin, mut seen: ClusterNodes, comes: Option<u64>) -> Result<ClusterNodes, Failure> {
-    let mut said = String::new();
-    loop {
-        let changing: Vec<String> = seen.changing().map(|node| progress(node, seen.shards)).collect();
-        let is_there = |node: &NodeStanding| node.takes_part || comes != Some(node.node.0);
-        if changing.is_empty() && seen.nodes.iter().all(is_there) {
-            return Ok(seen);
-        }
-        let now = changing.join("; ");
-        if now != said && !now.is_empty() {
-            tell::note(&now);
-            said = now;
-        }
-        sleep(PAUSE).await;
-        seen = admin.core_nodes().await?;
-    }
+async fn refresh(dir: &Path) -> Result<Exit, Failure> {
+    let admin = Admin::connect(&ClusterFile::read(dir)?)
+        .await?
+        .discover_all()
+        .await;
+    let seen = admin.core_nodes().await?;
+    tell::say(
+        match admin.update_file(dir, |file| file::align(file, &seen, None))? {
+            true => "cluster.json was updated",
+            false => "cluster.json is up to date; nothing was changed",
+        },
+    );
+    Ok(Exit::Holds)
 }
 
 fn progress(node: &NodeStanding, shards: u32) -> String {
@@ -264,9 +188,8 @@ fn progress(node: &NodeStanding, shards: u32) -> String {
 }
 
 async fn list(args: ListArgs) -> Result<Exit, Failure> {
-    let mut file = ClusterFile::read(&args.cluster)?;
-    let seen = Admin::connect(&file).await?.core_nodes().await?;
-    file::take_over(&mut file, &args.cluster, &seen, None)?;
+    let admin = Admin::open(&args.cluster).await?;
+    let seen = admin.core_nodes().await?;
     match args.json {
         true => tell::say(serde_json::to_string(&Report::of(&seen)).unwrap_or_default()),
         false => seen
@@ -298,8 +221,8 @@ fn line(node: &NodeStanding, shards: u32) -> String {
 async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
     let Common { cluster, dry_run } = args.common;
     let (name, node) = (format!("core-{}", args.node), NodeId(args.node));
-    let file = ClusterFile::read(&cluster)?;
-    let admin = Admin::connect(&file).await?;
+    let admin = Admin::open(&cluster).await?;
+    let file = admin.members();
     let seen = admin.core_nodes().await?;
     if let Some((what, next)) = hindrance(&seen, node) {
         return Err(Failure::usage(what, name, next));
@@ -316,7 +239,15 @@ async fn drain(args: DrainArgs) -> Result<Exit, Failure> {
         tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
     }
+    let leads_nothing = |known: &NodeStanding| known.node == node && known.leads == 0;
+    if admin.is_drained(node) && seen.nodes.iter().any(leads_nothing) {
+        tell::say(format!(
+            "{name} is drained already and may be stopped; nothing was changed"
+        ));
+        return Ok(Exit::Holds);
+    }
     let kept = admin.drain(node).await?;
+    admin.remember(&cluster, |_| ());
     if !kept.is_empty() {
         let shards: Vec<String> = kept.iter().map(ToString::to_string).collect();
         tell::say(format!(

@@ -92,6 +92,8 @@ struct Status {
     incarnation: Option<u32>,
     nodes: Vec<NodeLine>,
     edges: Vec<EdgeLine>,
+    /// Core nodes of `cluster.json` that were removed from the cluster or left out of a recovery.
+    not_members: Vec<String>,
 }
 
 /// Asks all processes at once.
@@ -159,10 +161,14 @@ fn mark_superseded(cores: &mut [Core]) {
 
 /// Shows it.
 pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
-    let file = ClusterFile::read(&args.cluster)?;
-    let admin = Admin::connect(&file).await?;
-    let seen = look(&file, &admin).await;
-    let status = status(&seen, admin.identity());
+    let admin = Admin::open(&args.cluster).await?;
+    let mut seen = look(admin.file(), &admin).await;
+    // A node that has left the cluster is expected to be down, and counts for no quorum.
+    let runs = |core: &Core| core.status.is_some() || core.untrusted.is_some() || core.stranger.is_some();
+    seen.cores.retain(|core| !admin.is_former(core.id) || runs(core));
+    let mut status = status(&seen, admin.identity());
+    let former = admin.file().cores().filter(|(id, _)| admin.is_former(*id));
+    status.not_members = former.map(|(_, node)| node.id.clone()).collect();
     if args.json {
         tell::say(serde_json::to_string(&status).unwrap_or_default());
     } else {
@@ -206,6 +212,7 @@ fn status(seen: &Seen, identity: Option<ClusterIdentity>) -> Status {
         incarnation: identity.map(ClusterIdentity::incarnation),
         nodes: seen.cores.iter().map(node_line).collect(),
         edges: seen.edges.iter().map(edge_line).collect(),
+        not_members: Vec::new(),
     }
 }
 
@@ -244,6 +251,13 @@ fn edge_line(edge: &Edge) -> EdgeLine {
 fn text(seen: &Seen, status: &Status, shards: bool) -> String {
     let mut lines = vec![status.verdict.clone()];
     lines.extend(status.problems.iter().map(|problem| format!("  {problem}")));
+    if !status.not_members.is_empty() {
+        lines.push(format!(
+            "  not in the cluster: {}. To bring a node back, start it on an empty data directory and run `throng ctl node add`; to \
+             forget it, run `throng ctl node refresh`",
+            status.not_members.join(", ")
+        ));
+    }
     lines.push(String::new());
     let row = |name: &str, address: &str, about: &About, says: String| {
         let region = about.region.as_ref();

@@ -42,9 +42,8 @@ pub async fn run(args: UpgradeArgs) -> Result<Exit, Failure> {
         // The command line asks for it.
         (None, dir) => dir.unwrap_or_default(),
     };
-    let file = ClusterFile::read(&dir)?;
-    let admin = Admin::connect(&file).await?;
-    let seen = with_edges_of(&file, admin.versions().await?, &[]);
+    let admin = Admin::open(&dir).await?;
+    let seen = with_edges_of(admin.file(), admin.versions().await?, &[]);
     Ok(show(&seen, args.json))
 }
 
@@ -175,7 +174,11 @@ fn remedy(peer: PeerId, why: HoldsBack) -> String {
         (HoldsBack::Away, PeerId::Edge(edge)) => format!(
             "{name} is offline: start it; if it is permanently gone, pass `--without-edge {edge}` to `throng ctl upgrade finish`"
         ),
-        (HoldsBack::Away, _) => format!("{name} does not answer: start it, or fix the network to it"),
+        (HoldsBack::Away, _) => format!(
+            "{name} does not answer: start it, or fix the network to it; if it is permanently gone, pass `--without-core {}` to `throng \
+             ctl upgrade finish`",
+            name.trim_start_matches("core-")
+        ),
     }
 }
 
@@ -274,7 +277,8 @@ mod tests {
                 "edge-2   is offline, runs 0.2.0, wire 9",
                 "The cluster is at level 1 and cannot rise to 2 yet. Until then, you can roll back by starting the older release. Blocked by:",
                 "  core-2 runs an older release: stop it and start it with the newer one",
-                "  core-3 does not answer: start it, or fix the network to it",
+                "  core-3 does not answer: start it, or fix the network to it; if it is permanently gone, pass `--without-core 3` to \
+                 `throng ctl upgrade finish`",
                 "  edge-2 is offline: start it; if it is permanently gone, pass `--without-edge 2` to `throng ctl upgrade finish`",
             ]
         );

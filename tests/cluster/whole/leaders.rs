@@ -53,7 +53,10 @@ fn leaders_are_spread_over_all_nodes() {
     assert_eq!(code, Some(0), "{said}");
     assert_eq!(led(&cluster), [5, 5, 5], "{said}");
     let (code, said) = leaders(&cluster, &["spread"]);
-    assert_eq!((code, &*said), (Some(0), "the leaders are already balanced\n"));
+    assert_eq!(
+        (code, &*said),
+        (Some(0), "the leaders are already balanced; nothing was changed\n")
+    );
 }
 
 #[test]
@@ -88,6 +91,11 @@ fn leaders_go_where_the_configuration_wants_them_and_operators_move_them() {
     let (code, said) = leaders(&cluster, &["move", "--all", "--to", "core-1"]);
     assert_eq!((code, said.lines().count()), (Some(0), 1), "{said}");
     assert_eq!(led(&cluster), [15, 0, 0]);
+    let (code, said) = leaders(&cluster, &["move", "--all", "--to", "core-1"]);
+    assert!(
+        code == Some(0) && said.ends_with("nothing was changed\n"),
+        "{said}"
+    );
 
     let (code, said) = leaders(&cluster, &["move", "--shard", "7", "--to", "2"]);
     assert_eq!(code, Some(2));

@@ -31,7 +31,8 @@ async fn nodes_are_added_replaced_drained_and_removed_under_load() {
 #[test]
 fn a_wrong_step_is_refused_with_the_right_one_and_changes_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
-    let nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
+    let at_first_level = |example: String| example.replace("# initial_level = 2", "initial_level = 1");
+    let nodes = Nodes::configured(&throng(), dir.path(), 1, &[], at_first_level).expect("the nodes serve");
     let cluster = nodes.cluster();
     let refused = |args: &[&str], words: &[&str]| {
         let output = node(&cluster, args);
@@ -46,6 +47,28 @@ fn a_wrong_step_is_refused_with_the_right_one_and_changes_nothing() {
     refused(&add, &["does not answer at 127.0.0.1:9", "start it first"]);
     refused(&["remove", "core-3"], &["tolerates no failure", "--force"]);
     refused(&["drain", "7"], &["no such core node"]);
+    refused(&["remove", "7"], &["has no core-7"]);
+    refused(&["cancel", "3"], &["no change to cancel"]);
+    refused(
+        &["add", "3", "--address", "127.0.0.1:9"],
+        &["already has a node with this id"],
+    );
+    let dir = cluster.display().to_string();
+    let finish = |flags: &[&str]| {
+        let args = ["ctl", "upgrade", "finish", "--cluster", &dir];
+        throng().run([&args[..], flags].concat()).expect("it runs")
+    };
+    for flag in ["--without-core", "--without-edge"] {
+        assert_eq!(finish(&[flag, "7"]).status.code(), Some(2), "{flag}");
+    }
+    let member = nodes.address(3).to_string();
+    for output in [
+        finish(&["--without-edge", "1"]),
+        node(&cluster, &["add", "3", "--address", &member]),
+    ] {
+        let is_unchanged = output.stdout.ends_with(b"nothing was changed\n");
+        assert!(output.status.success() && is_unchanged, "{output:?}");
+    }
     let dry = node(&cluster, &["drain", "core-2", "--dry-run"]);
     assert!(dry.status.success(), "{dry:?}");
     let list = node(&cluster, &["list", "--json"]);

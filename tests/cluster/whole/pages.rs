@@ -7,6 +7,7 @@
 //! A block of `json` right after one of `sh`, with a line of text between them at most, is the last answer of its commands;
 //! `…` in it stands for anything.
 
+mod install;
 mod page;
 mod shell;
 mod shown;
@@ -142,12 +143,12 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/operate/install.md",
         "systemctl enable",
-        "nowhere: it changes the machine; tests/cluster/whole/package.rs looks at the units",
+        "tests/cluster/whole/pages/install.rs, which runs the commands of the units",
     ),
     (
         "docs/operate/install.md",
-        "throng ctl adopt",
-        "tests/cluster/whole/by_hand.rs, at addresses that are free",
+        "--cluster /root/throng",
+        "tests/cluster/whole/pages/install.rs, on loopback addresses",
     ),
     (
         "docs/develop/replay.md",

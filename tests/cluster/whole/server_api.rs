@@ -168,6 +168,11 @@ fn an_operator_mutes_and_kicks_by_it_also_where_nodes_were_started_by_hand(folde
         (code, said.as_str()),
         (Some(0), "b/b is removed from t o, in every channel\n")
     );
+    let (code, said, _) = ctl(&[&["kick"], &bob[..]].concat());
+    assert!(
+        code == Some(0) && said.ends_with("nothing was changed\n"),
+        "{said}"
+    );
     let (code, _, failed) = ctl(&["kick", "--group", "t o", "--user", "eve"]);
     assert!(code != Some(0) && failed.contains("not_member"), "{failed}");
 }

@@ -9,7 +9,6 @@ use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 
 use super::{Seen, answers, named, take};
 use crate::cli::admin::Admin;
-use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
 
@@ -29,9 +28,15 @@ type Moves = BTreeMap<NodeId, BTreeSet<ShardId>>;
 
 /// Moves leaders until all core nodes that may lead have about as many.
 pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
-    let file = ClusterFile::read(&args.cluster)?;
-    let admin = Admin::connect(&file).await?;
-    let seen = Seen::look(&file, &admin).await;
+    let admin = Admin::open(&args.cluster).await?;
+    let seen = Seen::look(&admin).await;
+    if seen.shards.is_empty() {
+        return Err(Failure::new(
+            "no core node reports its leaders",
+            "the cluster",
+            "check that the core nodes run (`throng ctl status --cluster DIR`)",
+        ));
+    }
     let moves = moves(&seen.shards, &may_lead(&seen));
     let mut exit = Exit::Holds;
     let unled = seen.unled();
@@ -39,7 +44,9 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
         tell::say(format!("no leader for {} yet: run this again", named(&unled)));
         exit = Exit::Broken;
     } else if moves.is_empty() {
-        tell::say("the leaders are already balanced");
+        tell::say("the leaders are already balanced; nothing was changed");
+    } else if !args.dry_run {
+        admin.remember(&args.cluster, |_| ());
     }
     for (to, shards) in moves {
         if args.dry_run {

@@ -1,66 +1,23 @@
 //! Updates `cluster.json` after a membership change.
 
-use std::path::Path;
-
 use throng_protocol::cluster::ClusterNodes;
 
 use crate::cli::cluster_file::{ClusterFile, NodeRecord};
-use crate::cli::failure::Failure;
 use crate::cli::host_port::HostPort;
-use crate::cli::tell;
 
 /// Adds core nodes that the file does not know, and takes out those that the cluster has no more. `observe` says where one of them
 /// serves HTTP.
-pub(super) fn take_over(
-    file: &mut ClusterFile,
-    dir: &Path,
-    seen: &ClusterNodes,
-    observe: Option<(u64, HostPort)>,
-) -> Result<(), Failure> {
-    let before = file.clone();
-    align(file, seen, observe);
-    if *file == before {
-        return Ok(());
+pub(super) fn align(file: &mut ClusterFile, seen: &ClusterNodes, observe: Option<(u64, HostPort)>) {
+    for node in &seen.nodes {
+        if let Some(addr) = node.address.as_ref().and_then(|address| address.parse().ok()) {
+            file.add_core(node.node.0, addr);
+        }
     }
-    file.write(dir)?;
-    let ids = |file: &ClusterFile| -> Vec<String> {
-        let cores = file.cores().map(|(_, node)| node.id.clone());
-        cores.collect()
-    };
-    if ids(file) != ids(&before) {
-        tell::note(format_args!("cluster.json now lists {}", ids(file).join(", ")));
-    }
-    Ok(())
-}
-
-fn align(file: &mut ClusterFile, seen: &ClusterNodes, observe: Option<(u64, HostPort)>) {
     let is_known = |id: u64| seen.nodes.iter().any(|node| node.node.0 == id);
     let gone: Vec<NodeRecord> = file
         .nodes
         .extract_if(.., |node| node.core_id().is_some_and(|id| !is_known(id)))
         .collect();
-    let roles = gone
-        .iter()
-        .chain(&file.nodes)
-        .find(|node| node.core_id().is_some());
-    let roles = roles.map(|node| node.roles.clone()).unwrap_or_default();
-    for node in &seen.nodes {
-        let known = file.cores().any(|(id, _)| id == node.node.0);
-        let address = node.address.as_ref().and_then(|address| address.parse().ok());
-        if let Some(addr) = address.filter(|_| !known) {
-            let after = file.nodes.iter().rposition(|node| node.core_id().is_some());
-            let record = NodeRecord {
-                id: format!("core-{}", node.node),
-                roles: roles.clone(),
-                pid: None,
-                addr,
-                observe: None,
-                server_api: None,
-                dir: None,
-            };
-            file.nodes.insert(after.map_or(0, |place| place + 1), record);
-        }
-    }
     if let Some((id, observe)) = observe {
         let name = format!("core-{id}");
         let node = file.nodes.iter_mut().find(|node| node.id == name);

@@ -7,7 +7,7 @@ use throng_protocol::cluster::ShardStatus;
 use throng_protocol::ids::ShardId;
 use tokio::time::{Instant, sleep};
 
-use super::PAUSE;
+use super::change::PAUSE;
 use crate::cli::admin::Admin;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::ctl::look;

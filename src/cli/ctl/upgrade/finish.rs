@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{is_finished, name, show, with_edges_of};
 use crate::cli::admin::Admin;
-use crate::cli::cluster_file::ClusterFile;
 use crate::cli::ctl::backup;
+use crate::cli::ctl::leaders::core_node;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
 
@@ -37,6 +37,9 @@ pub struct FinishArgs {
     /// Ignore an edge that is permanently gone, as `2` or `edge-2`; may be repeated
     #[arg(long, value_name = "ID", value_parser = edge)]
     without_edge: Vec<u64>,
+    /// Give up on a dead core node, as `3` or `core-3`, so that it can be replaced afterwards; may be repeated
+    #[arg(long, value_name = "ID", value_parser = core_node)]
+    without_core: Vec<u64>,
     /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
@@ -50,15 +53,22 @@ fn edge(text: &str) -> Result<u64, String> {
 
 /// Raises the level, unless a node keeps it from rising.
 pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
-    let file = ClusterFile::read(&args.cluster)?;
-    let admin = Admin::connect(&file).await?;
+    let admin = Admin::open(&args.cluster).await?;
     let without: Vec<EdgeId> = args.without_edge.iter().copied().map(EdgeId).collect();
-    let seen = with_edges_of(&file, admin.versions_without(&without).await?, &without);
+    let cores: Vec<NodeId> = args.without_core.iter().copied().map(NodeId).collect();
+    let mut seen = with_edges_of(admin.file(), admin.versions_without(&without).await?, &without);
+    check_ids(&admin, &seen, &without, &cores)?;
+    seen.give_up(&cores);
     if is_finished(&seen) || seen.holding_back().next().is_some() {
         if let Some(dir) = &args.backup {
             tell::note(no_backup(dir, &seen));
         }
-        return Ok(show(&seen, args.json));
+        let exit = show(&seen, args.json);
+        match args.json {
+            true => tell::note("nothing was changed"),
+            false => tell::say("nothing was changed"),
+        }
+        return Ok(exit);
     }
     if let Some(folder) = folder_for_copy(&args)? {
         let node = seen.nodes.iter().find_map(|node| match node.peer {
@@ -68,12 +78,40 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
         let copied = backup::copy(&admin, node.unwrap_or(NodeId(1)), &folder).await;
         tell::note(copied.map_err(or_copied_before)?);
     }
-    let seen = admin.finish_upgrade(without).await?;
+    let seen = admin.finish_upgrade(without, cores).await?;
+    admin.remember(&args.cluster, |_| ());
     let seen = match is_finished(&seen) {
         true => until_taken_over(&admin, seen).await,
         false => seen,
     };
     Ok(show(&seen, args.json))
+}
+
+/// Refuses to give up on a node that the cluster never had.
+fn check_ids(
+    admin: &Admin,
+    seen: &ClusterVersions,
+    edges: &[EdgeId],
+    cores: &[NodeId],
+) -> Result<(), Failure> {
+    let is_unknown = |peer: &PeerId| {
+        let is_listed = admin.file().nodes.iter().any(|node| node.id == name(*peer));
+        !is_listed && seen.nodes.iter().all(|node| node.peer != *peer)
+    };
+    let cores = cores.iter().copied().filter(|node| admin.never_had(*node));
+    let mut peers = edges
+        .iter()
+        .copied()
+        .map(PeerId::Edge)
+        .chain(cores.map(PeerId::Core));
+    match peers.find(is_unknown) {
+        None => Ok(()),
+        Some(peer) => Err(Failure::usage(
+            format!("neither the cluster nor cluster.json knows {}", name(peer)),
+            "the command line",
+            "correct the id or omit the flag; `throng ctl upgrade` lists the nodes",
+        )),
+    }
 }
 
 /// The note for `--backup` on a cluster whose upgrade is finished or blocked.

@@ -15,7 +15,6 @@ use throng_protocol::placement::NodeInfo;
 use tokio::time::{Instant, sleep};
 
 use crate::cli::admin::Admin;
-use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
 
@@ -65,7 +64,7 @@ enum Missing {
 
 /// Checks all shards of a cluster.
 pub async fn run(cluster: &Path, json: bool) -> Result<Exit, Failure> {
-    let admin = Admin::connect(&ClusterFile::read(cluster)?).await?;
+    let admin = Admin::open(cluster).await?;
     let level = admin.versions().await?.level;
     if !Level::new(level).is_none_or(Level::computes_digests) {
         return Err(Failure::usage(
