@@ -98,6 +98,9 @@ pub const CALL_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// How long one attempt of a call to another node may take.
 pub const CALL_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
+/// Node heartbeats that a former leader may miss before a call to it is abandoned for its successor: fewer than an election takes.
+pub const CALL_MISSED_HEARTBEATS: u32 = 3;
+
 /// How long a request of a back end looks for its leader: two elections, and then the back end asks again.
 pub const BACK_END_TIMEOUT: Duration = Duration::from_secs(10);
 

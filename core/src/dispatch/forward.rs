@@ -18,7 +18,8 @@ use super::Context;
 use crate::cluster::peers::PeerError;
 use crate::dispatch;
 use crate::limits::{
-    BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_RETRY_PAUSE, CALL_TIMEOUT,
+    BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_MISSED_HEARTBEATS,
+    CALL_RETRY_PAUSE, CALL_TIMEOUT,
 };
 use crate::refusal::refused;
 
@@ -104,7 +105,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
             return Err(last);
         };
         turn += 1;
-        let attempt = timeout_at(deadline, attempt(ctx, caller, node, request));
+        let attempt = timeout_at(deadline, attempt(ctx, caller, shard, node, request));
         match attempt.await.unwrap_or_else(|_| Err(timed_out(ctx, node))) {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
@@ -127,7 +128,7 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
     Err(last)
 }
 
-async fn attempt(ctx: &Context, caller: Caller, node: NodeId, request: &Request) -> Answer {
+async fn attempt(ctx: &Context, caller: Caller, shard: ShardId, node: NodeId, request: &Request) -> Answer {
     if node == ctx.cluster.id() {
         return match caller {
             // Boxed: else the futures of back ends' requests are nested too deeply for the compiler.
@@ -139,12 +140,13 @@ async fn attempt(ctx: &Context, caller: Caller, node: NodeId, request: &Request)
             }
         };
     }
-    match ctx
-        .cluster
-        .peers
-        .request(node, request, caller.attempt_timeout())
-        .await
-    {
+    let sent = ctx.cluster.peers.request(node, request, caller.attempt_timeout());
+    let result = tokio::select! {
+        biased;
+        result = sent => result,
+        leader = successor(ctx, shard, node) => return Err(Refusal::NotLeader { leader: Some(leader) }),
+    };
+    match result {
         Ok(answer) => answer,
         Err(error @ PeerError::Older(_)) => Err(refused(Code::Unavailable, error.to_string())),
         Err(error) => Err(match caller {
@@ -152,6 +154,22 @@ async fn attempt(ctx: &Context, caller: Caller, node: NodeId, request: &Request)
             // Where nodes are is no business of an app.
             Caller::BackEnd => unreachable(node, "no answer"),
         }),
+    }
+}
+
+/// Waits until `node` has missed its heartbeats and another node leads the shard, and returns that one.
+///
+/// A live node that handed its leadership over still responds, and only its response has the result of the first execution.
+async fn successor(ctx: &Context, shard: ShardId, node: NodeId) -> NodeId {
+    let silence = ctx.cluster.shards.context().timing.heartbeat * CALL_MISSED_HEARTBEATS;
+    loop {
+        sleep(CALL_RETRY_PAUSE).await;
+        if let Some(leader) = ctx.cluster.known_leader(shard)
+            && leader != node
+            && !ctx.cluster.peers.is_alive(node, silence)
+        {
+            return leader;
+        }
     }
 }
 

@@ -10,6 +10,7 @@ mod far;
 mod faults;
 mod feeds;
 mod fences;
+mod forwarding;
 mod hidden;
 mod identity;
 mod leaders;
