@@ -2,6 +2,7 @@
 
 mod check;
 mod data_folder;
+mod new_ca;
 mod others;
 mod ports;
 mod preflight;
@@ -134,6 +135,7 @@ async fn run_core(
     let (file, sources) = preflight::core(args, &Text::read(&args.config)?)?;
     let ports = Ports::of_core(own(&file)?).await?;
     ports.check()?;
+    new_ca::check_core(&file).await?;
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, Some(file.folder()));
     let config = core_config(&file, &ports).map_err(naming_path)?;
     let until = Instant::now() + take_over;
@@ -145,7 +147,7 @@ async fn run_core(
     // Before the node: one that cannot have its port takes no part in the cluster.
     let port = match ports.server_api {
         Some(addr) => Some(
-            server_api::listen(&file.tls, addr, take_over)
+            server_api::listen(&file, addr, take_over)
                 .await
                 .map_err(naming_path)?,
         ),
@@ -234,6 +236,7 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
     let (file, sources) = preflight::gateway(&args, &Text::read(&args.config)?)?;
     let ports = Ports::of_edge(own_edge(&file)?).await?;
     ports.check()?;
+    new_ca::check_edge(&file).await?;
     let naming_path = |failure| validate::naming_path(failure, &sources, &file.tls, None);
     let config = gateway_config(&file, &ports).map_err(naming_path)?;
     let mut settings = file.settings.clone();

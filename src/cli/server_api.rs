@@ -1,6 +1,9 @@
 //! Serves the Server API on a core node, and generates API keys.
 
+mod hosts;
+
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::config::TlsFiles;
+use super::config::{CoreFile, NodeEntry, TlsFiles};
 use super::failure::Failure;
 use super::nodes::{server_api_in_use, server_api_unusable};
 use super::tls;
@@ -68,13 +71,19 @@ impl Serving {
     }
 }
 
+/// The certificate and key of node `id`. A generated one is valid for the addresses of its entries in `nodes`.
+pub fn certificate(files: &TlsFiles, id: u64, nodes: &[NodeEntry]) -> Result<(PathBuf, PathBuf), Failure> {
+    let own = nodes.iter().filter(|node| node.id == id);
+    tls::server(files, &format!("api-{id}"), &hosts::of(own))
+}
+
 /// Listens at an address, which a predecessor may hold for a moment still.
 pub async fn listen(
-    files: &TlsFiles,
+    file: &CoreFile,
     addr: SocketAddr,
     take_over: Duration,
 ) -> Result<(TcpPort, Certificate), Failure> {
-    let (cert, key) = tls::public(files)?;
+    let (cert, key) = certificate(&file.tls, file.id, &file.nodes)?;
     let tls = TcpTls::load(&cert, &key).map_err(|error| tls::failure(&error))?;
     let until = Instant::now() + take_over;
     loop {

@@ -25,7 +25,8 @@ pub struct Files {
 
 /// Makes a development CA with a certificate for every process of a cluster and for its operator.
 pub fn development_ca(dir: &Path, cluster: &str, cores: usize, edges: usize) -> Result<(), Failure> {
-    with_ca(dir, |ca| {
+    // All nodes of the cluster are about to start from this directory, so a CA near its expiry can be replaced.
+    with_ca(dir, DevCa::open, |ca| {
         for id in 1..=cores as u64 {
             ca.node(PeerId::Core(NodeId(id)), cluster)?;
         }
@@ -44,7 +45,7 @@ pub fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files, Failur
         Source::DevelopmentCa(dir) => dir,
     };
     let mut files = None;
-    with_ca(dir, |ca| {
+    with_ca(dir, DevCa::open_shared, |ca| {
         // The operator's too, so that tools work beside nodes started by hand.
         ca.node(PeerId::Admin, cluster)?;
         let leaf = ca.node(peer, cluster)?;
@@ -60,17 +61,41 @@ pub fn node(tls: &TlsFiles, peer: PeerId, cluster: &str) -> Result<Files, Failur
 
 /// The certificate clients see. Files that are named win over a development CA.
 pub fn public(tls: &TlsFiles) -> Result<(PathBuf, PathBuf), Failure> {
+    server(tls, "public", &[])
+}
+
+/// The configured certificate for clients, or else the generated `stem`.pem, which is valid for loopback and `hosts`.
+pub fn server(tls: &TlsFiles, stem: &str, hosts: &[String]) -> Result<(PathBuf, PathBuf), Failure> {
     let dir = match public_source(tls)? {
         Source::Files([cert, key]) => return Ok((cert, key)),
         Source::DevelopmentCa(dir) => dir,
     };
     let mut files = None;
-    with_ca(dir, |ca| {
-        let leaf = ca.server("public", &[])?;
+    with_ca(dir, DevCa::open_shared, |ca| {
+        let leaf = ca.server(stem, hosts)?;
         files = Some((leaf.cert, leaf.key));
         Ok(())
     })?;
     files.ok_or_else(|| Failure::certificate(dir, "the development CA issued no certificate"))
+}
+
+/// The directory of the development CA, if `source` is one that does not exist.
+pub fn missing_ca<'a, const N: usize>(source: &Source<'a, N>) -> Option<&'a Path> {
+    match source {
+        Source::DevelopmentCa(dir) if matches!(dir.join("ca.pem").try_exists(), Ok(false)) => Some(*dir),
+        _ => None,
+    }
+}
+
+/// Refuses a renewal that would generate a CA: the peers and clients of a running node would not trust it.
+pub fn require_ca<const N: usize>(source: &Source<'_, N>) -> Result<(), Failure> {
+    missing_ca(source).map_or(Ok(()), |dir| {
+        Err(Failure::new(
+            "the development CA is missing, and a running node does not generate a new one",
+            dir.display().to_string(),
+            "restore the directory from another node",
+        ))
+    })
 }
 
 /// What to do where core nodes and an operator's command do not take each other's certificates.
@@ -159,7 +184,11 @@ fn neither(key: &str) -> Failure {
 }
 
 /// Opens the CA of a folder while nobody else does: processes started side by side share it.
-fn with_ca(dir: &Path, issue: impl FnOnce(&DevCa) -> Result<(), DevCaError>) -> Result<(), Failure> {
+fn with_ca(
+    dir: &Path,
+    open: fn(&Path) -> Result<DevCa, DevCaError>,
+    issue: impl FnOnce(&DevCa) -> Result<(), DevCaError>,
+) -> Result<(), Failure> {
     std::fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     let path = dir.join("lock");
     let lock = File::options()
@@ -171,7 +200,7 @@ fn with_ca(dir: &Path, issue: impl FnOnce(&DevCa) -> Result<(), DevCaError>) -> 
     lock.lock()
         .map_err(|error| Failure::io("locking", &path, &error))?;
     own_folder::ignore_itself(dir, own_folder::OF_CA);
-    let issued = DevCa::open(dir).and_then(|ca| issue(&ca));
+    let issued = open(dir).and_then(|ca| issue(&ca));
     issued.map_err(|error| match error {
         DevCaError::Io { path, source } => Failure::io("using the file", &path, &source),
         error => Failure::certificate(dir, error),

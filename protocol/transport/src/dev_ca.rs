@@ -51,7 +51,9 @@ pub enum DevCaError {
         source: io::Error,
     },
     /// A file of the CA is damaged, or its certificate and key are not of each other.
-    #[error("{path} is not usable: {reason}; remove ca.pem and ca.key from the directory to create a new CA")]
+    #[error(
+        "{path} is not usable: {reason}; restore ca.pem and ca.key from another node, or remove the directory to create a new CA"
+    )]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -98,20 +100,7 @@ impl DevCa {
         if let Some(certificate) = read_certificate(&cert)?
             && seconds_left(&certificate) > CA_LEFT_MIN.as_secs()
         {
-            let key_pem = fs::read_to_string(&key).map_err(|source| io_error(&key, source))?;
-            let damaged = |reason: String| DevCaError::Damaged {
-                path: key.clone(),
-                reason,
-            };
-            let pair = KeyPair::from_pem(&key_pem).map_err(|error| damaged(error.to_string()))?;
-            if !is_of_key(&certificate, &pair) {
-                return Err(damaged("the key does not match ca.pem".to_owned()));
-            }
-            return Ok(Self {
-                folder: folder.to_owned(),
-                issuer: Issuer::new(ca_params(), pair),
-                certificate,
-            });
+            return Self::load(folder, certificate);
         }
         let pair = generate(CA_NAME)?;
         let made = ca_params()
@@ -120,6 +109,32 @@ impl DevCa {
         write_private(&key, &pair.serialize_pem())?;
         write_public(&cert, &made.pem())?;
         let certificate = made.der().clone();
+        Ok(Self {
+            folder: folder.to_owned(),
+            issuer: Issuer::new(ca_params(), pair),
+            certificate,
+        })
+    }
+
+    /// Like [`Self::open`], but never replaces a CA, even near its expiry: other machines may trust it.
+    pub fn open_shared(folder: &Path) -> Result<Self, DevCaError> {
+        match read_certificate(&folder.join("ca.pem"))? {
+            Some(certificate) => Self::load(folder, certificate),
+            None => Self::open(folder),
+        }
+    }
+
+    fn load(folder: &Path, certificate: CertificateDer<'static>) -> Result<Self, DevCaError> {
+        let key = folder.join("ca.key");
+        let key_pem = fs::read_to_string(&key).map_err(|source| io_error(&key, source))?;
+        let damaged = |reason: String| DevCaError::Damaged {
+            path: key.clone(),
+            reason,
+        };
+        let pair = KeyPair::from_pem(&key_pem).map_err(|error| damaged(error.to_string()))?;
+        if !is_of_key(&certificate, &pair) {
+            return Err(damaged("the key does not match ca.pem".to_owned()));
+        }
         Ok(Self {
             folder: folder.to_owned(),
             issuer: Issuer::new(ca_params(), pair),
@@ -406,6 +421,18 @@ mod tests {
                 "{key:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_shared_ca_is_kept_near_its_expiry() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut params, pair) = (ca_params(), generate(CA_NAME).unwrap());
+        set_validity(&mut params, unix_now() - DAY, Duration::from_secs(2 * DAY));
+        let old = params.self_signed(&pair).unwrap();
+        write_private(&folder.path().join("ca.key"), &pair.serialize_pem()).unwrap();
+        write_public(&folder.path().join("ca.pem"), &old.pem()).unwrap();
+        assert_eq!(DevCa::open_shared(folder.path()).unwrap().certificate, *old.der());
+        assert_ne!(DevCa::open(folder.path()).unwrap().certificate, *old.der());
     }
 
     #[test]

@@ -98,7 +98,10 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     let found = source(&args, &data)?;
     // Until the recovery is confirmed nothing is written, not even a certificate.
     let client = match args.others_are_lost && !args.dry_run {
-        true => Some(Others::of(&file)?),
+        true => {
+            super::new_ca::check_recovery(&file).await?;
+            Some(Others::of(&file)?)
+        }
         false => Others::read_only(&file)?,
     };
     // If others go on, nothing is to be recovered, whatever is here.

@@ -238,8 +238,12 @@ mod tests {
         let addr = edge.listen_addr();
         assert!(is_believed(addr, folder.path()).await);
 
-        // Without its certificate the CA is made anew, and all others with it.
+        // A running node generates no CA, but follows one that was put in its place.
         std::fs::remove_file(&ca).expect("there");
+        running.renew(Which::All).await;
+        assert!(!ca.exists());
+        let new_ca = || throng_transport::dev_ca::DevCa::open(folder.path()).expect("a CA");
+        new_ca();
         running.renew(Which::Development).await;
         assert!(is_believed(addr, folder.path()).await);
 
@@ -247,6 +251,7 @@ mod tests {
         (running.now.tls.client_cert, running.now.tls.client_key) =
             (named("public.pem"), named("public.key"));
         std::fs::remove_file(&ca).expect("there");
+        new_ca();
         running.renew(Which::Development).await;
         assert!(!is_believed(addr, folder.path()).await);
     }

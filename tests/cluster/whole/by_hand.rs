@@ -129,3 +129,54 @@ fn the_data_of_another_cluster_is_refused_and_nothing_is_changed() {
     );
     assert_eq!(certificate(), before);
 }
+
+#[test]
+fn a_node_beside_a_running_cluster_generates_no_ca_and_the_server_api_has_its_own_address() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let ports = throng_cluster::nodes::free_ports(5).expect("ports");
+    // Not among the names that every generated certificate has. Other systems than Linux have only one loopback address.
+    let host = if cfg!(target_os = "linux") {
+        "127.0.0.2"
+    } else {
+        "127.0.0.1"
+    };
+    let api = format!("{host}:{}", ports[2].port());
+    let nodes = format!(
+        "[[nodes]]\nid = 1\naddr = \"{}\"\nserver_api = \"{api}\"\n[[nodes]]\nid = 2\naddr = \"{}\"\n\
+         [[nodes]]\nid = 3\naddr = \"{}\"\n",
+        ports[0], ports[1], ports[4]
+    );
+    let configured = |command: &str, head: String, tls: &str| {
+        let text = format!(
+            "{head}\ncluster = \"one\"\n[tls]\ndevelopment_ca = \"{}\"\n{nodes}",
+            path(tls)
+        );
+        let file = path(&format!("{command}-{tls}.toml"));
+        std::fs::write(&file, text).expect("written");
+        [command.to_owned(), "--config".to_owned(), file]
+    };
+    let core = |id: u8| format!("id = {id}\ndata = \"{}\"", path(&format!("data-{id}")));
+    let mut first = throng()
+        .start(configured("core", core(1), "tls"))
+        .expect("it starts");
+    first.wait_for_line("ready", START).expect("it listens");
+
+    let edge = format!("id = 1\nedges = [{{ id = 1, listen = \"{}\" }}]", ports[3]);
+    for (command, head) in [("core", core(2)), ("gateway", edge)] {
+        let mut node = throng()
+            .start(configured(command, head, "other"))
+            .expect("it starts");
+        assert_eq!(
+            node.wait(STOP).expect("it is refused").code(),
+            Some(2),
+            "{command}"
+        );
+        assert!(!dir.path().join("other").exists(), "{command}");
+    }
+
+    let trust = throng_transport::tcp::TcpTrust::ca_file(Path::new(&path("tls/ca.pem"))).expect("a CA");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let connected = runtime.block_on(async { trust.connect_to_host(&api).await.map(drop) });
+    connected.expect("the certificate is valid for the configured address");
+}

@@ -10,7 +10,7 @@ use super::{Running, Which, aside, line, report_rejected, report_renewed, report
 use crate::cli::config::{self, CoreFile};
 use crate::cli::nodes::data_folder::Owner;
 use crate::cli::nodes::{NodeArgs, nodes};
-use crate::cli::server_api::CERTIFICATE;
+use crate::cli::server_api::{self, CERTIFICATE};
 use crate::cli::tls;
 
 /// A core node, with its configuration at the start and after the last reload.
@@ -77,6 +77,7 @@ impl RunningCore<'_> {
             if checked {
                 Owner::of(&file).check(&file.folder())?;
             }
+            tls::require_ca(&tls::node_source(&file.tls)?)?;
             tls::node(&file.tls, PeerId::Core(NodeId(file.id)), &file.cluster)
         });
         let tls::Files { ca, cert, key } = files.await?;
@@ -92,8 +93,14 @@ impl RunningCore<'_> {
     }
 
     async fn renew_server_api(&self, port: &TcpRenewal) -> Result<bool, String> {
-        let tls = self.now.tls.clone();
-        let (cert, key) = aside(move || tls::public(&tls)).await?;
+        // The node listens where it began, but is reached at the address that it advertises now.
+        let (tls, id) = (self.now.tls.clone(), self.began.id);
+        let entries = [&self.began.nodes[..], &self.now.nodes[..]].concat();
+        let files = aside(move || {
+            tls::require_ca(&tls::public_source(&tls)?)?;
+            server_api::certificate(&tls, id, &entries)
+        });
+        let (cert, key) = files.await?;
         let tls = TcpTls::load(&cert, &key).map_err(|error| error.to_string())?;
         let is_new = self.node.certificates().begin(CERTIFICATE, tls.certificate());
         if is_new {

@@ -54,7 +54,9 @@ impl Running for RunningEdge<'_> {
 impl RunningEdge<'_> {
     async fn renew_public(&self) -> Result<bool, String> {
         let tls = self.now.tls.clone();
-        let (cert, key) = aside(move || tls::public(&tls)).await?;
+        let (cert, key) =
+            aside(move || tls::require_ca(&tls::public_source(&tls)?).and_then(|()| tls::public(&tls)))
+                .await?;
         let renewed = self.edge.renew_certificate(&ClientTlsFiles { cert, key });
         renewed.map_err(|error| error.to_string())
     }
@@ -63,7 +65,11 @@ impl RunningEdge<'_> {
         // Who the edge is stays as it began, and its certificate says it.
         let (tls, me) = (self.now.tls.clone(), PeerId::Edge(EdgeId(self.began.id)));
         let cluster = self.began.cluster.clone();
-        let tls::Files { ca, cert, key } = aside(move || tls::node(&tls, me, &cluster)).await?;
+        let files = aside(move || {
+            tls::require_ca(&tls::node_source(&tls)?)?;
+            tls::node(&tls, me, &cluster)
+        });
+        let tls::Files { ca, cert, key } = files.await?;
         let renewed = self
             .edge
             .renew_cluster_certificate(&ClusterTlsFiles { ca, cert, key });
