@@ -4,6 +4,7 @@
 //! and linearizable reads; any other node redirects to the leader it knows.
 
 mod access;
+mod apps;
 mod authorization;
 mod changes;
 mod channel;
@@ -62,6 +63,7 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         )
         | Request::User(UserRequest::Online { .. })
         | Request::Node(NodeRequest::Status | NodeRequest::Leaders { .. }) => peer == PeerId::Admin,
+        Request::Meta(MetaRequest::Apps(request)) => apps::permitted(peer, request),
         Request::Node(NodeRequest::Upgrade(request)) => upgrade::permitted(peer, request),
         Request::Node(NodeRequest::Nodes(NodesRequest::Look | NodesRequest::MapVersion)) => {
             matches!(peer, PeerId::Core(_))

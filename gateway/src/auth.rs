@@ -1,101 +1,90 @@
 //! Client authentication with short-lived JWTs, signed by the app's back end and verified once per
 //! connection.
 //!
-//! This module fetches and caches the signing keys; [`crate::token`] validates tokens.
+//! This module fetches, caches and polls the signing keys; [`crate::token`] validates tokens. Keys come from the leader of the
+//! meta shard. A poll compares whole key sets, so an edge that was disconnected catches up with its first one.
 
-use std::collections::HashMap;
+mod keyring;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
-use throng_protocol::cluster::{AppKey, MetaRequest, Reply, Request};
+use throng_protocol::cluster::{APPS_PAGE_MAX, AppKey, AppsReply, AppsRequest, MetaRequest, Reply, Request};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use throng_protocol::placement::META_SHARD;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
+pub(crate) use self::keyring::KeyWatch;
+use self::keyring::{Keyring, TokenKey};
 use crate::cache::{Cache, Coalesce};
 use crate::limits::{
-    APP_KEYS_FRESH, APP_KEYS_INTERVAL_MIN, APP_KEYS_LOOK, APP_KEYS_READS_MAX, APP_KEYS_TTL, APP_USED_LAST,
-    APPS_MAX,
+    APP_KEYS_INTERVAL_MIN, APP_KEYS_POLL, APP_KEYS_READS_MAX, APP_KEYS_TTL, APPS_MAX,
+    UNKNOWN_APP_INTERVAL_MIN,
 };
 use crate::refused::Refused;
-use crate::token::{Token, Verified, key_of};
+use crate::token::{Token, Verified, unknown_key};
 use crate::upstream::{Deadline, Upstream};
 
-#[derive(Debug, Clone)]
-struct HeldKeys {
-    keys: Arc<[AppKey]>,
-    /// When they were asked for.
-    read: Instant,
-}
-
-/// When keys were asked for, and what they are; `None` for an app that there is not.
-type ReadKeys = (Instant, Option<Arc<[AppKey]>>);
-
-/// Apps whose clients have come lately, and when the last one did.
-#[derive(Debug, Default)]
-struct InUse(HashMap<AppId, Instant>);
-
-impl InUse {
-    /// A client of an app has come. Beyond as many apps as keys are held of, clients wait for theirs.
-    fn note(&mut self, app: &AppId, now: Instant) {
-        if let Some(last) = self.0.get_mut(app) {
-            *last = now;
-        } else if self.0.len() < APPS_MAX {
-            self.0.insert(app.clone(), now);
-        }
-    }
-
-    /// Those that are in use still.
-    fn apps(&mut self, now: Instant) -> Vec<AppId> {
-        self.0
-            .retain(|_, last| now.saturating_duration_since(*last) < APP_USED_LAST);
-        self.0.keys().cloned().collect()
-    }
-}
+/// The start of a read and its result; `None` for an app that does not exist.
+type ReadKeys = (Instant, Option<Vec<AppKey>>);
 
 /// Verifies tokens with the keys of their apps.
 #[derive(Debug)]
 pub(crate) struct Auth {
     upstream: Arc<Upstream>,
-    apps: Cache<AppId, HeldKeys>,
+    keyring: Mutex<Keyring>,
     /// Apps that were not known, and when that was asked.
     unknown: Cache<AppId, Instant>,
     asked: Coalesce<AppId, Result<ReadKeys, Refused>>,
-    in_use: Mutex<InUse>,
 }
 
 impl Auth {
     pub fn new(upstream: Arc<Upstream>) -> Self {
         Self {
             upstream,
-            apps: Cache::new(APPS_MAX),
+            keyring: Mutex::default(),
             unknown: Cache::new(APPS_MAX),
             asked: Coalesce::default(),
-            in_use: Mutex::default(),
         }
     }
 
-    /// Reads the keys of apps that are in use again before they run out, for ever: nobody waits for them.
+    /// Polls the keys of the apps in use until dropped, which ends the sessions of removed keys.
     pub async fn keep_keys(&self) {
         loop {
-            sleep(APP_KEYS_LOOK).await;
-            let now = Instant::now();
-            let apps = self.in_use.lock().apps(now);
-            let grows_old = |app: &AppId| {
-                let held = self.apps.get(app);
-                held.is_some_and(|held| held.read + APP_KEYS_FRESH <= now)
-            };
-            let due: Vec<AppId> = apps.into_iter().filter(grows_old).collect();
-            let read = |app: AppId| async move {
-                if let Err(error) = self.read(&app).await {
-                    tracing::debug!(%app, %error, "cannot refresh the app's keys yet");
+            let began = Instant::now();
+            let apps = self.keyring.lock().in_use(began);
+            let pages: Vec<Vec<AppId>> = apps.chunks(APPS_PAGE_MAX).map(<[AppId]>::to_vec).collect();
+            let poll = |apps: Vec<AppId>| async move {
+                if let Err(error) = self.poll(apps).await {
+                    tracing::debug!(%error, "cannot refresh the token keys yet");
                 }
             };
-            stream::iter(due)
-                .for_each_concurrent(APP_KEYS_READS_MAX, read)
+            stream::iter(pages)
+                .for_each_concurrent(APP_KEYS_READS_MAX, poll)
                 .await;
+            sleep_until(began + APP_KEYS_POLL).await;
+        }
+    }
+
+    async fn poll(&self, apps: Vec<AppId>) -> Result<(), Refused> {
+        let read = Instant::now();
+        let request = Request::Meta(MetaRequest::Apps(AppsRequest::TokenKeys { apps: apps.clone() }));
+        match self
+            .upstream
+            .call_shard(META_SHARD, &request, Deadline::start())
+            .await?
+        {
+            Reply::Apps(AppsReply::TokenKeys(keys)) => {
+                let mut keyring = self.keyring.lock();
+                for (app, keys) in apps.iter().zip(keys) {
+                    keyring.update(app, keys, read);
+                }
+                Ok(())
+            }
+            other => Err(Refused::unexpected(&other)),
         }
     }
 
@@ -103,29 +92,31 @@ impl Auth {
     pub fn claimed_without_keys(&self, token: &str) -> Option<(AppId, UserId)> {
         let Token { app, user, .. } = Token::read(token).ok()?;
         let now = Instant::now();
-        let held = self.apps.get(&app);
+        let held = self.keyring.lock().get(&app, now);
         let is_held = held.is_some_and(|held| held.read + APP_KEYS_TTL >= now);
         // An app that was unknown a moment ago has no users.
         let is_missed = self
             .unknown
             .get(&app)
-            .is_some_and(|read| read + APP_KEYS_INTERVAL_MIN >= now);
+            .is_some_and(|read| read + UNKNOWN_APP_INTERVAL_MIN >= now);
         (!is_held && !is_missed).then_some((app, user))
     }
 
-    /// Verifies a token at a time.
-    pub async fn verify(&self, token: &str, now_ms: u64, by: Deadline) -> Result<Verified, Refused> {
+    /// Verifies a token at a time, and watches the key that signed it.
+    pub async fn verify(
+        &self,
+        token: &str,
+        now_ms: u64,
+        by: Deadline,
+    ) -> Result<(Verified, KeyWatch), Refused> {
         let came = Instant::now();
         let token = Token::read(token)?;
-        let mut held = self.keys(&token.app, came, APP_KEYS_TTL, by).await?;
-        if !held.keys.iter().any(|key| key.kid == token.kid) {
-            // A key that was added a moment ago.
-            held = self.keys(&token.app, came, Duration::ZERO, by).await?;
-        }
-        let key = key_of(&held.keys, &token)?;
-        let verified = token.judge(key, now_ms)?;
-        self.in_use.lock().note(&verified.app, came);
-        Ok(verified)
+        let key = match signer(&self.keys(&token.app, came, APP_KEYS_TTL, by).await?, &token) {
+            Ok(key) => key,
+            // The key may have been added a moment ago, also under the id of a removed one.
+            Err(_) => signer(&self.keys(&token.app, came, Duration::ZERO, by).await?, &token)?,
+        };
+        Ok((token.accept(now_ms)?, key.watch()))
     }
 
     /// An app's keys as they were when a client came with its token, or at most so long before. That there is no such app
@@ -136,17 +127,19 @@ impl Auth {
         came: Instant,
         age_max: Duration,
         by: Deadline,
-    ) -> Result<HeldKeys, Refused> {
+    ) -> Result<Arc<[Arc<TokenKey>]>, Refused> {
         loop {
-            let (held, missed) = (self.apps.get(app), self.unknown.get(app));
-            if let Some(held) = held.as_ref().filter(|held| held.read + age_max >= came) {
-                return Ok(held.clone());
+            let (held, missed) = (self.keyring.lock().get(app, came), self.unknown.get(app));
+            let read = held.as_ref().map(|held| held.read);
+            match held.map(|held| (held.keys, held.read)) {
+                Some((Some(keys), read)) if read + age_max >= came => return Ok(keys),
+                Some((None, read)) if read >= came => return Err(unknown(app)),
+                _ if missed.is_some_and(|read| read >= came) => return Err(unknown(app)),
+                _ => {}
             }
-            if missed.is_some_and(|read| read >= came) {
-                return Err(unknown(app));
-            }
-            let last = held.map(|held| held.read).max(missed);
-            let due = last.map(|last| last + APP_KEYS_INTERVAL_MIN);
+            let due = read
+                .map(|read| read + APP_KEYS_INTERVAL_MIN)
+                .or(missed.map(|read| read + UNKNOWN_APP_INTERVAL_MIN));
             let later = async {
                 match due.filter(|due| *due > Instant::now()) {
                     // Others may have read them by then.
@@ -168,20 +161,29 @@ impl Auth {
             // Before the question: what is added while it is answered counts as added later.
             let read = Instant::now();
             let request = Request::Meta(MetaRequest::App { app: asked_app });
-            match upstream.call_any(&request, Deadline::start()).await? {
-                Reply::App(keys) => Ok((read, keys.map(Arc::from))),
+            match upstream
+                .call_shard(META_SHARD, &request, Deadline::start())
+                .await?
+            {
+                Reply::App(keys) => Ok((read, keys)),
                 other => Err(Refused::unexpected(&other)),
             }
         });
-        match asked.await.unwrap_or_else(|| Err(late()))? {
-            (read, Some(keys)) => self.apps.insert(app.clone(), HeldKeys { keys, read }),
-            (read, None) => {
-                self.apps.remove(app);
-                self.unknown.insert(app.clone(), read);
-            }
+        let (read, keys) = asked.await.unwrap_or_else(|| Err(late()))?;
+        if keys.is_none() {
+            self.unknown.insert(app.clone(), read);
         }
+        self.keyring.lock().update(app, keys, read);
         Ok(())
     }
+}
+
+/// The key that a token names, if its signature matches.
+fn signer(keys: &[Arc<TokenKey>], token: &Token<'_>) -> Result<Arc<TokenKey>, Refused> {
+    let held = keys.iter().find(|held| held.key.kid == token.kid);
+    let held = held.ok_or_else(|| unknown_key(token))?;
+    token.verify(&held.key)?;
+    Ok(Arc::clone(held))
 }
 
 fn late() -> Refused {
@@ -193,28 +195,4 @@ fn unknown(app: &AppId) -> Refused {
         "this cluster has no app {app}: the token's app claim must be the id under which the app's secret was registered"
     );
     Refused::new(Code::AppUnknown, text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_app_is_in_use_for_a_while_after_its_last_client() {
-        let (a, b) = (AppId::new("a").unwrap(), AppId::new("b").unwrap());
-        let (mut in_use, start) = (InUse::default(), Instant::now());
-        in_use.note(&a, start);
-        in_use.note(&b, start);
-        in_use.note(&a, start + APP_USED_LAST / 2);
-        let mut apps = in_use.apps(start + APP_USED_LAST / 2);
-        apps.sort();
-        assert_eq!(apps, [a.clone(), b]);
-        assert_eq!(in_use.apps(start + APP_USED_LAST), std::slice::from_ref(&a));
-        for n in 0..2 * APPS_MAX {
-            in_use.note(&AppId::new(&format!("app-{n}")).unwrap(), start + APP_USED_LAST);
-        }
-        let apps = in_use.apps(start + APP_USED_LAST);
-        assert_eq!(apps.len(), APPS_MAX);
-        assert!(apps.contains(&a));
-    }
 }

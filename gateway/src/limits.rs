@@ -101,12 +101,14 @@ pub(crate) const LEAVING_PER_SECOND: u32 = 20_000;
 /// How long a grant is used; the core takes it for 5 minutes.
 pub(crate) const GRANT_TTL: Duration = Duration::from_secs(240);
 
-/// How long an app's keys are used: a key that was taken away stops working within this time.
+/// How long an edge that cannot refresh an app's keys still admits new sessions with them.
 pub(crate) const APP_KEYS_TTL: Duration = Duration::from_secs(60);
 
-/// Shortest time between two readings of an app's keys because of an unknown key id, or because the
-/// app was not known. Whoever comes with one waits for it.
-pub(crate) const APP_KEYS_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// Shortest time between two reads of an app's keys because a token matches none of them. That token waits for the next read.
+pub(crate) const APP_KEYS_INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// The same for an app that does not exist, which anyone can name.
+pub(crate) const UNKNOWN_APP_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Longest life of a token, from `iat` to `exp`, in seconds: 24 hours.
 pub(crate) const TOKEN_LIFETIME_MAX_S: u64 = 24 * 3_600;
@@ -114,18 +116,14 @@ pub(crate) const TOKEN_LIFETIME_MAX_S: u64 = 24 * 3_600;
 /// How far an app's clock may be ahead when a token's `iat` is judged, in seconds.
 pub(crate) const TOKEN_LEEWAY_S: u64 = 5;
 
-/// How old an app's keys may become before they are read again while its clients come: a core node that is away for a moment
-/// is asked several times before they run out, and no client waits for them.
-pub(crate) const APP_KEYS_FRESH: Duration = Duration::from_secs(30);
-
-/// How often the ages of these keys are looked at.
-pub(crate) const APP_KEYS_LOOK: Duration = Duration::from_secs(5);
+/// The poll interval of cached keys. Sessions of a removed key must end within 2 s, which leaves time for a slow round trip.
+pub(crate) const APP_KEYS_POLL: Duration = Duration::from_millis(500);
 
 /// How long after its last client an app counts as in use: whoever comes back within the hour waits for no keys.
 pub(crate) const APP_USED_LAST: Duration = Duration::from_secs(3_600);
 
-/// Apps whose keys are read again at once.
-pub(crate) const APP_KEYS_READS_MAX: usize = 16;
+/// Concurrent requests of one poll: enough for [`APPS_MAX`] apps in one round trip.
+pub(crate) const APP_KEYS_READS_MAX: usize = 64;
 
 /// Users looked up at once before their tokens are verified, which needs keys that the edge does not hold. Others wait for
 /// the keys first: strangers with made-up tokens cost the core little.
@@ -135,7 +133,7 @@ pub(crate) const EARLY_LOOK_UPS_MAX: usize = 64;
 /// version, and is upgraded within minutes.
 pub(crate) const OLDER_CORE_LAST: Duration = Duration::from_secs(60);
 
-/// Apps whose keys are held.
+/// Apps whose keys are cached. Only apps with open sessions may exceed it.
 pub(crate) const APPS_MAX: usize = 1_024;
 
 /// User numbers held: about 10 MB.

@@ -44,21 +44,19 @@ pub fn explain(
 ) -> Result<Verified, (Code, String)> {
     let verified = Token::read(token).and_then(|token| {
         let keys = keys(&token.app);
-        let key = key_of(&keys, &token)?;
-        token.judge(key, now_ms)
+        let key = keys.iter().find(|key| key.kid == token.kid);
+        token.verify(key.ok_or_else(|| unknown_key(&token))?)?;
+        token.accept(now_ms)
     });
     verified.map_err(|refused| (refused.code, refused.text))
 }
 
-/// The key that a token names.
-pub(crate) fn key_of<'a>(keys: &'a [AppKey], token: &Token<'_>) -> Result<&'a AppKey, Refused> {
-    let key = keys.iter().find(|key| key.kid == token.kid);
-    key.ok_or_else(|| {
-        let (app, kid) = (&token.app, brief(&token.kid));
-        invalid(format!(
-            "app {app} has no key {kid}: the token's kid must be the id under which the app's secret was registered"
-        ))
-    })
+/// The refusal of a token whose `kid` is none of its app's.
+pub(crate) fn unknown_key(token: &Token<'_>) -> Refused {
+    let (app, kid) = (&token.app, brief(&token.kid));
+    invalid(format!(
+        "app {app} has no key {kid}: the token's kid must be the id under which the app's secret was registered"
+    ))
 }
 
 fn invalid(text: impl Into<String>) -> Refused {
@@ -66,9 +64,8 @@ fn invalid(text: impl Into<String>) -> Refused {
 }
 
 impl Token<'_> {
-    /// Checks the signature with the one algorithm of the key, then the times.
-    pub fn judge(self, key: &AppKey, now_ms: u64) -> Result<Verified, Refused> {
-        self.verify(key)?;
+    /// Checks the times of a token whose signature is [verified](Self::verify).
+    pub fn accept(self, now_ms: u64) -> Result<Verified, Refused> {
         self.check_times(now_ms)?;
         Ok(Verified {
             app: self.app,
@@ -77,7 +74,8 @@ impl Token<'_> {
         })
     }
 
-    fn verify(&self, key: &AppKey) -> Result<(), Refused> {
+    /// Checks the signature with the one algorithm of the key.
+    pub fn verify(&self, key: &AppKey) -> Result<(), Refused> {
         let of = format!("key {} of app {}", brief(&key.kid), self.app);
         let (name, algorithm) = match key.algorithm {
             TokenAlgorithm::Hs256 => ("HS256", Algorithm::HS256),

@@ -8,6 +8,7 @@
 //! [`Since`](crate::encoding::Since). `protocol/golden` pins the bytes.
 
 mod access;
+mod apps;
 mod arrival;
 mod backup;
 mod codes;
@@ -47,6 +48,7 @@ pub use access::{
     AccessAnswer, AccessList, AccessQuestion, BADGES_MAX, MEMBER_USER_GROUPS_MAX, USER_GROUPS_MAX,
     UserGroupInfo,
 };
+pub use apps::{APPS_PAGE_MAX, AppChange, AppOutcome, AppSummary, AppsReply, AppsRequest};
 pub use arrival::{Arrival, FoundChannel};
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
 pub use digest::DigestReply;

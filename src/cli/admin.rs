@@ -1,6 +1,7 @@
 //! The admin client: cluster wire requests, authenticated with the operator's certificate.
 
 mod access;
+mod apps;
 mod digest;
 mod discovery;
 mod identity;
@@ -12,11 +13,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use throng_protocol::cluster::{
-    self, Anchor, Answer, ApiKey, AppKey, ChannelInfo, ChannelRequest, Claim, Direction, FenceAt,
-    FenceRequest, GroupRequest, LeadersStatus, MetaRequest, NodeRequest, NodeStatus, OnlineAt, Page, PeerId,
-    Permissions, REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm, UserRequest,
+    self, Anchor, Answer, ApiKey, ChannelInfo, ChannelRequest, Claim, Direction, FenceAt, FenceRequest,
+    GroupRequest, LeadersStatus, MetaRequest, NodeRequest, NodeStatus, OnlineAt, Page, PeerId, Permissions,
+    REQUEST_LANE, Refusal, Reply, Request, UserRequest,
 };
 use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, RoleId, Seq, ShardId, UserId, UserNumber};
@@ -125,34 +125,6 @@ impl Admin {
             file: file.clone(),
             discovered: discovery::Discovered::default(),
         })
-    }
-
-    /// Registers an app with one token key, in place of those it has.
-    pub async fn put_app(&self, app: &str, kid: &str, secret: &[u8]) -> Result<(), Failure> {
-        let key = AppKey {
-            kid: kid.to_owned(),
-            algorithm: TokenAlgorithm::Hs256,
-            material: Bytes::copy_from_slice(secret),
-        };
-        self.put_app_keys(app, vec![key]).await
-    }
-
-    /// Registers an app with its token keys, in place of those it has.
-    pub async fn put_app_keys(&self, app: &str, keys: Vec<AppKey>) -> Result<(), Failure> {
-        let app = app_id(app)?;
-        self.only_done(Request::Meta(MetaRequest::PutApp { app, keys }))
-            .await
-    }
-
-    /// An app's token keys; none if it is not registered.
-    pub async fn app_keys(&self, app: &str) -> Result<Vec<AppKey>, Failure> {
-        match self
-            .ask(Request::Meta(MetaRequest::App { app: app_id(app)? }))
-            .await?
-        {
-            Reply::App(keys) => Ok(keys.unwrap_or_default()),
-            other => Err(surprise(&other)),
-        }
     }
 
     /// An app's keys of the Server API, without their secrets.

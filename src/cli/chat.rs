@@ -68,7 +68,7 @@ pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
     let (user, group) = (sdk::user(&args.user)?, sdk::group(&args.group)?);
     let named = args.channel.as_deref().map(sdk::channel).transpose()?;
     let file = ClusterFile::read(&args.cluster)?;
-    let sdk = Sdk::new(&file, PATIENCE)?;
+    let sdk = Sdk::new(&args.cluster, &file, PATIENCE)?;
     let client = sdk.start(user.as_str(), args.token.as_deref(), "chat")?;
     let mut waiting = Waiting::new(&client, &file.edges);
     let arrived = async {

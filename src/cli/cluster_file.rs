@@ -1,5 +1,7 @@
 //! `DIR/cluster.json`, through which tools find a running cluster. It contains the app secret, so its mode is 0600.
 
+mod credentials;
+
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -37,8 +39,11 @@ pub struct ClusterFile {
     pub ca_cert: PathBuf,
     /// The app whose tokens tools make.
     pub app_id: String,
-    /// Its secret.
+    /// The secret of one of its token keys; empty if it has none.
     pub app_secret: String,
+    /// The id of that key, which is the `kid` of tokens.
+    #[serde(default = "credentials::first_key_id")]
+    pub app_key_id: String,
     /// Its key of the Server API, if one was made for this file.
     #[serde(default)]
     pub api_key: Option<String>,
@@ -109,9 +114,11 @@ impl ClusterFile {
         parsed.transpose().map_err(|why| invalid("cluster_id", why))
     }
 
-    /// Replaces the file as one step, readable by this user alone.
+    /// Replaces the file as one step, readable by this user alone. The app's keys stay as they are on disk: they may have been
+    /// rotated since this process read them.
     pub fn write(&self, dir: &Path) -> Result<(), Failure> {
-        self.prepare(dir)?.put()
+        let _lock = credentials::lock(dir);
+        self.with_keys_of(dir).prepare(dir)?.put()
     }
 
     /// Writes the file beside its place, so that what is yet to be done for it is not done in vain on a full disk.
@@ -232,6 +239,7 @@ mod tests {
             ca_cert: "tls/ca.pem".into(),
             app_id: "demo".to_owned(),
             app_secret: "secret".to_owned(),
+            app_key_id: "1".to_owned(),
             api_key: None,
             cluster: "throng".to_owned(),
             cluster_id: Some("0".repeat(32)),
@@ -260,6 +268,21 @@ mod tests {
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(sample().cores().map(|(id, _)| id).collect::<Vec<_>>(), [2]);
+    }
+
+    #[test]
+    fn a_writer_with_an_old_copy_keeps_the_rotated_keys() {
+        let dir = tempfile::tempdir().expect("a folder");
+        sample().write(dir.path()).expect("written");
+        let keys = [super::super::token::key("2", "new")];
+        let rotated = ClusterFile::update(dir.path(), |file| {
+            file.follow_keys(&keys);
+            file.api_key = Some("replaced".to_owned());
+        });
+        let rotated = rotated.expect("updated");
+        assert_eq!((&*rotated.app_key_id, &*rotated.app_secret), ("2", "new"));
+        sample().write(dir.path()).expect("written over");
+        assert_eq!(ClusterFile::read(dir.path()), Ok(rotated));
     }
 
     #[test]

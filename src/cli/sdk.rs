@@ -1,5 +1,6 @@
 //! Creates SDK clients for the tools, with development tokens, the cluster's CA and a shared pool of sockets.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use throng_client::{
     StaticToken, TokenError, TokenSource, Trust, UserId, token_fn,
 };
 
-use super::cluster_file::{CA_CERT_SOURCE, ClusterFile, app_id};
+use super::cluster_file::{CA_CERT_SOURCE, ClusterFile};
 use super::failure::Failure;
 use super::{token, when};
 
@@ -28,6 +29,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct Sdk {
     file: ClusterFile,
+    /// The directory of the file, which is read for each token because the key may be rotated.
+    dir: PathBuf,
     trust: Trust,
     endpoints: Vec<Arc<ClientEndpoint>>,
     turn: AtomicUsize,
@@ -36,7 +39,7 @@ pub struct Sdk {
 
 impl Sdk {
     /// For the cluster of a file; requests are retried for `patience`.
-    pub fn new(file: &ClusterFile, patience: Duration) -> Result<Self, Failure> {
+    pub fn new(dir: &Path, file: &ClusterFile, patience: Duration) -> Result<Self, Failure> {
         let trust = Trust::ca_file(&file.ca_cert)
             .map_err(|error| super::tls::failure(&error).because(CA_CERT_SOURCE))?;
         let endpoint = || {
@@ -48,6 +51,7 @@ impl Sdk {
         let endpoints = (0..SOCKETS).map(|_| endpoint()).collect::<Result<_, _>>()?;
         Ok(Self {
             file: file.clone(),
+            dir: dir.to_owned(),
             trust,
             endpoints,
             turn: AtomicUsize::new(0),
@@ -73,19 +77,36 @@ impl Sdk {
     }
 
     async fn connect_to(&self, edges: Vec<String>, user: &str, device: &str) -> Result<Client, Failure> {
-        let config = self.config(edges, self.tokens(user)?, device)?;
-        Client::connect(config)
-            .await
-            .map_err(|error| self.refused(&error))
+        let key = || self.file.with_keys_of(&self.dir).token_key();
+        loop {
+            let before = key();
+            let config = self.config(edges.clone(), self.tokens(user)?, device)?;
+            match Client::connect(config).await {
+                // The key was rotated between the signing and the edge's check.
+                Err(error) if is_invalid_token(&error) && key() != before => {}
+                connected => return connected.map_err(|error| self.refused(&error)),
+            }
+        }
+    }
+
+    /// Connects to one edge with a fixed token; `None` if the edge refuses it as invalid.
+    pub async fn connect_with(&self, edge: usize, token: &str) -> Result<Option<Client>, Failure> {
+        let edges = self.file.edges.get(edge).into_iter().cloned().collect();
+        let config = self.config(edges, Arc::new(StaticToken(token.to_owned())), "probe")?;
+        match Client::connect(config).await {
+            Ok(client) => Ok(Some(client)),
+            Err(error) if is_invalid_token(&error) => Ok(None),
+            Err(error) => Err(self.refused(&error)),
+        }
     }
 
     /// Tokens signed with the cluster's secret, a new one for each connection.
     fn tokens(&self, user: &str) -> Result<Arc<dyn TokenSource>, Failure> {
-        app_id(&self.file.app_id)?;
-        let (file, name) = (self.file.clone(), user.to_owned());
+        token::sign(&self.file, user, token::LIFETIME)?;
+        let (file, dir, name) = (self.file.clone(), self.dir.clone(), user.to_owned());
         Ok(token_fn(move || {
-            let token =
-                token::sign(&file, &name, token::LIFETIME).map_err(|failure| TokenError(failure.what));
+            let token = token::sign(&file.with_keys_of(&dir), &name, token::LIFETIME);
+            let token = token.map_err(|failure| TokenError(failure.what));
             std::future::ready(token)
         }))
     }
@@ -150,6 +171,16 @@ impl Sdk {
             ),
         }
     }
+}
+
+fn is_invalid_token(error: &ConnectError) -> bool {
+    matches!(
+        error,
+        ConnectError::Closed(CloseReason::Refused {
+            code: Some(Code::TokenInvalid),
+            ..
+        })
+    )
 }
 
 /// Makes a group if it is not there, and the client a member.

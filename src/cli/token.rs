@@ -10,12 +10,32 @@ use throng_server_api::token::{self, TOKEN_SECONDS_MAX};
 use super::cluster_file::ClusterFile;
 use super::failure::Failure;
 
-/// The key id `up` registers an app's secret under.
+/// The id of an app's first token key.
 pub const KEY_ID: &str = "1";
 
 /// How long a token of the tools lives: the length of a long test. Back ends choose their own,
 /// up to the limit in SPEC.md.
 pub const LIFETIME: Duration = Duration::from_secs(12 * 3_600);
+
+/// An HS256 key.
+pub fn key(kid: &str, secret: &str) -> AppKey {
+    AppKey {
+        kid: kid.to_owned(),
+        algorithm: TokenAlgorithm::Hs256,
+        material: Bytes::copy_from_slice(secret.as_bytes()),
+    }
+}
+
+/// A random secret of 256 bits, in hexadecimal. The text itself is the key.
+pub fn new_secret() -> String {
+    let secret: [u8; 32] = rand::random();
+    secret.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// A random key id, so that concurrent commands choose different ones.
+pub fn new_key_id() -> String {
+    format!("key-{:08x}", rand::random::<u32>())
+}
 
 /// Signs a token for `user`, as edges take it.
 pub fn sign(cluster: &ClusterFile, user: &str, lifetime: Duration) -> Result<String, Failure> {
@@ -45,11 +65,16 @@ fn sign_at(cluster: &ClusterFile, user: &str, seconds: u64, now: u64) -> Result<
         )
     };
     let app = super::cluster_file::app_id(&cluster.app_id)?;
-    let key = AppKey {
-        kid: KEY_ID.to_owned(),
-        algorithm: TokenAlgorithm::Hs256,
-        material: Bytes::copy_from_slice(cluster.app_secret.as_bytes()),
-    };
+    if cluster.app_secret.is_empty() {
+        return Err(Failure::new(
+            format!(
+                "there is no token key of the app `{app}`: its last key was removed, or the app was deleted"
+            ),
+            super::cluster_file::NAME,
+            "add one with `throng ctl app key add --cluster DIR`",
+        ));
+    }
+    let key = cluster.token_key();
     token::sign(&key, &app, &user, now, now + seconds).map_err(failed)
 }
 
@@ -78,6 +103,7 @@ mod tests {
             ca_cert: "ca.pem".into(),
             app_id: "demo".to_owned(),
             app_secret: "a secret of at least thirty-two bytes".to_owned(),
+            app_key_id: KEY_ID.to_owned(),
             api_key: None,
             cluster: "throng".to_owned(),
             cluster_id: None,

@@ -1,5 +1,6 @@
 //! `throng up`: a local cluster in which every node is a supervised child process with its own data directory and ports.
 
+mod app;
 mod layout;
 mod page;
 mod ports;
@@ -14,7 +15,6 @@ use std::net::SocketAddr;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
 
-use throng_server_api::Key;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -215,20 +215,7 @@ impl System {
             )
         })??;
         let admin = Admin::connect(&self.file).await?;
-        admin
-            .put_app(
-                &self.file.app_id,
-                super::token::KEY_ID,
-                self.file.app_secret.as_bytes(),
-            )
-            .await?;
-        let key = self.file.api_key.as_deref().and_then(Key::parse);
-        if let Some(key) = key.filter(|_| !held.layout.api_key_given) {
-            admin.add_api_key(&self.file.app_id, key.kept()).await?;
-            layout::key_is_given(held)?;
-        }
-        self.file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
-        self.file.write(&held.dir)?;
+        app::register(&admin, held, &mut self.file).await?;
         let _page = page::serve(held, &self.file).await?;
         self.announce(&held.dir);
         let raising = raise_level(&admin);
@@ -405,6 +392,7 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
         ca_cert: tls.join("ca.pem"),
         app_id: layout.app_id.clone(),
         app_secret: layout.app_secret.clone(),
+        app_key_id: super::token::KEY_ID.to_owned(),
         api_key: layout.api_key.clone(),
         cluster: layout.cluster.clone(),
         cluster_id: None,

@@ -34,7 +34,7 @@ pub struct Token {
 
 /// Issue a token for a user
 ///
-/// Signed with the last of the app's token keys. A back end that holds such a key can also sign tokens
+/// Signed with the newest of the app's token keys. A back end that holds such a key can also sign tokens
 /// itself.
 #[utoipa::path(
     post,

@@ -15,6 +15,7 @@ pub(super) async fn execute(ctx: &Context, request: MetaRequest) -> Answer {
     match request {
         MetaRequest::Map => map(ctx),
         MetaRequest::App { app: name } => app(ctx, &name).await,
+        MetaRequest::Apps(request) => super::apps::execute(ctx, request).await,
         MetaRequest::ApiKeys { app } => api_keys(ctx, &app).await,
         MetaRequest::PutApp { app, keys } => change(ctx, MetaCommand::PutApp { app, keys }).await,
         MetaRequest::AddApiKey { app, key } => change(ctx, MetaCommand::AddApiKey { app, key }).await,
@@ -28,13 +29,9 @@ fn map(ctx: &Context) -> Answer {
     Ok(Reply::Map(ctx.cluster.peers.with_current_addresses(&state.map)))
 }
 
-/// An app's keys. A replica that knows the app answers; one that does not may be behind, so only
-/// the leader says that there is none.
+/// An app's token keys. The read is linearizable: a lagging replica would lack a new key, or still have a removed one.
 async fn app(ctx: &Context, app: &AppId) -> Answer {
     let meta = ctx.cluster.replica(META_SHARD)?;
-    if let Some(keys) = meta.read(|view| query::app_keys(view, app))? {
-        return Ok(Reply::App(Some(keys)));
-    }
     meta.linearize().await?;
     Ok(Reply::App(meta.read(|view| query::app_keys(view, app))?))
 }

@@ -61,6 +61,7 @@ impl Command {
             ) => Level::SECOND,
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
             Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
+            Self::Meta(MetaCommand::ChangeApp { .. }) => Level::THIRD,
             _ => Level::FIRST,
         }
     }
@@ -180,6 +181,13 @@ pub enum MetaCommand {
     },
     /// Changes the jobs that erase users.
     Erasure(crate::erasure::JobCommand),
+    /// Creates or deletes an app, or adds or removes one of its keys. Answer: [`App`](crate::reply::Reply::App).
+    ChangeApp {
+        /// The app.
+        app: AppId,
+        /// The change.
+        change: throng_protocol::cluster::AppChange,
+    },
 }
 
 /// A command to a management shard.

@@ -82,6 +82,7 @@ records! {
     ClusterKeyRecord: FIRST 1;
     AppRecord: FIRST 1;
     ApiKeysRecord: FIRST 1;
+    AppHistoryRecord: THIRD 1;
     LeaseHeadRecord: FIRST 1;
     LeaseRecord: FIRST 1;
     BackupRecord: THIRD 1;

@@ -13,6 +13,7 @@
 //! | 0x04 | meta       |                              | `LeaseHeadRecord`       | the first user number not leased |
 //! | 0x05 | meta       | shard u32                    | `LeaseRecord`           | the last lease of a management shard |
 //! | 0x06 | meta       | app                          | `ApiKeysRecord`         | keys of the Server API |
+//! | 0x0a | meta       | app                          | `AppHistoryRecord`      | deleted apps and the ids of removed keys |
 //! | 0x0c | meta       |                              | `BackupRecord`          | the last completed backup |
 //! | 0x0e | meta       |                              | `PastNodesRecord`       | ids that core nodes have had |
 //! | 0x18 | meta       |                              | `ErasuresRecord`        | the salt of name digests, and the last notice |
@@ -130,6 +131,7 @@ const APP: u8 = 0x03;
 pub(crate) const LEASE_HEAD: u8 = 0x04;
 pub(crate) const LEASE: u8 = 0x05;
 const API_KEYS: u8 = 0x06;
+const APP_HISTORY: u8 = 0x0a;
 const LAST_BACKUP: u8 = 0x0c;
 const PAST_NODES: u8 = 0x0e;
 pub(crate) const NUMBER_STOCK: u8 = 0x20;

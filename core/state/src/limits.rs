@@ -30,6 +30,9 @@ pub const APP_KEYS_MAX: usize = 16;
 /// Most ids of present and former core nodes that are remembered: decades of replacements in one small record.
 pub const PAST_NODES_MAX: usize = 1_024;
 
+/// Ids of removed keys that an app remembers, of each kind: years of weekly rotations.
+pub const REMOVED_KEYS_MAX: usize = 256;
+
 /// Most keys of the Server API of an app: one for each of its back ends, each twice while it is rotated.
 pub const API_KEYS_MAX: usize = 64;
 

@@ -3,6 +3,7 @@
 
 mod api_keys;
 mod app;
+mod app_change;
 mod backup;
 mod bootstrap;
 mod erasure;
@@ -18,7 +19,8 @@ pub(crate) fn apply(view: &dyn View, command: &MetaCommand, effects: &mut Effect
     match command {
         MetaCommand::Bootstrap { map, cluster_key } => bootstrap::bootstrap(view, map, cluster_key, effects),
         MetaCommand::PutMap { map } => bootstrap::put_map(view, map, effects),
-        MetaCommand::PutApp { app, keys } => Ok(app::put_app(app, keys, effects)),
+        MetaCommand::PutApp { app, keys } => app::put_app(view, app, keys, effects),
+        MetaCommand::ChangeApp { app, change } => app_change::apply(view, app, change, effects),
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
         MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),

@@ -46,7 +46,8 @@ pub use message::{
     messages, page, page_place, right_in, right_to_read, sent, signal, signal_by_grant, stretch, sweeps_due,
     versions,
 };
-pub use meta::{api_keys, app_keys, cluster_keys, cluster_map, last_backup_ms};
+pub(crate) use meta::app_history;
+pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms};
 pub use news::{ChannelNews, channel_news, gone_since};
 pub use outbox::{
     OutboxStatus, Pending, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,

@@ -142,6 +142,8 @@ pub enum Reply {
         /// The cursor of the next step; `None` if the task is complete.
         next: Option<Bytes>,
     },
+    /// To `ChangeApp`.
+    App(throng_protocol::cluster::AppOutcome),
 }
 
 impl Reply {

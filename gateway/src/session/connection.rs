@@ -24,6 +24,7 @@ use super::budget::Budget;
 use super::member::Member;
 use super::requests::{Answer, Requests};
 use super::work::{Outcome, Part, Work};
+use crate::auth::KeyWatch;
 use crate::channels::{Channel, Receiver};
 use crate::clock::Clock;
 use crate::directory::{Identity, Opens};
@@ -66,6 +67,7 @@ pub(crate) async fn run(shared: Arc<Shared>, worker: Arc<Worker>, link: Arc<dyn 
         writer,
         work: Work::default(),
         requests: None,
+        key: None,
         unwritten: Vec::new(),
         attach: Vec::new(),
         appears: false,
@@ -111,6 +113,8 @@ struct Connection {
     work: Work,
     /// There is one once the session is open.
     requests: Option<Requests>,
+    /// The key that signed the token of the open session.
+    key: Option<KeyWatch>,
     /// Frames of which some may be written in part: nothing else is written before them.
     unwritten: Vec<Bytes>,
     /// Channels whose deliveries begin when what is to be written is written.
@@ -161,6 +165,7 @@ impl Connection {
             step = self.reader.step(), if self.pause.is_none() => self.steps(step)?,
             () = at(self.pause) => self.pause = None,
             () = self.flood.flooded() => self.flooded(),
+            () = revoked(&mut self.key) => self.key_removed(),
             outcome = self.work.next(), if !self.work.is_empty() => self.outcomes(outcome),
             () = at(wake) => self.wake(),
             told = news(watch) => match told {
@@ -255,6 +260,13 @@ impl Connection {
         self.session.close(Code::Flooding, text);
     }
 
+    /// Ends the session like an expiry, after which clients of every release fetch a new token and resume.
+    fn key_removed(&mut self) {
+        self.key = None;
+        let text = "the key that signed the token was removed; fetch a new token";
+        self.session.close(Code::TokenExpired, text);
+    }
+
     /// Does what the machine says.
     fn events(&mut self) -> Result<(), End> {
         while let Some(event) = self.session.poll_event() {
@@ -339,6 +351,7 @@ impl Connection {
                 Ok(()) = self.drain.changed() => self.draining(),
                 () = at(self.tell_drain) => self.tell_drain(),
                 () = self.flood.flooded() => self.flooded(),
+                () = revoked(&mut self.key) => self.key_removed(),
                 _ = self.link.closed() => return Err(End::Gone),
             }
             self.events()?;
@@ -354,7 +367,11 @@ impl Connection {
 
     fn outcome(&mut self, outcome: Outcome) {
         match outcome {
-            Outcome::Authenticated(Ok(verified)) => self.open(verified.0, verified.1),
+            Outcome::Authenticated(Ok(verified)) => {
+                let (expires_ms, who, key) = *verified;
+                self.key = Some(key);
+                self.open(expires_ms, who);
+            }
             Outcome::Authenticated(Err(Refused { code, text, .. })) => self.session.refuse(code, text),
             Outcome::Answered {
                 request,
@@ -491,6 +508,14 @@ impl Connection {
 async fn news(watch: Option<Arc<Watch>>) -> Told {
     match watch {
         Some(watch) => watch.next().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Waits for the removal of the session's key; never returns before the session is open.
+async fn revoked(key: &mut Option<KeyWatch>) {
+    match key {
+        Some(key) => key.revoked().await,
         None => std::future::pending().await,
     }
 }

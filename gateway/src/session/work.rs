@@ -24,7 +24,7 @@ type SendKey = (GroupId, ChannelId);
 /// What has come of something in flight.
 pub(super) enum Outcome {
     /// A token was verified, with the end of its life, or refused.
-    Authenticated(Result<Box<(u64, Identity)>, Refused>),
+    Authenticated(Result<Box<(u64, Identity, crate::auth::KeyWatch)>, Refused>),
     /// A request, or one place of a resume, is done.
     Answered {
         request: RequestId,

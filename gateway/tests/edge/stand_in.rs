@@ -674,10 +674,7 @@ impl State {
         self.rounds.pass(&request).await;
         let any = matches!(
             request,
-            Request::Meta(MetaRequest::Map)
-                | Request::Meta(MetaRequest::App { .. })
-                | Request::Erasure(_)
-                | Request::Node(NodeRequest::Upgrade(_))
+            Request::Meta(MetaRequest::Map) | Request::Erasure(_) | Request::Node(NodeRequest::Upgrade(_))
         );
         if node != LEADER && !any {
             return Err(Refusal::NotLeader { leader: None });

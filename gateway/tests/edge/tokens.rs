@@ -199,3 +199,35 @@ async fn an_app_is_known_from_when_it_was_made_though_it_was_asked_for_a_moment_
     let mut late = Client::greet(&edge).await;
     assert!(matches!(late.authenticate(new).await, Message::Welcome(_)));
 }
+
+#[tokio::test]
+async fn a_session_ends_with_201_when_its_key_is_removed_and_those_of_other_keys_continue() {
+    let edge = Edge::start().await;
+    edge.core.kids.lock().push("2".to_owned());
+    let old = Client::open(&edge, "ann").await;
+    let mut new = Client::greet(&edge).await;
+    let signed = sign("2", Algorithm::HS256, &claims("app", "ann", 60), SECRET);
+    assert!(matches!(new.authenticate(signed).await, Message::Welcome(_)));
+    edge.core.kids.lock().retain(|kid| kid != "1");
+    old.expect_close(201).await;
+    new.ping().await;
+    let mut again = Client::greet(&edge).await;
+    assert!(matches!(again.authenticate(token("ann")).await, Message::Error(error) if error.code == 200));
+    edge.core.known_apps.lock().clear();
+    new.expect_close(201).await;
+}
+
+#[tokio::test]
+async fn an_edge_keeps_its_sessions_without_a_leader_and_applies_a_removal_afterwards() {
+    let edge = Edge::start().await;
+    let mut client = Client::open(&edge, "ann").await;
+    edge.core.no_leader.store(true, Ordering::SeqCst);
+    // A token with an unknown kid makes the edge read the keys, which fails now.
+    let unknown = sign("2", Algorithm::HS256, &claims("app", "bob", 60), SECRET);
+    let mut other = Client::greet(&edge).await;
+    assert!(matches!(other.authenticate(unknown).await, Message::Error(error) if error.code == 500));
+    client.ping().await;
+    edge.core.kids.lock().clear();
+    edge.core.no_leader.store(false, Ordering::SeqCst);
+    client.expect_close(201).await;
+}

@@ -239,6 +239,8 @@ pub enum Reply {
     },
     /// To `Erasure`.
     Erasure(super::ErasureReply),
+    /// To `Apps`.
+    Apps(super::AppsReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

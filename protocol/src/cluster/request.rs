@@ -68,7 +68,7 @@ pub enum Request {
 pub enum MetaRequest {
     /// The cluster's map; any node answers from what it holds.
     Map,
-    /// An app's token keys. Any node of the meta shard.
+    /// An app's token keys, from the leader; older releases answer from any replica.
     App {
         /// The app.
         app: AppId,
@@ -101,6 +101,8 @@ pub enum MetaRequest {
         /// The app.
         app: AppId,
     },
+    /// Lists or changes apps, or polls their token keys.
+    Apps(super::AppsRequest),
 }
 
 impl From<MetaRequest> for Request {

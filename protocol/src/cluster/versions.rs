@@ -113,6 +113,7 @@ impl Request {
                 NodeRequest::Nodes(super::NodesRequest::Directory)
                 | NodeRequest::Upgrade(super::UpgradeRequest::FinishWithout { .. }),
             ) => Some(THIRD_LEVEL_SINCE),
+            Self::Meta(super::MetaRequest::Apps(_)) => Some(THIRD_LEVEL_SINCE),
             _ => None,
         }
     }

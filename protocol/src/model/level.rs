@@ -102,6 +102,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether apps can be deleted, and their token keys added and removed individually.
+    #[inline]
+    pub fn manages_apps(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether Raft membership can change: core nodes are added, replaced or removed, and a node with an emptied disk rejoins.
     #[inline]
     pub fn allows_reconfiguration(self) -> bool {

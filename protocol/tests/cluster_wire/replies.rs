@@ -101,6 +101,9 @@ fn meta() -> Vec<Reply> {
         }),
         Reply::App(Some(vec![app_key()])),
         Reply::ApiKeys(vec![api_key()]),
+        Reply::Apps(AppsReply::TokenKeys(vec![Some(vec![app_key()]), None])),
+        Reply::Apps(AppsReply::List(vec![AppSummary::new(app())])),
+        Reply::Apps(AppsReply::Outcome(AppOutcome::LastKey)),
         Reply::Leased { start: 10, end: 20 },
         Reply::Done,
     ]

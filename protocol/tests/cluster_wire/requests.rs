@@ -11,6 +11,7 @@ pub fn add(samples: &mut Samples) {
     let of_group = |request: GroupRequest| request.of(&app(), &group());
     let of_node = |request| Request::Node(NodeRequest::Nodes(request));
     samples.requests(meta(), Request::Meta);
+    apps(samples);
     samples.requests(groups(), of_group);
     samples.requests(access_questions(), |question| {
         of_group(GroupRequest::ReadAccess { question })
@@ -96,7 +97,32 @@ fn meta() -> Vec<MetaRequest> {
             kid: "two".into(),
         },
         MetaRequest::ApiKeys { app: app() },
+        MetaRequest::Apps(AppsRequest::List { after: None }),
     ]
+}
+
+fn apps(samples: &mut Samples) {
+    let change = |change| AppsRequest::Change { app: app(), change };
+    let requests = vec![
+        AppsRequest::TokenKeys { apps: vec![app()] },
+        AppsRequest::List { after: Some(app()) },
+        change(AppChange::Delete),
+    ];
+    samples.requests(requests, |request| MetaRequest::Apps(request).into());
+    let changes = vec![
+        AppChange::Create {
+            key: app_key(),
+            restore_data: true,
+        },
+        AppChange::Delete,
+        AppChange::AddKey(app_key()),
+        AppChange::RemoveKey {
+            kid: "one".into(),
+            even_last: true,
+        },
+        AppChange::RemoveApiKey { kid: "two".into() },
+    ];
+    samples.requests(changes, |one| MetaRequest::Apps(change(one)).into());
 }
 
 fn groups() -> Vec<GroupRequest> {

@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use bytes::Bytes;
-use throng_protocol::cluster::{AppKey, TokenAlgorithm};
 use throng_server_api::Key;
 
 use crate::cli::admin::Admin;
@@ -47,7 +45,7 @@ pub struct AdoptArgs {
 }
 
 /// Registers the app, makes the key, and writes the file: first, so that no secret is made that a full disk has no room
-/// for. The secret of an app that is registered stays, and with it every other `cluster.json` of that app.
+/// for. The keys of an app that is registered stay, and with them every other `cluster.json` of that app.
 pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let mut file = adopted(&args)?;
     let key = match args.server_apis.is_empty() {
@@ -65,19 +63,32 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
     let admin = Admin::connect(&file).await?.discover_all().await;
     let file_before = ClusterFile::read(dir).ok();
     file.clone_from(admin.file());
-    let (secret, new_keys) = secret_of(admin.app_keys(&file.app_id).await?, &file.app_secret)?;
-    file.app_secret = secret;
+    let is_new = admin.app_keys(&file.app_id).await?.is_none();
+    if is_new {
+        drop(file.prepare(dir)?);
+    }
+    let Some(keys) = admin.register_app(&file.app_id, file.token_key()).await? else {
+        return Err(Failure::usage(
+            format!("the app {:?} was deleted; nothing was changed", file.app_id),
+            "--app",
+            "choose another app; `throng ctl app create --restore-data` brings a deleted one back",
+        ));
+    };
+    if let Some(before) = file_before.as_ref().filter(|before| before.app_id == file.app_id) {
+        file.app_key_id.clone_from(&before.app_key_id);
+    }
+    file.follow_keys(&keys);
+    if file.app_secret.is_empty() {
+        tell::note(
+            "the app has no token key that tools can sign with: add one with `throng ctl app key add`",
+        );
+    }
     file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
-    if new_keys.is_none() && file_before.as_ref() == Some(&file) {
+    if !is_new && file_before.as_ref() == Some(&file) {
         tell::say("cluster.json is up to date, and the app is registered; nothing was changed");
         return Ok(Exit::Holds);
     }
     let written = file.prepare(dir)?;
-    // A cluster takes a key of the Server API only for an app that it knows. Where it refuses one, the next call finds
-    // the secret that is registered here.
-    if let Some(keys) = new_keys {
-        admin.put_app_keys(&file.app_id, keys).await?;
-    }
     if let Some(key) = key {
         admin.add_api_key(&file.app_id, key.kept()).await?;
     }
@@ -98,29 +109,6 @@ pub async fn run(args: AdoptArgs) -> Result<Exit, Failure> {
 
 fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// The secret that tools sign tokens of an app with, and the keys to register if it has none yet: those it has, and `new`.
-fn secret_of(mut keys: Vec<AppKey>, new: &str) -> Result<(String, Option<Vec<AppKey>>), Failure> {
-    let Some(key) = keys.iter().find(|key| key.kid == token::KEY_ID) else {
-        keys.push(AppKey {
-            kid: token::KEY_ID.to_owned(),
-            algorithm: TokenAlgorithm::Hs256,
-            material: Bytes::copy_from_slice(new.as_bytes()),
-        });
-        return Ok((new.to_owned(), Some(keys)));
-    };
-    match (key.algorithm, std::str::from_utf8(&key.material)) {
-        (TokenAlgorithm::Hs256, Ok(secret)) => Ok((secret.to_owned(), None)),
-        _ => Err(Failure::usage(
-            format!(
-                "the app's key {:?} is not a secret that tools can sign with",
-                key.kid
-            ),
-            "--app",
-            "choose another app; nothing was changed",
-        )),
-    }
 }
 
 fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
@@ -174,7 +162,6 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
     })?;
     throng_protocol::ids::AppId::new(&args.app)
         .map_err(|why| Failure::usage(why.to_string(), "--app", "use another name"))?;
-    let secret: [u8; 32] = rand::random();
     Ok(ClusterFile {
         edges: args.edges.iter().map(ToString::to_string).collect(),
         page: None,
@@ -182,7 +169,8 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
         server_api: apis.into_iter().next(),
         ca_cert: tls.join("ca.pem"),
         app_id: args.app.clone(),
-        app_secret: secret.iter().map(|byte| format!("{byte:02x}")).collect(),
+        app_secret: token::new_secret(),
+        app_key_id: token::KEY_ID.to_owned(),
         api_key: None,
         cluster: args.name.clone(),
         cluster_id: None,
@@ -225,23 +213,21 @@ mod tests {
     }
 
     #[test]
-    fn the_secret_of_an_app_stays_and_a_new_one_stands_beside_other_keys() {
-        let key = |kid: &str, algorithm, material: &'static [u8]| AppKey {
-            kid: kid.to_owned(),
-            algorithm,
-            material: Bytes::from_static(material),
+    fn the_file_gets_the_first_key_of_an_app_or_else_its_newest() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let tls = format!("--tls={}", dir.path().display());
+        let line = ["adopt", "--cluster=x", &tls, "--core=1=a:1", "--edge=b:1"];
+        let chosen = |keys: &[_]| {
+            let mut file = adopted(&Line::try_parse_from(line).expect("valid").args).expect("taken");
+            file.follow_keys(keys);
+            file.token_key()
         };
-        let (ours, other) = (
-            key(token::KEY_ID, TokenAlgorithm::Hs256, b"old"),
-            key("billing", TokenAlgorithm::Hs256, b"theirs"),
-        );
-        let kept = secret_of(vec![other.clone(), ours], "new");
-        assert_eq!(kept, Ok(("old".to_owned(), None)));
-        let (secret, keys) = secret_of(vec![other.clone()], "new").expect("made");
-        let made = key(token::KEY_ID, TokenAlgorithm::Hs256, b"new");
-        assert_eq!((&*secret, keys), ("new", Some(vec![other, made])));
-        let no_text = key(token::KEY_ID, TokenAlgorithm::Hs256, b"\xff");
-        assert!(secret_of(vec![no_text], "new").is_err());
+        let [first, second, third] = ["1", "2", "3"].map(|kid| token::key(kid, &format!("secret {kid}")));
+        assert_eq!(chosen(&[first.clone(), second.clone()]), first);
+        let mut binary = token::key("4", "");
+        binary.material = bytes::Bytes::from_static(b"\xff");
+        assert_eq!(chosen(&[second, third.clone(), binary]), third);
+        assert_eq!(chosen(&[]), token::key("", ""));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use throng_client::{ChannelId, Client, GroupId};
-use throng_protocol::cluster::{FenceAt, NodeStatus, Permissions, Retention};
+use throng_protocol::cluster::{AppChange, AppOutcome, FenceAt, NodeStatus, Permissions, Retention};
 use throng_protocol::ids::NodeId;
 use throng_protocol::model::Level;
 use throng_replay::{Error, Fenced, Host, Login, Node};
@@ -38,10 +38,22 @@ impl ClusterHost {
         Ok(Self {
             dir: dir.to_owned(),
             app: file.app_id.clone(),
-            sdk: Sdk::new(file, patience)?,
+            sdk: Sdk::new(dir, file, patience)?,
             admin: Admin::connect(file).await?,
             is_embedded,
         })
+    }
+
+    /// Changes the app's token keys. A retried request finds its own change.
+    async fn change_keys(&self, change: AppChange) -> Result<(), Failure> {
+        match self.admin.change_app(&self.app, change).await? {
+            AppOutcome::Changed | AppOutcome::Unchanged => Ok(()),
+            other => Err(Failure::new(
+                format!("the token key cannot be rotated: {other:?}"),
+                "--chaos key-rotation",
+                "check `throng ctl app key list`, and that `throng ctl upgrade` shows cluster version 3",
+            )),
+        }
     }
 
     fn channel<'a>(&'a self, group: &'a GroupId, channel: &'a ChannelId) -> ChannelOf<'a> {
@@ -97,6 +109,21 @@ impl Host for ClusterHost {
 
     async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error> {
         Ok(self.sdk.connect_at(edge, user, device).await?)
+    }
+
+    async fn connect_with(&self, edge: usize, token: &str) -> Result<Option<Client>, Error> {
+        Ok(self.sdk.connect_with(edge, token).await?)
+    }
+
+    async fn rotate_key(&self) -> Result<(), Error> {
+        let remove = AppChange::RemoveKey {
+            kid: ClusterFile::read(&self.dir)?.app_key_id,
+            even_last: false,
+        };
+        let new = token::key(&token::new_key_id(), &token::new_secret());
+        self.change_keys(AppChange::AddKey(new.clone())).await?;
+        ClusterFile::update(&self.dir, |file| file.follow_keys(&[new]))?;
+        Ok(self.change_keys(remove).await?)
     }
 
     async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error> {

@@ -38,7 +38,7 @@ pub struct Layout {
     pub cluster: String,
     /// The app tools use.
     pub app_id: String,
-    /// Its secret, hexadecimal.
+    /// The secret of its first token key, hexadecimal. `cluster.json` has the current one.
     pub app_secret: String,
     /// Its key of the Server API; absent in a folder of an older build.
     #[serde(default)]
@@ -283,12 +283,11 @@ fn with_server_api(layout: &mut Layout) -> Result<(), Failure> {
 }
 
 fn created(dir: &Path, cores: usize, edges: usize) -> Result<Layout, Failure> {
-    let secret: [u8; 32] = rand::random();
     let mut layout = Layout {
         format: FORMAT,
         cluster: "throng".to_owned(),
         app_id: "demo".to_owned(),
-        app_secret: secret.iter().map(|byte| format!("{byte:02x}")).collect(),
+        app_secret: crate::cli::token::new_secret(),
         api_key: None,
         api_key_given: false,
         cores: Vec::new(),

@@ -80,6 +80,8 @@ impl Drop for Served {
 struct Site {
     page: Page,
     cluster: ClusterFile,
+    /// The directory of `cluster.json`, which has the current keys.
+    dir: PathBuf,
     /// The certificate that edges show to clients.
     certificate: PathBuf,
     web_sockets: Vec<SocketAddr>,
@@ -109,6 +111,7 @@ pub async fn serve(held: &LockedFolder, cluster: &ClusterFile) -> Result<Option<
     let site = Arc::new(Site {
         page,
         cluster: cluster.clone(),
+        dir: held.dir.clone(),
         certificate: held.dir.join("tls/public.pem"),
         web_sockets: held
             .layout
@@ -280,9 +283,10 @@ impl Site {
             ),
             (Method::PUT, format!("{at}/channels/{DIRECT_CHANNEL}"), json!({})),
         ];
+        let cluster = self.cluster.with_keys_of(&self.dir);
         for (method, path, body) in asked {
             let is_new_group = method == Method::PUT && path == at;
-            match api_client::ask(&self.cluster, method, &path, body.to_string()).await {
+            match api_client::ask(&cluster, method, &path, body.to_string()).await {
                 Ok((status, _)) if status.is_success() => {}
                 // The other one has begun.
                 Ok((StatusCode::CONFLICT, _)) if is_new_group => {}
@@ -295,7 +299,7 @@ impl Site {
     }
 
     fn token(&self, user: &str) -> Answer {
-        match token::sign(&self.cluster, user, token::LIFETIME) {
+        match token::sign(&self.cluster.with_keys_of(&self.dir), user, token::LIFETIME) {
             Ok(token) => said(StatusCode::OK, "text/plain; charset=utf-8", token),
             Err(failure) => refused(StatusCode::BAD_REQUEST, failure.what),
         }

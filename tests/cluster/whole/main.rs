@@ -1,6 +1,7 @@
 //! The system as its users run it: whole processes, real disks, real kills.
 
 mod access;
+mod apps;
 mod back_end;
 mod backup;
 mod balancer;

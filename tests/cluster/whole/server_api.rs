@@ -81,6 +81,7 @@ fn a_key_that_was_removed_stays_removed() {
         let key = keys(&["add", "--cluster", &dir, "billing"]);
         assert_eq!(key.trim().split('.').count(), 3, "app, id and secret");
         keys(&["remove", "--cluster", &dir, "up"]);
+        assert!(keys(&["remove", "--cluster", &dir, "up"]).contains("nothing was changed"));
     }
     let _system = up(folder.path(), 1);
     assert_eq!(keys(&["list", "--cluster", &dir]), "billing\n");

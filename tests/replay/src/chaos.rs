@@ -55,9 +55,11 @@ pub enum Kind {
     ObserverFreeze,
     /// SIGKILL of an observer that is a program; it is started again.
     ObserverKill,
+    /// The token key is replaced, which ends every session.
+    KeyRotation,
 }
 
-const KINDS: [(Kind, &str); 8] = [
+const KINDS: [(Kind, &str); 9] = [
     (Kind::LeaderKill, "leader-kill"),
     (Kind::EdgeKill, "edge-kill"),
     (Kind::CoreRestart, "core-restart"),
@@ -66,6 +68,7 @@ const KINDS: [(Kind, &str); 8] = [
     (Kind::ClientFreeze, "client-freeze"),
     (Kind::ObserverFreeze, "observer-freeze"),
     (Kind::ObserverKill, "observer-kill"),
+    (Kind::KeyRotation, "key-rotation"),
 ];
 
 impl Kind {
@@ -160,6 +163,11 @@ impl Plan {
             .any(|(kind, asked)| kind.targets_external() && *asked > 0)
     }
 
+    /// Whether the token key is rotated.
+    pub fn rotates_keys(&self) -> bool {
+        self.asked.get(&Kind::KeyRotation).is_some_and(|asked| *asked > 0)
+    }
+
     /// The trace indices of the faults, for the senders' gate.
     pub fn indices(&self) -> Vec<usize> {
         self.faults.iter().map(|(index, _)| *index).collect()
@@ -184,7 +192,7 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
         .collect();
     let mut recoveries = Vec::new();
     for (turn, (index, kind)) in plan.faults.iter().enumerate() {
-        if kind.kills_a_process() {
+        if kind.kills_a_process() || *kind == Kind::KeyRotation {
             wait_until_ready(&context).await?;
         }
         let kept = plan.share * (plan.faults.len() - turn - 1);
@@ -284,6 +292,7 @@ async fn inject(context: &Context, kind: Kind, random: &mut StdRng) -> Result<bo
         },
         Kind::ObserverFreeze => Ok(context.programs.inject(Fault::Freeze, random)),
         Kind::ObserverKill => Ok(context.programs.inject(Fault::Kill, random)),
+        Kind::KeyRotation => crate::rotation::rotate(context).await.map(|()| true),
     }
 }
 

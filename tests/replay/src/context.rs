@@ -21,6 +21,7 @@ use super::members::Member;
 use super::readers::ledger::Ledger;
 use super::readers::recount::Span;
 use super::readers::scenario::Scenario;
+use super::rotation::RotationReport;
 use super::trace::Trace;
 use crate::Host;
 
@@ -77,6 +78,8 @@ pub struct Context {
     pub ledger: Ledger,
     /// The running external observers.
     pub programs: ExternalObservers,
+    /// The result of key rotations, once there was one.
+    pub rotations: Mutex<Option<RotationReport>>,
     /// When the replay began to send; times below count from it.
     pub began: Instant,
     /// Per message: its ack, `None` inside for one that was given up.
@@ -121,6 +124,7 @@ impl Context {
             scenario,
             ledger: Ledger::default(),
             programs: ExternalObservers::default(),
+            rotations: Mutex::default(),
             began: Instant::now(),
             acks: (0..count).map(|_| SetOnce::new()).collect(),
             acked_us: (0..count).map(|_| AtomicU64::new(0)).collect(),

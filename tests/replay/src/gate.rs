@@ -39,6 +39,12 @@ impl Gate {
         self.limit.send_modify(|limit| *limit = (*limit).max(beyond));
     }
 
+    /// Lets so many more messages through.
+    pub fn open_by(&self, messages: usize) {
+        self.limit
+            .send_modify(|limit| *limit = limit.saturating_add(messages));
+    }
+
     /// No fault is left.
     pub fn open_all(&self) {
         self.limit.send_replace(usize::MAX);

@@ -36,6 +36,12 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// Connects a device to the edge with this index, modulo [`Self::edges`], without failover to another.
     async fn connect_at(&self, edge: usize, user: &str, device: &str) -> Result<Client, Error>;
 
+    /// Connects to the edge with this index with a fixed token; `None` if the edge refuses it as invalid.
+    async fn connect_with(&self, edge: usize, token: &str) -> Result<Option<Client>, Error>;
+
+    /// Adds a token key, signs all later tokens with it, and removes the key that was in use.
+    async fn rotate_key(&self) -> Result<(), Error>;
+
     /// Creates the group, or joins it if it exists.
     async fn create_or_join(&self, client: &Client, group: &GroupId) -> Result<(), Error>;
 

@@ -19,6 +19,7 @@
 //! |---|---|---|
 //! | delivery | `senders`, `observers`, `external` | `audit` |
 //! | faults (`--chaos`) | `chaos`, `gate` | `audit` |
+//! | key rotation (`--chaos key-rotation`) | `rotation` | `audit` |
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
@@ -41,6 +42,7 @@ mod observers;
 mod readers;
 mod record;
 mod report;
+mod rotation;
 mod senders;
 
 mod trace;
@@ -94,7 +96,8 @@ pub struct Options {
     /// Timeout for one send, and for the last deliveries: 120s, 2m, 1500ms
     #[arg(long, default_value = "120s", value_parser = duration)]
     pub patience: Duration,
-    /// Inject faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill
+    /// Inject faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill,
+    /// key-rotation
     #[arg(long, value_name = "KIND=COUNT")]
     chaos: Vec<chaos::FaultSpec>,
     /// Kick members while they send, and let them rejoin
@@ -157,6 +160,10 @@ impl Replay {
         if plan.targets_external() && options.programs.is_empty() {
             let what = "observer faults need an external observer";
             return Err(Error::usage(what, "--chaos", "add one with --observer"));
+        }
+        if plan.rotates_keys() && !options.programs.is_empty() {
+            let what = "an external observer has one fixed token, which a key rotation revokes";
+            return Err(Error::usage(what, "--chaos", "omit --observer or key-rotation"));
         }
         if options.kicks > 0 && trace.users().len() < 2 {
             let what = "no member can be kicked: the group's owner is the only user";
@@ -512,6 +519,7 @@ fn summary(
         resumes: observed.iter().map(|observed| observed.resumes).sum(),
         chaos: BTreeMap::new(),
         kicks: None,
+        rotations: *context.rotations.lock(),
         changes: context
             .changes
             .any()

@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::audit::Verdict;
 use super::changes::ChangeReport;
 use super::readers::verdict::UnreadReport;
+use super::rotation::RotationReport;
 
 /// The report.
 #[derive(Debug, Clone, Serialize)]
@@ -44,6 +45,9 @@ pub struct Report {
     /// What kicks came to; absent when none was asked for.
     #[serde(flatten)]
     pub kicks: Option<KickReport>,
+    /// The result of key rotations; absent without one.
+    #[serde(flatten)]
+    pub rotations: Option<RotationReport>,
     /// What changes to messages came to; absent when none was asked for.
     #[serde(flatten)]
     pub changes: Option<ChangeReport>,
@@ -175,6 +179,9 @@ impl Report {
                 format!("kicks: {} fence violations", kicks.fence_violations),
             );
         }
+        if let Some(rotations) = self.rotations {
+            unless(rotations.holds(), rotations.line());
+        }
         if let Some(changes) = self.changes {
             unless(changes.holds(), changes.line());
         }
@@ -247,6 +254,9 @@ impl fmt::Display for Report {
                 "kicks: {kicks} of {asked}, {kicks_inflight} with sends in flight, {kicks_pending} answered as pending, {fence_violations} violations"
             )?;
         }
+        if let Some(rotations) = self.rotations {
+            writeln!(out, "{}", rotations.line())?;
+        }
         if let Some(changes) = self.changes {
             writeln!(out, "{}", changes.line())?;
         }
@@ -278,6 +288,7 @@ mod tests {
             resumes: 0,
             chaos: BTreeMap::new(),
             kicks: None,
+            rotations: None,
             changes: None,
             unread: None,
             wall_s: 1.0,
@@ -287,7 +298,9 @@ mod tests {
     #[test]
     fn a_report_holds_only_if_every_figure_does() {
         assert!(report().passed());
-        let broken: [fn(&mut Report); 7] = [
+        let broken: [fn(&mut Report); 9] = [
+            |r| r.rotations.get_or_insert_default().revoked_tokens_accepted = 1,
+            |r| r.rotations.get_or_insert_default().revoked_session_ms_max = 2_001,
             |r| r.acked = 1,
             |r| r.delivered = 1,
             |r| r.lost = 1,

@@ -35,6 +35,25 @@ pub fn last_backup() -> Key {
     Parts::new(LAST_BACKUP).done()
 }
 
+/// The apps after one, or all of them, as a range.
+pub fn apps_after(after: Option<&AppId>) -> (Bytes, Bytes) {
+    let from = after.map_or_else(|| Parts::new(APP).done(), app);
+    behind(&from, &[APP + 1])
+}
+
+/// An app's deletion mark and the ids of its removed keys.
+pub fn app_history(app: &AppId) -> Key {
+    Parts::new(APP_HISTORY).name(app.as_str()).done()
+}
+
+/// The app of a key of [`app`]; `None` for any other key.
+pub fn app_of(key: &[u8]) -> Option<AppId> {
+    match key {
+        [APP, name @ .., 0] => AppId::new(std::str::from_utf8(name).ok()?).ok(),
+        _ => None,
+    }
+}
+
 /// The first user number not leased.
 pub fn lease_head() -> Key {
     Parts::new(LEASE_HEAD).done()

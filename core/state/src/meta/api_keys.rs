@@ -9,12 +9,12 @@ use throng_protocol::model::ApiKey;
 use crate::effect::Effects;
 use crate::limits::API_KEYS_MAX;
 use crate::outcome::{Outcome, Stop};
-use crate::record::{ApiKeysRecord, AppRecord, read};
-use crate::{ApplyError, Reply, View, keys};
+use crate::record::{ApiKeysRecord, read};
+use crate::{ApplyError, Reply, View, keys, query};
 
 /// Adds a key; nothing changes for one that is there.
 pub(super) fn add(view: &dyn View, app: &AppId, key: &ApiKey, effects: &mut Effects) -> Outcome {
-    if read::<AppRecord>(view, &keys::app(app))?.is_none() {
+    if query::app_keys(view, app)?.is_none() {
         return Err(Stop::refused(Code::AppUnknown, format!("there is no app {app}")));
     }
     let named = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';

@@ -7,13 +7,24 @@ use throng_protocol::model::{AppKey, TokenAlgorithm};
 
 use crate::effect::Effects;
 use crate::limits::{APP_KEYS_MAX, HS256_SECRET_BYTES_MIN, KEY_BYTES_MAX};
+use crate::outcome::{Outcome, Stop};
 use crate::record::AppRecord;
-use crate::{Reply, keys};
+use crate::{Reply, View, keys, query};
 
 /// Registers an app or replaces its keys. No keys are a valid set: nobody gets in.
-pub(super) fn put_app(app: &AppId, app_keys: &[AppKey], effects: &mut Effects) -> Reply {
+pub(super) fn put_app(view: &dyn View, app: &AppId, app_keys: &[AppKey], effects: &mut Effects) -> Outcome {
+    if query::app_history(view, app)?.deleted {
+        let text = format!("app {app} was deleted, and its id is retired");
+        return Err(Stop::refused(Code::AppUnknown, text));
+    }
+    put_keys(app, app_keys, effects)?;
+    Ok(Reply::Done)
+}
+
+/// Validates and stores the token keys of an app.
+pub(super) fn put_keys(app: &AppId, app_keys: &[AppKey], effects: &mut Effects) -> Result<(), Stop> {
     if let Some(fault) = fault(app_keys) {
-        return Reply::refused(Code::InvalidField, fault);
+        return Err(Stop::refused(Code::InvalidField, fault));
     }
     effects.put(
         keys::app(app),
@@ -21,7 +32,7 @@ pub(super) fn put_app(app: &AppId, app_keys: &[AppKey], effects: &mut Effects) -
             keys: app_keys.to_vec(),
         },
     );
-    Reply::Done
+    Ok(())
 }
 
 /// What is wrong with a set of keys. Never says what a key holds.

@@ -1,11 +1,14 @@
 //! Queries of the meta shard.
 
+use throng_protocol::cluster::AppSummary;
 use throng_protocol::ids::AppId;
 use throng_protocol::model::{ApiKey, AppKey};
 use throng_protocol::placement::ClusterMap;
 
 use crate::command::ClusterKey;
-use crate::record::{ApiKeysRecord, AppRecord, BackupRecord, ClusterKeyRecord, MapRecord, Record, read};
+use crate::record::{
+    ApiKeysRecord, AppHistoryRecord, AppRecord, BackupRecord, ClusterKeyRecord, MapRecord, Record, read,
+};
 use crate::{ApplyError, View, keys};
 
 /// Most cluster keys that are read: the current one, those of the last rotations, and slack.
@@ -37,9 +40,33 @@ pub fn cluster_keys(view: &dyn View) -> Result<Vec<ClusterKey>, ApplyError> {
         .collect()
 }
 
-/// The keys that verify an app's tokens; `None` for an app that is not registered.
+/// The keys that verify an app's tokens, oldest first; `None` for an app that was never registered or is deleted.
 pub fn app_keys(view: &dyn View, app: &AppId) -> Result<Option<Vec<AppKey>>, ApplyError> {
-    Ok(read::<AppRecord>(view, &keys::app(app))?.map(|record| record.keys))
+    match read::<AppRecord>(view, &keys::app(app))? {
+        Some(record) if record.keys.is_empty() && app_history(view, app)?.deleted => Ok(None),
+        record => Ok(record.map(|record| record.keys)),
+    }
+}
+
+/// The tombstones of an app and of its keys.
+pub(crate) fn app_history(view: &dyn View, app: &AppId) -> Result<AppHistoryRecord, ApplyError> {
+    Ok(read(view, &keys::app_history(app))?.unwrap_or_default())
+}
+
+/// A page of apps in the order of their ids, including deleted ones.
+pub fn apps(view: &dyn View, after: Option<&AppId>, limit: usize) -> Result<Vec<AppSummary>, ApplyError> {
+    let (from, to) = keys::apps_after(after);
+    let mut apps = Vec::new();
+    for (key, value) in view.scan(&from, &to, limit)? {
+        let Some(app) = keys::app_of(&key) else { continue };
+        let token_keys = AppRecord::decode(&key, &value)?.keys;
+        let mut summary = AppSummary::new(app.clone());
+        summary.deleted = app_history(view, &app)?.deleted;
+        summary.token_keys = token_keys.into_iter().map(|key| key.kid).collect();
+        summary.api_keys = api_keys(view, &app)?.into_iter().map(|key| key.kid).collect();
+        apps.push(summary);
+    }
+    Ok(apps)
 }
 
 /// An app's keys of the Server API; none for an app that is not registered.

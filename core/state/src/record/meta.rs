@@ -47,6 +47,18 @@ pub struct BackupRecord {
     pub completed_ms: u64,
 }
 
+/// Meta: the tombstones of an app and of its keys, which distinguish a repeated removal from a mistyped id.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AppHistoryRecord {
+    /// Whether the app is deleted. Its [`AppRecord`] then has no keys.
+    pub deleted: bool,
+    /// The ids of the token keys that were removed last, oldest first.
+    pub removed_keys: Vec<String>,
+    /// The same for Server API keys.
+    pub removed_api_keys: Vec<String>,
+}
+
 /// Meta: where the next lease begins.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseHeadRecord {

@@ -3,6 +3,7 @@
 
 mod access;
 mod access_model;
+mod apps;
 mod archive;
 mod change_model;
 mod changes;

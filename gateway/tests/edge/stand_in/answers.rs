@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use throng_protocol::cluster::{
-    Answer, AppKey, By, ChannelInfo, ChannelPlace, ChannelRead, ChannelRequest, ChannelUnread, Counted,
-    ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant, GroupAsk, GroupRequest, Membership,
-    Memberships, MetaRequest, NodeRequest, OpenGroup, ReadUpTo, Refusal, Reply, Request, ShardRequest,
-    TokenAlgorithm, UnreadAsk, UpgradeReply, UserRead, UserReads, UserRequest,
+    Answer, AppKey, AppsReply, AppsRequest, By, ChannelInfo, ChannelPlace, ChannelRead, ChannelRequest,
+    ChannelUnread, Counted, ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant, GroupAsk,
+    GroupRequest, Membership, Memberships, MetaRequest, NodeRequest, OpenGroup, ReadUpTo, Refusal, Reply,
+    Request, ShardRequest, TokenAlgorithm, UnreadAsk, UpgradeReply, UserRead, UserReads, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId, UserNumber};
@@ -16,10 +16,7 @@ use super::{EPOCH, SECRET, State, info, no};
 
 impl State {
     pub(super) fn answer(&self, request: Request) -> Answer {
-        let any = matches!(
-            request,
-            Request::Meta(MetaRequest::Map | MetaRequest::App { .. }) | Request::Erasure(_)
-        );
+        let any = matches!(request, Request::Meta(MetaRequest::Map) | Request::Erasure(_));
         if self.no_leader.load(Ordering::SeqCst) && !any {
             return Err(Refusal::NotLeader { leader: None });
         }
@@ -42,17 +39,24 @@ impl State {
             MetaRequest::Map => Ok(Reply::Map(self.map.lock().clone())),
             MetaRequest::App { app } => {
                 self.apps.fetch_add(1, Ordering::SeqCst);
-                let key = |kid: &String| AppKey {
-                    kid: kid.clone(),
-                    algorithm: TokenAlgorithm::Hs256,
-                    material: Bytes::from_static(SECRET),
-                };
-                let known = self.known_apps.lock().contains(&app);
-                let keys = known.then(|| self.kids.lock().iter().map(key).collect());
-                Ok(Reply::App(keys))
+                Ok(Reply::App(self.token_keys(&app)))
+            }
+            MetaRequest::Apps(AppsRequest::TokenKeys { apps }) => {
+                let keys = apps.iter().map(|app| self.token_keys(app)).collect();
+                Ok(Reply::Apps(AppsReply::TokenKeys(keys)))
             }
             _ => Ok(Reply::Done),
         }
+    }
+
+    fn token_keys(&self, app: &AppId) -> Option<Vec<AppKey>> {
+        let key = |kid: &String| AppKey {
+            kid: kid.clone(),
+            algorithm: TokenAlgorithm::Hs256,
+            material: Bytes::from_static(SECRET),
+        };
+        let known = self.known_apps.lock().contains(app);
+        known.then(|| self.kids.lock().iter().map(key).collect())
     }
 
     fn of_group(&self, of: (&AppId, &GroupId), request: GroupRequest) -> Answer {

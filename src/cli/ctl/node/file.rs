@@ -59,6 +59,7 @@ mod tests {
             ca_cert: "ca".into(),
             app_id: "demo".to_owned(),
             app_secret: "secret".to_owned(),
+            app_key_id: "1".to_owned(),
             api_key: None,
             cluster: "throng".to_owned(),
             cluster_id: None,

@@ -1,7 +1,7 @@
 //! A command of each kind.
 
 use bytes::Bytes;
-use throng_protocol::cluster::KeepChange;
+use throng_protocol::cluster::{AppChange, KeepChange};
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Epoch, Position, Seq, ShardId, UserNumber};
 use throng_protocol::model::{AccessChange, Change, KeptChange, Permissions};
 use throng_state::Command;
@@ -56,6 +56,13 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::AddApiKey { .. } => "add api key",
         MetaCommand::RemoveApiKey { .. } => "remove api key",
+        MetaCommand::ChangeApp { change, .. } => match change {
+            AppChange::Create { .. } => "create app",
+            AppChange::Delete => "delete app",
+            AppChange::AddKey(_) => "add token key",
+            AppChange::RemoveKey { .. } => "remove token key",
+            AppChange::RemoveApiKey { .. } => "retire api key",
+        },
     }
 }
 
@@ -120,6 +127,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
 pub fn all() -> Vec<(String, Command)> {
     let management = of_groups().into_iter().chain(of_rights()).chain(of_access());
     let commands = meta().into_iter().map(Command::Meta);
+    let commands = commands.chain(app_changes().map(Command::Meta));
     let commands = commands.chain(management.map(Command::Management));
     let commands = commands.chain(message().into_iter().map(Command::Message));
     let commands = commands.chain(session().into_iter().map(Command::Session));
@@ -155,6 +163,25 @@ fn meta() -> [MetaCommand; 6] {
             kid: "two".to_owned(),
         },
     ]
+}
+
+fn app_changes() -> [MetaCommand; 5] {
+    let changes = [
+        AppChange::Create {
+            key: words::app_key(),
+            restore_data: true,
+        },
+        AppChange::Delete,
+        AppChange::AddKey(words::app_key()),
+        AppChange::RemoveKey {
+            kid: "one".to_owned(),
+            even_last: true,
+        },
+        AppChange::RemoveApiKey {
+            kid: "two".to_owned(),
+        },
+    ];
+    changes.map(|change| MetaCommand::ChangeApp { app: app(), change })
 }
 
 fn of_groups() -> [ManagementCommand; 9] {

@@ -75,6 +75,14 @@ fn samples() -> Vec<Sample> {
     all
 }
 
+fn app_history() -> Sample {
+    let mut history = throng_state::record::AppHistoryRecord::default();
+    history.deleted = true;
+    history.removed_keys.push("one".to_owned());
+    history.removed_api_keys.push("two".to_owned());
+    of(history)
+}
+
 fn meta() -> Vec<Sample> {
     vec![
         of(MapRecord { map: words::map() }),
@@ -90,6 +98,7 @@ fn meta() -> Vec<Sample> {
         of(ApiKeysRecord {
             keys: vec![words::api_key()],
         }),
+        app_history(),
         of(LeaseHeadRecord { next: 1_001 }),
         of(throng_state::record::BackupRecord { completed_ms: 1_000 }),
         of(LeaseRecord {

@@ -1,0 +1,73 @@
+//! Requests that list and change apps, and the edges' poll of token keys.
+
+use throng_protocol::cluster::{APPS_PAGE_MAX, Answer, AppOutcome, AppsReply, AppsRequest, PeerId, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::placement::META_SHARD;
+use throng_state::command::{Command, MetaCommand};
+use throng_state::{Reply as StateReply, query};
+
+use super::Context;
+use crate::refusal::{refused, unexpected};
+
+pub(super) fn permitted(peer: PeerId, request: &AppsRequest) -> bool {
+    peer == PeerId::Admin || matches!(request, AppsRequest::TokenKeys { .. })
+}
+
+pub(super) async fn execute(ctx: &Context, request: AppsRequest) -> Answer {
+    let meta = ctx.cluster.replica(META_SHARD)?;
+    let reply = match request {
+        AppsRequest::TokenKeys { apps } if apps.len() > APPS_PAGE_MAX => {
+            let text = format!("a request names at most {APPS_PAGE_MAX} apps");
+            return Err(refused(Code::InvalidField, text));
+        }
+        AppsRequest::TokenKeys { apps } => {
+            // A lease read costs no message, and every edge polls twice a second.
+            meta.check_lease().await?;
+            AppsReply::TokenKeys(
+                meta.read(|view| apps.iter().map(|app| query::app_keys(view, app)).collect())?,
+            )
+        }
+        AppsRequest::List { after } => {
+            meta.linearize().await?;
+            AppsReply::List(meta.read(|view| query::apps(view, after.as_ref(), APPS_PAGE_MAX))?)
+        }
+        AppsRequest::Change { app, change } => {
+            // A new cluster has its initial version only once it has a map.
+            ctx.cluster.state()?;
+            // A follower may not have applied the latest cluster version yet.
+            meta.linearize().await?;
+            if !meta.level()?.manages_apps() {
+                return Ok(Reply::Apps(AppsReply::Outcome(AppOutcome::NeedsUpgrade)));
+            }
+            match meta
+                .propose(Command::Meta(MetaCommand::ChangeApp { app, change }))
+                .await?
+            {
+                StateReply::App(outcome) => AppsReply::Outcome(outcome),
+                other => return Err(unexpected(&other)),
+            }
+        }
+    };
+    Ok(Reply::Apps(reply))
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::cluster::{AppChange, MetaRequest};
+    use throng_protocol::ids::{AppId, EdgeId, NodeId};
+
+    use super::*;
+
+    #[test]
+    fn only_operators_list_and_change_apps() {
+        let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
+        let may = |request| {
+            let request = MetaRequest::Apps(request).into();
+            peers.map(|peer| crate::dispatch::permitted(peer, &request))
+        };
+        let (app, change) = (AppId::new("app").unwrap(), AppChange::Delete);
+        assert_eq!(may(AppsRequest::Change { app, change }), [false, false, true]);
+        assert_eq!(may(AppsRequest::List { after: None }), [false, false, true]);
+        assert_eq!(may(AppsRequest::TokenKeys { apps: Vec::new() }), [true; 3]);
+    }
+}

@@ -1,0 +1,69 @@
+//! Admin requests for apps and their token keys.
+
+use throng_protocol::cluster::{
+    APPS_PAGE_MAX, AppChange, AppKey, AppOutcome, AppSummary, AppsReply, AppsRequest, MetaRequest, Reply,
+};
+
+use super::{Admin, app_id, surprise};
+use crate::cli::failure::Failure;
+
+impl Admin {
+    /// An app's token keys, oldest first; `None` if it does not exist.
+    pub async fn app_keys(&self, app: &str) -> Result<Option<Vec<AppKey>>, Failure> {
+        match self.ask(MetaRequest::App { app: app_id(app)? }.into()).await? {
+            Reply::App(keys) => Ok(keys),
+            other => Err(surprise(&other)),
+        }
+    }
+
+    /// All apps, including deleted ones.
+    pub async fn apps(&self) -> Result<Vec<AppSummary>, Failure> {
+        let mut apps: Vec<AppSummary> = Vec::new();
+        loop {
+            let after = apps.last().map(|last| last.app.clone());
+            let page = match self
+                .ask(MetaRequest::Apps(AppsRequest::List { after }).into())
+                .await?
+            {
+                Reply::Apps(AppsReply::List(page)) => page,
+                other => return Err(surprise(&other)),
+            };
+            let is_last = page.len() < APPS_PAGE_MAX;
+            apps.extend(page);
+            if is_last {
+                return Ok(apps);
+            }
+        }
+    }
+
+    /// Changes an app atomically.
+    pub async fn change_app(&self, app: &str, change: AppChange) -> Result<AppOutcome, Failure> {
+        let app = app_id(app)?;
+        match self
+            .ask(MetaRequest::Apps(AppsRequest::Change { app, change }).into())
+            .await
+        {
+            Ok(Reply::Apps(AppsReply::Outcome(outcome))) => Ok(outcome),
+            Ok(other) => Err(surprise(&other)),
+            Err(failure) if failure == Failure::older(&failure.place) => Ok(AppOutcome::NeedsUpgrade),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Creates an app with `first` as its key, unless it exists or was deleted; at any cluster version. Returns the app's keys, or
+    /// `None` if it was deleted.
+    pub async fn register_app(&self, app: &str, first: AppKey) -> Result<Option<Vec<AppKey>>, Failure> {
+        if let Some(keys) = self.app_keys(app).await? {
+            return Ok(Some(keys));
+        }
+        let create = AppChange::Create {
+            key: first.clone(),
+            restore_data: false,
+        };
+        if self.change_app(app, create).await? == AppOutcome::NeedsUpgrade {
+            let (app, keys) = (app_id(app)?, vec![first]);
+            self.only_done(MetaRequest::PutApp { app, keys }.into()).await?;
+        }
+        self.app_keys(app).await
+    }
+}

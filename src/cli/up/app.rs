@@ -1,0 +1,40 @@
+//! Registers the app of `up` once. After that the cluster decides which keys it has, and whether it exists.
+
+use throng_server_api::Key;
+
+use super::layout::{self, LockedFolder};
+use crate::cli::admin::Admin;
+use crate::cli::cluster_file::ClusterFile;
+use crate::cli::failure::Failure;
+use crate::cli::{tell, token};
+
+/// Registers the app if the cluster has never had it, and writes `cluster.json` with a current token key.
+pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile) -> Result<(), Failure> {
+    let is_first = !held.layout.api_key_given;
+    if !is_first {
+        *file = file.with_keys_of(&held.dir);
+    }
+    let first = match file.app_secret.is_empty() {
+        true => token::key(token::KEY_ID, &token::new_secret()),
+        false => file.token_key(),
+    };
+    let keys = admin.register_app(&file.app_id, first).await?;
+    file.follow_keys(keys.as_deref().unwrap_or_default());
+    let api_key = file.api_key.as_deref().and_then(Key::parse);
+    if let Some(key) = api_key.filter(|_| is_first && keys.is_some()) {
+        admin.add_api_key(&file.app_id, key.kept()).await?;
+        layout::key_is_given(held)?;
+    }
+    match keys {
+        None => tell::note(format_args!(
+            "the app {:?} was deleted, so nobody can chat; `throng ctl app create --restore-data` brings it back",
+            file.app_id
+        )),
+        Some(_) if file.app_secret.is_empty() => {
+            tell::note("the app has no token key, so nobody can chat; `throng ctl app key add` adds one");
+        }
+        Some(_) => {}
+    }
+    file.cluster_id = admin.identity().map(|identity| identity.id().to_string());
+    file.prepare(&held.dir)?.put()
+}
