@@ -2,14 +2,15 @@
 
 use throng_protocol::ids::{Epoch, NodeId, ShardId};
 use throng_protocol::model::AccessChange;
-use throng_protocol::placement::{META_SHARD, NodeInfo, Plane};
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
+use throng_state::command::{ClusterKey, MetaCommand};
 use throng_state::rebuild::incarnation::{ClockError, Incarnation};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 use throng_state::record::{
     ChannelCounterRecord, FencesRecord, GroupRecord, LogRecord, OutgoingRecord, Record as _,
 };
 use throng_state::testing::MapView;
-use throng_state::{Effect, Reply, keys, query};
+use throng_state::{Command, Effect, Reply, keys, query};
 
 use crate::support::*;
 
@@ -223,7 +224,14 @@ fn a_log_that_awaits_deletion_gets_a_lower_epoch_than_a_successor_of_its_name() 
 #[test]
 fn whatever_either_shard_has_lost_what_is_told_afterwards_holds() {
     let mut meta = MapView::new(Plane::Meta);
-    meta.run(&bootstrap(1));
+    // The map must list the management shard: its channel counter is restarted by that.
+    meta.run(&Command::Meta(MetaCommand::Bootstrap {
+        map: ClusterMap::initial(cluster_map(1).nodes, (MANAGEMENT.0, 2, 0), 1),
+        cluster_key: ClusterKey {
+            id: 1,
+            secret: [1; 32],
+        },
+    }));
     let mut management = MapView::new(Plane::Management);
     for command in [create_group("g", 1), join("g", 2), create_channel("g", "a", 1)] {
         management.run(&command);
