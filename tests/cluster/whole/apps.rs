@@ -1,6 +1,7 @@
 //! `throng ctl app`: key rotation under load and across a restart, and the life cycle of an app.
 
 use std::path::Path;
+use std::time::Instant;
 
 use serde_json::{Value, json};
 use throng_client::{Client, CloseReason, Code, State};
@@ -67,7 +68,14 @@ async fn keys_are_rotated_and_apps_deleted_and_a_restart_brings_neither_back() {
     let ann = connect(&throng(), dir, "ann", 0).await.expect("connected");
     expect(dir, "ctl app delete demo --yes", 0, "deleted");
     assert_eq!(refusal(&ann).await, Some(Code::AppUnknown));
-    expect(dir, "ctl api GET /v1/groups/town", 1, "");
+    // Nodes cache API keys for a second.
+    let deadline = Instant::now() + START;
+    while run(dir, "ctl api GET /v1/groups/town").0 != 1 {
+        assert!(
+            Instant::now() < deadline,
+            "the API key of a deleted app still works"
+        );
+    }
     expect(dir, "token --user ann", 3, "no token key");
 }
 

@@ -112,6 +112,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "tests/replay/src/readers/reader.rs",
         "polls until a deadline for a retention pass, which sends no notification",
     ),
+    (
+        "tests/replay/src/rotation.rs",
+        "paces the senders during a key rotation",
+    ),
 ];
 
 /// Folders that are test code as a whole.
