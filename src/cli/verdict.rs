@@ -361,8 +361,13 @@ fn stopped(core: &Core) -> Option<String> {
     let shards = core.status.iter().flat_map(|status| &status.shards);
     let stopped = shards.filter(|shard| shard.waits().is_none());
     let (count, reason) = one_reason(stopped.filter_map(|shard| shard.failed.as_deref()))?;
+    // A node that has halted on an intact store names its own remedy, which a restart is not.
+    let remedy = match reason.contains("`throng ctl ") {
+        true => "",
+        false => ". Fix the cause and restart the node",
+    };
     Some(format!(
-        "{}: {count} replicas have stopped: {reason}. Fix the cause and restart the node",
+        "{}: {count} replicas have stopped: {reason}{remedy}",
         core.name
     ))
 }

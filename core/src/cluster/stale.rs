@@ -282,7 +282,7 @@ fn halt_stale(cluster: &Cluster, staleness: Staleness) {
     cluster.shards.halt(format!(
         "{cause}; core node {witness} has seen a later state. It resyncs by itself once a majority of the core nodes works without \
          it. If none can, put the newest data directories back, or stop all core nodes and run `throng ctl recover` on the one with \
-         the newest data (docs/operate/backup.md)"
+         the newest data. After a recovery, start this node on an empty data directory (docs/operate/backup.md)"
     ));
     cluster.store_checks.found_stale.cancel();
 }
