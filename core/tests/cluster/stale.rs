@@ -65,10 +65,15 @@ impl TestCluster {
     }
 
     async fn kill_all(&mut self) {
-        for place in 0..3 {
-            if self.nodes[place].is_some() {
-                self.kill(place).await;
-            }
+        let nodes: Vec<CoreNode> = self.nodes.iter_mut().filter_map(Option::take).collect();
+        futures_util::future::join_all(nodes.iter().map(CoreNode::stop)).await;
+    }
+
+    /// Waits until the running nodes lead all shards, so that no request runs into the timeout of a stopped node.
+    async fn all_led(&self) {
+        for shard in self.node(0).status().shards {
+            self.leader_of(shard.shard).await;
+            self.settled(shard.shard).await;
         }
     }
 }
@@ -76,14 +81,14 @@ impl TestCluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
-    for place in [0, 1] {
-        cluster.kill(place).await;
+    cluster.kill_all().await;
+    for place in 0..3 {
         cluster.take_snapshot(place).await;
         cluster.start_node(place).await;
-        cluster.ready().await;
     }
+    cluster.all_led().await;
+    writer.know_all(&cluster);
     cluster.write_on(&mut writer).await;
     cluster.kill_all().await;
     for place in [0, 1] {
@@ -116,23 +121,27 @@ async fn a_newer_node_that_meets_a_stale_majority_halts_and_keeps_its_data() {
     cluster.start_node(2).await;
     until("the stale node may resync", || cluster.node(1).can_resync()).await;
     cluster.kill(1).await;
+    cluster.all_led().await;
+    writer.know_all(&cluster);
     writer.write(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_lagging_node_that_served_with_a_stale_one_does_not_overwrite_the_newer_node() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
-    cluster.kill(1).await;
-    cluster.kill(0).await;
+    cluster.kill_all().await;
     cluster.take_snapshot(0).await;
     cluster.start_node(0).await;
+    cluster.start_node(2).await;
+    cluster.all_led().await;
+    writer.know_all(&cluster);
     cluster.write_on(&mut writer).await;
     cluster.kill_all().await;
     cluster.swap_snapshot(0).await;
     cluster.start_node(0).await;
     cluster.start_node(1).await;
+    cluster.all_led().await;
     cluster
         .write_on(&mut Writer::in_group(&cluster, "village").await)
         .await;
@@ -147,7 +156,6 @@ async fn a_lagging_node_that_served_with_a_stale_one_does_not_overwrite_the_newe
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_follower_that_lacks_an_acknowledged_entry_is_stale_although_its_lineage_is_not() {
     let mut cluster = TestCluster::start().await;
-    cluster.finish_upgrade().await;
     let mut writer = Writer::new(&cluster).await;
     let shard = writer.hall.shard;
     cluster.lead(2, shard).await;

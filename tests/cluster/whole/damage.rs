@@ -153,8 +153,6 @@ fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
         &copy.display().to_string(),
     ]);
     assert!(backup.expect("it runs").status.success());
-    // Without node 3, every write needs the acknowledgement of node 1.
-    nodes.cores[2].kill().expect("killed");
     chat(dir.path(), &nodes.cluster(), "town", &[]);
     let before = exported(&nodes.cluster(), "town");
     nodes.cores[0].kill().expect("killed");
@@ -162,7 +160,6 @@ fn a_node_on_an_older_copy_of_its_store_resyncs_by_itself() {
     std::fs::write(copy.join("restored"), "").expect("written");
     std::fs::rename(&copy, data.join("store")).expect("moved");
     nodes.start_core(1).expect("it starts");
-    nodes.start_core(3).expect("it starts");
 
     let begun = Instant::now();
     while data.join("store/restored").exists() || data.join("store.stale").exists() {

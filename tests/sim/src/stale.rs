@@ -12,8 +12,8 @@ use crate::net::Us;
 use crate::rng;
 use crate::simulation::Simulation;
 
-/// The share of seeds with this fault. The others check only that no store is declared stale.
-const SEEDS: f64 = 0.4;
+/// The share of seeds that try this fault; other faults often prevent it. All seeds check that no intact store is declared stale.
+const SEEDS: f64 = 0.7;
 /// Before a snapshot is taken, and before it is restored.
 const PAUSE: std::ops::RangeInclusive<Us> = 300_000..=3_000_000;
 /// How long the restore takes: longer than any packet of the killed process is under way.
