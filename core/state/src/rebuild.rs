@@ -12,6 +12,7 @@ pub mod incarnation;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use throng_protocol::cluster::ErasurePhase;
 use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey, Plane};
@@ -330,6 +331,12 @@ impl Rebuild {
             }
             // A shard may ask again with the number of a request that was answered to another one.
             keys::LEASE => put.delete(key),
+            keys::ERASURE_JOB => {
+                // This store's replicas of other shards may lack steps that the checkpoint counts as done.
+                let mut job = crate::record::ErasureJobRecord::decode(key, value)?;
+                job.checkpoint = crate::erasure::Checkpoint::start_of(ErasurePhase::Requested);
+                put.put(key, &job);
+            }
             keys::NUMBER_STOCK => {
                 let ranges = Vec::new();
                 let stock = NumberStockRecord::decode(key, value)?;

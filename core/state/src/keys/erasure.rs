@@ -6,7 +6,7 @@ use super::*;
 
 const ERASURES: u8 = 0x18;
 const ERASURE: u8 = 0x19;
-const ERASURE_JOB: u8 = 0x1a;
+pub(crate) const ERASURE_JOB: u8 = 0x1a;
 const ERASURE_NOTICE: u8 = 0x1b;
 const REWRITTEN: u8 = 0x5e;
 const ERASED: u8 = 0xe0;
