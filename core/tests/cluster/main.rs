@@ -6,6 +6,7 @@ mod arrivals;
 mod basics;
 mod deletion;
 mod emptied;
+mod erasure;
 mod far;
 mod faults;
 mod feeds;

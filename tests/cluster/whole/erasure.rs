@@ -112,10 +112,14 @@ async fn converse([ann, kept, gone]: [&Client; 3], group: &GroupId, channels: &[
         kept.send_message(group, channel, reply).await.expect("stored");
         gone.keep_draft(group, channel, TEXT).await.expect("stored");
     }
-    let sends = stream::iter(channels.iter().cycle().take(size().0));
+    let sends = stream::iter(channels.iter().cycle().take(size().0).enumerate());
     sends
-        .for_each_concurrent(32, |channel| async move {
-            let message = OutgoingMessage::new(TEXT).mention_users([name("ann")]);
+        .for_each_concurrent(32, |(number, channel)| async move {
+            // Each mention costs a commit on the session shard, and so does its removal.
+            let message = match number % 50 {
+                0 => OutgoingMessage::new(TEXT).mention_users([name("ann")]),
+                _ => OutgoingMessage::new(TEXT),
+            };
             gone.send_message(group, channel, message).await.expect("stored");
         })
         .await;

@@ -469,7 +469,7 @@ fn the_next_user_of_the_name_loses_nothing_to_the_job() {
 #[test]
 fn a_long_history_takes_several_steps_and_outdates_cached_pages() {
     let mut world = World::new();
-    (0..300).for_each(|_| world.send(GONE, 0, KeptQualities::default()));
+    (0..600).for_each(|_| world.send(GONE, 0, KeptQualities::default()));
     let channel = world.channels[0].number;
     let blocks = |world: &World| {
         let wanted = entries_at(Anchor::Seq(Seq(0)), Direction::After, 10, 0);
@@ -481,10 +481,14 @@ fn a_long_history_takes_several_steps_and_outdates_cached_pages() {
     assert!(world.complete(Task::Scrub, Plane::Message, false) >= 3);
     assert_ne!(blocks(&world), cached);
     assert!(query::has_changed(&world.message, channel, listed).expect("readable"));
-    assert_eq!(world.unread(1, channel), Some((300, 0)));
+    assert_eq!(world.unread(1, channel), Some((600, 0)));
     world.complete(Task::Scrub, Plane::Message, true);
     assert_eq!(world.unread(1, channel), Some((0, 0)));
-    assert_eq!(world.entries(channel).len(), 600, "one deletion for each message");
+    assert_eq!(
+        world.entries(channel).len(),
+        1_200,
+        "one deletion for each message"
+    );
 }
 
 #[test]

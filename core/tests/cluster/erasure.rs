@@ -1,0 +1,74 @@
+//! User erasure on core nodes: the version gate, a change of the coordinator, and requests under the old number.
+
+use throng_protocol::cluster::{
+    ErasurePhase, ErasureReply, ErasureRequest, GroupRequest, KeepChange, PeerId, Refusal, Reply, Request,
+    UserRequest,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::UserNumber;
+use throng_protocol::model::Level;
+use throng_protocol::placement::META_SHARD;
+
+use crate::support::{TestCluster, app, group, until_async, user};
+
+fn erase(name: &str, number: UserNumber) -> Request {
+    Request::Erasure(ErasureRequest::Begin {
+        app: app(),
+        user: user(name),
+        number: Some(number),
+        messages: true,
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_erasure_needs_level_3_and_outlives_its_coordinator() {
+    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
+    let ann = edge.create_group("town", "ann").await;
+    let hall = edge.create_channel("town", "hall", ann).await;
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    edge.append(&hall, &grant, 1, "hello").await.unwrap();
+    let Err(Refusal::Code { code, text }) = admin.ask_leader(&erase("ann", ann)).await else {
+        panic!("erased at level 2");
+    };
+    assert_eq!(code, Code::Forbidden);
+    assert!(text.contains("throng ctl upgrade finish"), "{text}");
+    cluster.finish_upgrade().await;
+    assert_eq!(edge.ask(&erase("ann", ann)).await, Err(Code::Forbidden));
+
+    admin.ask(&erase("ann", ann)).await.unwrap();
+    let coordinator = cluster.leader_of(META_SHARD).await;
+    cluster.kill(coordinator).await;
+    let survivor = (coordinator + 1) % 3;
+    let (edge, admin) = (edge.beginning_at(survivor), admin.beginning_at(survivor));
+    let status = Request::Erasure(ErasureRequest::Status {
+        app: app(),
+        user: user("ann"),
+    });
+    until_async("the erasure is done", async || {
+        let reply = admin.ask(&status).await;
+        matches!(reply, Ok(Reply::Erasure(ErasureReply::Status(status))) if status.phase == ErasurePhase::Done)
+    })
+    .await;
+
+    assert_eq!(
+        edge.history(&hall).await,
+        ["", ""],
+        "the message and its deletion"
+    );
+    assert_ne!(edge.user("ann").await, ann);
+    let join = GroupRequest::Join {
+        user: user("ann"),
+        number: ann,
+    }
+    .of(&app(), &group("town"));
+    assert_eq!(edge.ask(&join).await, Err(Code::Forbidden));
+    let send = crate::support::append(&hall, &grant, 2, "late");
+    assert_eq!(edge.ask_leader(&send).await, Err(Refusal::GrantStale));
+    let pin = UserRequest::Keep {
+        grant,
+        channel: hall.number,
+        change: KeepChange::Pin(true),
+    };
+    assert_eq!(edge.ask(&pin.into()).await, Err(Code::Forbidden));
+}
