@@ -289,6 +289,12 @@ impl BackEnds {
         if self.ctx.cluster.draining.is_cancelled() {
             return Err(refused(Code::Draining, "the node is draining"));
         }
+        let cluster = &self.ctx.cluster;
+        if cluster.shards.halted().is_some() && cluster.identity.is_isolated() {
+            // No peer accepts a forwarded request, so retries would only delay the refusal.
+            let text = "this core node has stopped serving: use another one; its /readyz gives the reason";
+            return Err(refused(Code::StoreFailed, text));
+        }
         let answer = forward::for_back_end(&self.ctx, request).await;
         self.ctx.cluster.counters().count_back_end_request(&answer);
         drop(in_flight);

@@ -121,6 +121,11 @@ impl Identity {
         }
     }
 
+    /// Whether the node has halted because of its identity, so that all peers refuse it.
+    pub fn is_isolated(&self) -> bool {
+        matches!(self.pool.claim(), Claim::Halted { .. })
+    }
+
     /// Whether the node may serve requests.
     pub fn is_confirmed(&self) -> bool {
         self.confirmed.load(Ordering::Relaxed)
@@ -240,7 +245,7 @@ fn halt(cluster: &Cluster, store: ClusterIdentity, successor: Option<ClusterIden
 
 /// Dials the nodes of earlier incarnations, which may not know this node's address. The handshake halts those that run.
 async fn probe_former_nodes(cluster: &Cluster) {
-    let former = cluster
+    let mut former = cluster
         .shards
         .store()
         .former_nodes()
@@ -253,13 +258,19 @@ async fn probe_former_nodes(cluster: &Cluster) {
         // Members and configured nodes are surveyed anyway.
         let mut surveyed = cluster.others();
         surveyed.extend(&cluster.identity.configured);
-        let unsurveyed = former.iter().filter(|(node, address)| {
-            !surveyed.contains(node) || cluster.peers.address_of(*node).as_ref() != Some(address)
-        });
-        let probes: Vec<_> = unsurveyed
-            .map(|(node, address)| cluster.identity.pool.probe(*node, address))
+        let (pool, surveyed) = (&cluster.identity.pool, &surveyed);
+        let probe = |(node, address): (NodeId, String)| async move {
+            let is_surveyed =
+                surveyed.contains(&node) && cluster.peers.address_of(node).as_ref() == Some(&address);
+            // A member under another spelling of its address needs no further probe.
+            let has_rejoined = !is_surveyed && pool.probe(node, &address).await == Some(pool.claim());
+            (!has_rejoined).then_some((node, address))
+        };
+        former = join_all(former.into_iter().map(probe))
+            .await
+            .into_iter()
+            .flatten()
             .collect();
-        join_all(probes).await;
         sleep(FORMER_INTERVAL).await;
     }
 }
