@@ -54,6 +54,8 @@ impl Follower {
                     }
                     tasks.cancel();
                     tasks = self.replace(&shared, identity, &claims).await;
+                    // The claims may be those of connections to old nodes that are gone.
+                    continue;
                 } else {
                     tracing::info!("this edge serves {identity}");
                     bind_history_cache(&shared, identity).await;

@@ -12,6 +12,9 @@ use throng_protocol::ids::NodeId;
 use super::{Deadline, Upstream};
 use crate::config::CoreAddress;
 
+/// Requests for the first map of an incarnation. A recovered node refuses them at first, while it surveys its configured peers.
+const SEED_ATTEMPTS: usize = 3;
+
 /// Binds an [`Upstream`] to one incarnation.
 #[derive(Debug)]
 pub(super) struct Binding {
@@ -117,8 +120,10 @@ impl Upstream {
     /// Reads the first map from one of `members`. Old nodes of an older release pass the handshake, and would send theirs.
     pub async fn seed_map(&self, members: &[NodeId]) {
         let request = Request::Meta(MetaRequest::Map);
-        if let Ok(Reply::Map(map)) = self.call(None, members, &request, Deadline::start()).await {
-            self.take_map(map);
+        for _ in 0..SEED_ATTEMPTS {
+            if let Ok(Reply::Map(map)) = self.call(None, members, &request, Deadline::start()).await {
+                return self.take_map(map);
+            }
         }
     }
 
