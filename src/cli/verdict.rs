@@ -256,11 +256,12 @@ impl Seen {
         } else {
             format!("{unled} of {shards} shards have no leader")
         };
+        let strangers = self.cores.iter().filter(|core| core.stranger.is_some()).count();
         match (unled, silent.len()) {
             (0, 0) => None,
-            (_, 0) if self.cores.iter().any(|core| core.stranger.is_some()) => Some(which),
+            (_, 0) if strangers > 0 => Some(which),
             (0, gone) => {
-                let spare = (nodes - gone).saturating_sub(majority);
+                let spare = (nodes - gone).saturating_sub(strangers + majority);
                 let then = match spare {
                     0 => "one more failure loses the quorum".to_owned(),
                     1 => "the quorum tolerates 1 more failure".to_owned(),

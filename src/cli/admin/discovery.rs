@@ -120,6 +120,8 @@ impl Admin {
         let stored = ClusterFile::read(dir)?;
         let mut file = stored.clone();
         self.discovered.complete(&mut file);
+        let id = self.identity().map(|identity| identity.id().to_string());
+        file.cluster_id = file.cluster_id.or(id);
         change(&mut file);
         if file == stored {
             return Ok(false);

@@ -94,6 +94,11 @@ fn describe(own: Claim, theirs: Claim) -> String {
         _ => own.member().map(ClusterIdentity::id),
     };
     match (theirs.store(), id) {
+        // No node of the recorded cluster was found, so the file may be the wrong one: advise nothing destructive.
+        (Some(store), Some(id)) if store.id() != id && own.member().is_none() => format!(
+            "belongs to another cluster ({}) than cluster.json ({id}): check --cluster, and the node's data directory",
+            store.id()
+        ),
         (Some(store), Some(id)) if store.id() != id => {
             format!(
                 "has the data of another cluster ({}, not {id}): {GIVE_BACK}",
