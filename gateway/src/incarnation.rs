@@ -46,9 +46,17 @@ impl Follower {
             let plain: Vec<Claim> = claims.iter().map(|(_, claim)| *claim).collect();
             let before = choice.chosen();
             if let Some(identity) = choice.update(nodes, &plain) {
-                // Without an identity so far, the state has only data from nodes of an older release, which claim none.
-                let has_data = shared.upstream.current_map().is_some() || plain.contains(&Claim::Open);
-                if before.is_some() || identity.is_recovered() && has_data {
+                match before {
+                    Some(_) => tracing::warn!(
+                        "the core nodes now serve {identity}: closing all sessions and dropping all caches"
+                    ),
+                    None => tracing::info!("this edge serves {identity}"),
+                }
+                // Nodes of an older release pass the handshake, so a node that is not known to be a member may be one from before
+                // the recovery, and may have sent its map or be about to.
+                let members = plain.iter().filter(|claim| **claim == Claim::Member(identity));
+                let may_mix = members.count() < nodes || shared.upstream.current_map().is_some();
+                if before.is_some() || identity.is_recovered() && may_mix {
                     if shared.drain.borrow().is_some() {
                         return;
                     }
@@ -57,7 +65,6 @@ impl Follower {
                     // The claims may be those of connections to old nodes that are gone.
                     continue;
                 } else {
-                    tracing::info!("this edge serves {identity}");
                     bind_history_cache(&shared, identity).await;
                     shared.upstream.bind(identity);
                 }
@@ -82,7 +89,6 @@ impl Follower {
         identity: ClusterIdentity,
         claims: &[(NodeId, Claim)],
     ) -> CancellationToken {
-        tracing::warn!("the core nodes now serve {identity}: closing all sessions and dropping all caches");
         old.upstream.retire();
         old.channels.stop();
         old.presence.stop();
