@@ -49,8 +49,8 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     );
     assert_eq!(
         text.lines().count(),
-        7,
-        "a verdict, a line for each process, and what they run: {text}"
+        8,
+        "a verdict, a line for each process, the cluster id, and what they run: {text}"
     );
     metrics::keep_the_rules(&all);
 
