@@ -21,7 +21,7 @@ use throng_protocol::ids::NodeId;
 use throng_protocol::placement::META_SHARD;
 use throng_raft_store::{Lineage, Lineages, Staleness};
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, heartbeats};
@@ -57,6 +57,8 @@ struct Peer {
     known_counter: Option<u64>,
     /// Whether the peer has evidence against this node's store, and a majority without it.
     can_resync: bool,
+    /// When another node's report first showed a stale copy of the peer's store.
+    suspected_since: Option<Instant>,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -216,6 +218,7 @@ pub(super) fn receive(cluster: &Cluster, from: NodeId, version: u16, check: Stor
         let staleness = lineages(cluster).staleness();
         let is_witness = evidence.own.is_some() || staleness.is_some_and(|known| known.witness == from);
         peer.can_resync = is_witness && theirs.has_majority;
+        peer.suspected_since = None;
         stale = evidence.stale;
         if evidence.is_behind || stale.contains(&from) {
             peer.trust = Trust::Unchecked;
@@ -229,7 +232,7 @@ pub(super) fn receive(cluster: &Cluster, from: NodeId, version: u16, check: Stor
         if before.trust != Trust::Stale {
             tracing::warn!(node = %from, "the store of a core node went back in time: it counts toward no quorum until it is resynced");
         }
-        on_stale_peers(cluster, &stale);
+        on_stale_peers(cluster, from, &stale);
     }
     checks.compared.notify_waiters();
 }
@@ -249,14 +252,18 @@ fn learn(cluster: &Cluster, from: NodeId, report: Report) {
     lineages(cluster).learn(learned, |node| members.contains(node));
 }
 
-/// Stops trusting peers, and halts if the rest are no majority.
-fn on_stale_peers(cluster: &Cluster, nodes: &[NodeId]) {
+/// Stops trusting the peers that the report of `sender` shows to be stale, and halts if the rest are no majority.
+fn on_stale_peers(cluster: &Cluster, sender: NodeId, nodes: &[NodeId]) {
     let (checks, others) = (&cluster.store_checks, cluster.others());
     for node in nodes {
         let mut peers = checks.peers.lock();
         let peer = peers.entry(*node).or_default();
-        // Its own report is better evidence than a third node's: its store may have been put right.
-        if peer.trust != Trust::Trusted {
+        if peer.trust == Trust::Trusted {
+            continue;
+        }
+        // A third node may have its original store again, so it gets time to send its own report.
+        let suspected_for = peer.suspected_since.get_or_insert_with(Instant::now).elapsed();
+        if *node == sender || suspected_for >= cluster.peer_timeout {
             peer.trust = Trust::Stale;
         }
     }
