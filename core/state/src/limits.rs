@@ -128,8 +128,8 @@ pub const CHANNELS_LOOKED_MAX: usize = 500;
 /// Most records that one purge removes of what was deleted: with the largest bodies it reads some 13 MiB.
 pub const PURGED_MAX: usize = 100;
 
-/// Scans of [`PURGED_MAX`] records in one purge from the third level on: 1,000 records in a few milliseconds, which removes about
-/// 15,000 messages a second.
+/// Scans of [`PURGED_MAX`] records in one purge from the third level on: 1,000 records, or 500 messages with their idempotency
+/// records, in a few milliseconds.
 pub const PURGED_SCANS_MAX: usize = 10;
 
 /// Bytes after which such a purge begins no further scan, so that large bodies do not lengthen it.

@@ -17,6 +17,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "asks again, before a deadline, while a node goes by the keys of a moment ago",
     ),
     (
+        "core/api/tests/api/deletion.rs",
+        "polls the status of a deletion before a deadline, as a back end does",
+    ),
+    (
         "clients/rust/tests/sdk.rs",
         "that a held server writes nothing more is no event: two equal counts in a row say it",
     ),
