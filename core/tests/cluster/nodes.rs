@@ -51,6 +51,21 @@ impl TestCluster {
         }
     }
 
+    /// Waits until a node votes in a number of shards, which `votes` derives from the number of all shards.
+    async fn until_votes(&self, place: usize, votes: fn(u32) -> u32) {
+        let id = self.configs[place].id;
+        until_async("the node has its votes", async || {
+            match self.ask_nodes(NodesRequest::Survey).await {
+                NodesReply::Cluster(seen) => {
+                    let mut nodes = seen.nodes.iter();
+                    nodes.any(|node| node.node == id && node.votes == votes(seen.shards))
+                }
+                other => panic!("{other:?}"),
+            }
+        })
+        .await;
+    }
+
     /// Makes a change, and waits until the groups of all shards have followed.
     pub async fn change_and_wait(&self, change: NodesChange, force: bool) {
         self.change(change, force).await.unwrap();
@@ -257,21 +272,25 @@ async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
     cluster.prepare_another();
     writer.know_all(&cluster);
     cluster.start_node(3).await;
-    // The replacement completes in all shards but one.
-    cluster.node(3).stop_replica(writer.hall.shard).await.unwrap();
+    // The replacement completes in all shards but one. A node that lacks a replica joins no shard, which holds it back at first.
+    let hall = writer.hall.shard;
+    cluster.node(3).stop_replica(hall).await.unwrap();
     let (old, new) = (NodeId(2), cluster.new_node(3));
     cluster
         .change(NodesChange::Replace { old, new }, false)
         .await
         .unwrap();
-    until_async("the old node has one vote left", async || {
-        let NodesReply::Cluster(seen) = cluster.ask_nodes(NodesRequest::Survey).await else {
-            return false;
-        };
-        let votes: Vec<u32> = seen.nodes.iter().map(|node| node.votes).collect();
-        votes == [seen.shards, 1, seen.shards, seen.shards - 1]
-    })
-    .await;
+    for place in [0, 2] {
+        cluster.node(place).stop_replica(hall).await.unwrap();
+    }
+    cluster.kill(3).await;
+    cluster.start_node(3).await;
+    cluster.until_votes(3, |shards| shards - 1).await;
+    cluster.node(3).stop_replica(hall).await.unwrap();
+    for place in [0, 2] {
+        cluster.node(place).start_replica(hall).await.unwrap();
+    }
+    cluster.until_votes(1, |_| 1).await;
     until("it asks to be kept running", || {
         says(&cluster, 1, "keep it running")
     })

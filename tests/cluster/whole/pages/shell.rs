@@ -105,7 +105,13 @@ pub fn run(root: &Path, page: &Page, data: Option<&Path>) {
         page.path,
         end_of(&errors)
     );
-    for example in &page.examples {
+    // The answers of examples that run elsewhere are compared there.
+    let typed: BTreeSet<usize> = commands_of(page).into_iter().map(|(line, ..)| line).collect();
+    for example in page
+        .examples
+        .iter()
+        .filter(|example| typed.contains(&example.line))
+    {
         check(
             page,
             example,
