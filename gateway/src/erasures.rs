@@ -8,7 +8,8 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::UserNumber;
-use tokio::time::{Instant, sleep};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::limits::{ERASED_NAMES_MAX, ERASURE_POLL, ERASURE_REPEAT, TOKEN_LIFETIME_MAX_S};
 use crate::refused::Refused;
@@ -19,7 +20,11 @@ use crate::upstream::Deadline;
 /// The deny list of tokens that were issued before their user was erased. Without it, a device of the erased user could register the
 /// name again, or log in as the name's next user.
 #[derive(Debug, Default)]
-pub(crate) struct RevokedTokens(Mutex<Names>);
+pub(crate) struct RevokedTokens {
+    names: Mutex<Names>,
+    /// Whether the edge has caught up with the notices since it started.
+    loaded: watch::Sender<bool>,
+}
 
 #[derive(Debug, Default)]
 struct Names {
@@ -29,13 +34,24 @@ struct Names {
 }
 
 impl RevokedTokens {
-    /// Refuses a verified token that predates an erasure of its user.
-    pub fn check(&self, token: &str) -> Result<(), Refused> {
-        if self.0.lock().erased_ms.is_empty() {
+    /// Refuses a verified token that predates an erasure of its user. On an edge that has just started, it first waits for the list.
+    pub async fn check(&self, token: &str, by: Deadline) -> Result<(), Refused> {
+        if !*self.loaded.borrow() {
+            let mut loaded = self.loaded.subscribe();
+            let is_late = timeout_at(by.at(), loaded.wait_for(|loaded| *loaded))
+                .await
+                .is_err();
+            if is_late {
+                return Err(Refused::unavailable(
+                    "the list of erased users could not be read in time",
+                ));
+            }
+        }
+        if self.names.lock().erased_ms.is_empty() {
             return Ok(());
         }
         let Token { app, user, iat, .. } = Token::read(token)?;
-        let names = self.0.lock();
+        let names = self.names.lock();
         match names.erased_ms.get(&NameDigest::of(&names.salt, &app, &user)) {
             Some(erased_ms) if iat.unix_ms() <= *erased_ms => Err(Refused::new(
                 Code::TokenInvalid,
@@ -47,7 +63,7 @@ impl RevokedTokens {
 
     /// Adds the names of a page, and drops those whose old tokens have all expired.
     fn update(&self, page: &ErasureNotices, now_ms: u64) {
-        let mut names = self.0.lock();
+        let mut names = self.names.lock();
         if std::mem::replace(&mut names.salt, page.salt) != page.salt {
             names.erased_ms.clear();
         }
@@ -73,8 +89,10 @@ pub(crate) async fn follow(shared: &Shared) {
     let mut after = 0;
     loop {
         let page = poll(shared, after).await;
+        // A cluster with nodes of an older release has erased no user.
+        let is_known = page.as_ref().err().is_none_or(|refused| refused.older);
         let mut has_more = false;
-        if let Some(page) = page {
+        if let Ok(page) = page {
             (after, has_more) = (page.through, page.through < page.last && !page.notices.is_empty());
             if !page.notices.is_empty() {
                 shared.revoked_tokens.update(&page, shared.clock.now_ms());
@@ -91,6 +109,9 @@ pub(crate) async fn follow(shared: &Shared) {
         if has_more {
             continue;
         }
+        if is_known {
+            shared.revoked_tokens.loaded.send_replace(true);
+        }
         if !recent.is_empty() {
             let users: BTreeSet<UserNumber> = recent.keys().copied().collect();
             shared.directory.forget_users(&users);
@@ -101,14 +122,15 @@ pub(crate) async fn follow(shared: &Shared) {
     }
 }
 
-/// The next page; `None` if no core node answers, or all run an older release.
-async fn poll(shared: &Shared, after: u64) -> Option<ErasureNotices> {
+/// The next page. Fails if no core node answers, or all run an older release.
+async fn poll(shared: &Shared, after: u64) -> Result<ErasureNotices, Refused> {
     let request = Request::Erasure(ErasureRequest::Notices { after });
     match shared.upstream.call_any(&request, Deadline::start()).await {
-        Ok(Reply::Erasure(ErasureReply::Notices(page))) => Some(page),
-        other => {
-            tracing::trace!(?other, "cannot poll for erased users");
-            None
+        Ok(Reply::Erasure(ErasureReply::Notices(page))) => Ok(page),
+        Ok(other) => Err(Refused::unexpected(&other)),
+        Err(error) => {
+            tracing::trace!(%error, "cannot poll for erased users");
+            Err(error)
         }
     }
 }
@@ -121,8 +143,8 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn only_tokens_from_before_the_erasure_of_their_user_are_refused() {
+    #[tokio::test(start_paused = true)]
+    async fn only_tokens_from_before_the_erasure_of_their_user_are_refused() {
         let (salt, now_s) = ([7; 16], 1_700_000_000_u64);
         let (app, user) = (
             AppId::new("app").expect("valid"),
@@ -140,19 +162,28 @@ mod tests {
             last: 1,
         };
         let revoked = RevokedTokens::default();
-        revoked.update(&page, now_s * 1_000);
-        let check = |app: &str, user: &str, iat: u64| {
+        let check = async |app: &str, user: &str, iat: u64| {
             let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"HS256","kid":"1"}"#);
             let claims = format!(
                 r#"{{"app":"{app}","sub":"{user}","iat":{iat},"exp":{}}}"#,
                 iat + 60
             );
             let token = format!("{header}.{}.c2ln", URL_SAFE_NO_PAD.encode(claims));
-            revoked.check(&token).map_err(|refused| refused.code)
+            let checked = revoked.check(&token, Deadline::start()).await;
+            checked.map_err(|refused| refused.code)
         };
-        assert_eq!(check("app", "ann", now_s), Err(Code::TokenInvalid));
-        assert_eq!(check("app", "ann", now_s + 1), Ok(()));
-        assert_eq!(check("app", "bob", now_s), Ok(()));
-        assert_eq!(check("other", "ann", now_s), Ok(()));
+        // Until the list is loaded, no token passes.
+        assert_eq!(check("app", "ann", now_s).await, Err(Code::Unavailable));
+        let load = async {
+            sleep(ERASURE_POLL).await;
+            revoked.update(&page, now_s * 1_000);
+            revoked.loaded.send_replace(true);
+        };
+        let (early, ()) = tokio::join!(check("app", "ann", now_s), load);
+        assert_eq!(early, Err(Code::TokenInvalid));
+        assert_eq!(check("app", "ann", now_s).await, Err(Code::TokenInvalid));
+        assert_eq!(check("app", "ann", now_s + 1).await, Ok(()));
+        assert_eq!(check("app", "bob", now_s).await, Ok(()));
+        assert_eq!(check("other", "ann", now_s).await, Ok(()));
     }
 }

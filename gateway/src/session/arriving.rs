@@ -25,7 +25,7 @@ pub(super) async fn arrive(
     };
     let verified = shared.auth.verify(token, now_ms, by);
     let ((verified, key), early) = tokio::try_join!(verified, early)?;
-    shared.revoked_tokens.check(token)?;
+    shared.revoked_tokens.check(token, by).await?;
     let Verified {
         app,
         user,
