@@ -192,7 +192,7 @@ fn report(cluster: &Cluster, to: NodeId) -> Report {
     let votes = meta.is_some_and(|meta| meta.handle().wait_reason().is_none());
     Report {
         own: own_lineage(cluster),
-        is_established: votes && cluster.metadata.current().is_some(),
+        is_established: votes && has_cluster(cluster),
         peers: lineages(cluster).peers(),
         is_stale: checks.found_stale.is_cancelled(),
         has_majority: cluster.shards.halted().is_none() && (trusted.len() + 1) * 2 > others.len() + 1,
@@ -237,8 +237,14 @@ pub(super) fn receive(cluster: &Cluster, from: NodeId, version: u16, check: Stor
     checks.compared.notify_waiters();
 }
 
+/// Whether this node's store belongs to a cluster. An empty node connects to stores of any cluster and incarnation, whose lineages
+/// would look like evidence against the nodes of the cluster that it joins later.
+fn has_cluster(cluster: &Cluster) -> bool {
+    cluster.metadata.current().is_some()
+}
+
 fn learn(cluster: &Cluster, from: NodeId, report: Report) {
-    if cluster.store_checks.found_stale.is_cancelled() {
+    if cluster.store_checks.found_stale.is_cancelled() || !has_cluster(cluster) {
         return;
     }
     let mut learned = report.peers;
@@ -268,7 +274,7 @@ fn on_stale_peers(cluster: &Cluster, sender: NodeId, nodes: &[NodeId]) {
         }
     }
     let stale = checks.with_trust(&others, Trust::Stale);
-    if stale.len() * 2 > others.len() {
+    if stale.len() * 2 > others.len() && has_cluster(cluster) {
         cluster.shards.halt(format!(
             "the stores of other core nodes went back in time ({}), and the rest are no majority. This node has newer data and \
              keeps it: put the newest data directories back and restart this node, or stop all core nodes and run `throng ctl \

@@ -180,3 +180,27 @@ async fn a_follower_that_lacks_an_acknowledged_entry_is_stale_although_its_linea
     cluster.start_node(0).await;
     until("it may resync", || cluster.node(0).can_resync()).await;
 }
+
+/// A reinstallation in which the last data directory is emptied only after the other nodes have started.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn lineages_that_empty_nodes_received_from_another_cluster_make_no_node_stale() {
+    let mut cluster = TestCluster::start().await;
+    cluster.write_on(&mut Writer::new(&cluster).await).await;
+    cluster.kill_all().await;
+    for place in [0, 1] {
+        std::fs::remove_dir_all(cluster.closed_store(place).await).unwrap();
+    }
+    for place in [2, 0, 1] {
+        cluster.start_node(place).await;
+    }
+    until("the empty nodes have reached the old store", || {
+        (0..2).all(|place| reports(cluster.node(place), "has lost its data (1, 2)"))
+    })
+    .await;
+    cluster.kill(2).await;
+    std::fs::remove_dir_all(cluster.closed_store(2).await).unwrap();
+    cluster.start_node(2).await;
+    cluster.ready().await;
+    cluster.write_on(&mut Writer::new(&cluster).await).await;
+    assert!((0..3).all(|place| !cluster.node(place).is_stale()));
+}
