@@ -54,6 +54,12 @@ impl Others {
         })
     }
 
+    /// Whether a node serves a cluster at an address. Unlike [`Self::look`], it may be called for several addresses of one node id.
+    pub async fn serves(&self, node: NodeId, address: &str) -> bool {
+        let claim = self.pool.probe(node, address).await;
+        claim.is_some_and(|claim| claim.member().is_some())
+    }
+
     /// Queries which Raft groups a node is a member of.
     pub async fn look(&self, node: NodeId, address: &str) -> PeerReport {
         let request = Request::Node(NodeRequest::Nodes(NodesRequest::Look));

@@ -7,6 +7,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use futures_util::future::join_all;
 use throng_core::{
     ClockError, LeftOver, PeerReport, RecoverOptions, STORE_FOLDER, missing_wal, preview_recovery,
     recover_with,
@@ -108,9 +109,13 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     let others: BTreeMap<u64, String> = file.nodes.iter().map(|node| (node.id, node.address())).collect();
     let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
     let left = tell_what_is_left(&found, args.options(), &ports)?;
-    let known = left.nodes.iter().map(|node| (node.id.0, node.address.clone()));
-    let unnamed = known.filter(|(id, _)| !others.contains_key(id));
-    silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect()).await?);
+    // A clone has another cluster id, so the original may keep running.
+    if !args.new_cluster {
+        refuse_running_original(client.as_ref(), &left.nodes, &others).await?;
+        let known = left.nodes.iter().map(|node| (node.id.0, node.address.clone()));
+        let unnamed = known.filter(|(id, _)| !others.contains_key(id));
+        silent.extend(silent_ones(&file, client.as_ref(), &unnamed.collect()).await?);
+    }
     if client.is_none() && !silent.is_empty() {
         tell::note("the other core nodes were not queried, because this node has no valid certificate yet");
     }
@@ -272,6 +277,32 @@ fn clock_failure(error: ClockError) -> Failure {
     let why =
         "a recovery derives epochs, user numbers and channel numbers from the clock; nothing was changed";
     Failure::new(what, "this machine", next).because(why)
+}
+
+/// Fails if a node of the data's map serves at an address that is not `configured`, as when a backup of production is restored
+/// with the configuration of staging. The recovered node would dial that address and halt the whole original cluster.
+async fn refuse_running_original(
+    client: Option<&Others>,
+    nodes: &[NodeInfo],
+    configured: &BTreeMap<u64, String>,
+) -> Result<(), Failure> {
+    let Some(client) = client else { return Ok(()) };
+    let elsewhere = nodes
+        .iter()
+        .filter(|node| configured.get(&node.id.0) != Some(&node.address));
+    let probes =
+        elsewhere.map(|node| async move { client.serves(node.id, &node.address).await.then_some(node) });
+    let Some(node) = join_all(probes).await.into_iter().flatten().next() else {
+        return Ok(());
+    };
+    Err(Failure::usage(
+        format!(
+            "core-{} is running and has data, in the cluster that this store is from: the recovered node would stop that cluster",
+            node.id
+        ),
+        node.address.clone(),
+        "to restore beside a running cluster, pass --new-cluster; to replace it, first stop all its core nodes permanently",
+    ))
 }
 
 /// The unreachable ones among the other `nodes`. Fails if one is running and has data.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Output;
 
 use throng_client::{Client, GroupId};
-use throng_cluster::nodes::Nodes;
+use throng_cluster::nodes::{Nodes, free_ports};
 use throng_cluster::sdk::connect;
 use tokio::runtime::Runtime;
 
@@ -77,6 +77,29 @@ fn ctl_refuses_another_cluster(nodes: &Nodes, dir: &Path) {
     );
 }
 
+/// Restores a backup at another address, with the name and the CA of its cluster, which is still running.
+fn a_restore_beside_the_running_cluster_needs_a_new_cluster_id(dir: &Path, copy: &str) {
+    let (config, address) = (dir.join("staging.toml"), free_ports(1).expect("a port")[0]);
+    let text = format!(
+        "id = 1\ncluster = 'throng'\ndata = '{0}/staging'\n[tls]\ndevelopment_ca = '{0}/throng-data/tls'\n\
+         [shards]\nreplicas = 1\n[[nodes]]\nid = 1\naddr = '{address}'\n",
+        dir.display()
+    );
+    std::fs::write(&config, text).expect("written");
+    let config = config.display().to_string();
+    let recover = ["ctl", "recover", "--config", &config, "--copy", copy];
+    let refused = throng()
+        .run([&recover[..], &["--others-are-lost"]].concat())
+        .expect("it runs");
+    let printed = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        printed.contains("core-1 is running") && printed.contains("--new-cluster"),
+        "{printed}"
+    );
+    assert!(!dir.join("staging/store").exists());
+    done(&[&recover[..], &["--new-cluster", "--dry-run"]].concat());
+}
+
 fn add_the_others(nodes: &mut Nodes, cluster: &str) {
     for id in [2, 3] {
         nodes.start_core(id).expect("it waits");
@@ -108,6 +131,7 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let runtime = Runtime::new().expect("a runtime");
     let client = eve(&runtime, &nodes);
     ctl_refuses_another_cluster(&nodes, dir.path());
+    a_restore_beside_the_running_cluster_needs_a_new_cluster_id(dir.path(), &copy);
 
     let config = dir.path().join("core.toml").display().to_string();
     let recover = ["ctl", "recover", "--config", &config, "--id", "1"];
