@@ -76,7 +76,7 @@ impl fmt::Display for Core {
         let Some(status) = &self.status else {
             return f.write_str(match self.untrusted {
                 Some(_) => "cannot be queried: certificate mismatch",
-                None if self.stranger.is_some() => "has the wrong data",
+                None if self.stranger.is_some() => "has other data than its peers or cluster.json",
                 None => "does not answer",
             });
         };

@@ -278,7 +278,8 @@ fn on_stale_peers(cluster: &Cluster, sender: NodeId, nodes: &[NodeId]) {
         cluster.shards.halt(format!(
             "the stores of other core nodes went back in time ({}), and the rest are no majority. This node has newer data and \
              keeps it: put the newest data directories back and restart this node, or stop all core nodes and run `throng ctl \
-             recover` on core node {} (docs/operate/backup.md)",
+             recover` on core node {}. If the stale nodes have served meanwhile, the histories have forked, and either remedy drops \
+             the messages that only they acked: first copy every data directory (docs/operate/backup.md)",
             list(&stale, NAMED_MAX),
             cluster.id()
         ));
@@ -295,7 +296,8 @@ fn halt_stale(cluster: &Cluster, staleness: Staleness) {
     cluster.shards.halt(format!(
         "{cause}; core node {witness} has seen a later state. It resyncs by itself once a majority of the core nodes works without \
          it. If none can, put the newest data directories back, or stop all core nodes and run `throng ctl recover` on the one with \
-         the newest data. After a recovery, start this node on an empty data directory (docs/operate/backup.md)"
+         the newest data. Both drop any messages that only stale nodes have acked, so first copy every data directory. After a \
+         recovery elsewhere, move this node's data aside and add it again (docs/operate/backup.md)"
     ));
     cluster.store_checks.found_stale.cancel();
 }

@@ -13,10 +13,11 @@ use super::{Admin, Silence};
 use crate::cli::failure::Failure;
 
 /// The remedy for a node with data from before a recovery.
-pub const REJOIN: &str = "stop it, empty its data directory, start it, and add it with `throng ctl node add`";
+pub const REJOIN: &str = "stop it, move its data aside, start it, and add it with `throng ctl node add`; if the recovery was a mistake, see docs/operate/identity.md";
 
 /// The remedy for a node with another cluster's data.
-const GIVE_BACK: &str = "stop it, and give it its own data directory back, or an empty one";
+const GIVE_BACK: &str =
+    "stop it, move that data aside, and give it its own data directory back, or an empty one";
 
 impl Admin {
     /// The identity of the cluster, once a node that has one has responded.
@@ -96,7 +97,8 @@ fn describe(own: Claim, theirs: Claim) -> String {
     match (theirs.store(), id) {
         // No node of the recorded cluster was found, so the file may be the wrong one: advise nothing destructive.
         (Some(store), Some(id)) if store.id() != id && own.member().is_none() => format!(
-            "belongs to another cluster ({}) than cluster.json ({id}): check --cluster, and the node's data directory",
+            "belongs to another cluster ({}) than cluster.json ({id}): check --cluster, and the node's data directory; if the \
+             cluster was replaced on purpose, run `throng ctl adopt` again",
             store.id()
         ),
         (Some(store), Some(id)) if store.id() != id => {
@@ -111,9 +113,34 @@ fn describe(own: Claim, theirs: Claim) -> String {
                 store.incarnation()
             )
         }
+        (Some(_), Some(_)) if matches!(theirs, Claim::Halted { .. }) => {
+            "has data of this cluster, but has halted because most of its configured nodes served another one: keep its data, correct \
+             their data directories, and restart it"
+                .to_owned()
+        }
         _ => format!(
-            "has other data ({theirs}) than its peers: find the nodes with the wrong data directory, stop them, and give them \
-             their own back, or an empty one"
+            "has other data ({theirs}) than its peers: find the nodes with the wrong data directory, stop them, move that data \
+             aside, and give them their own back, or an empty one"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_node_is_told_to_give_up_what_may_be_the_only_right_data() {
+        let of = |cluster: u8| ClusterIdentity::derive(&[cluster; 32], 1, &[cluster; 32]);
+        let recorded = Claim::Cluster(of(1).id());
+        let outvoted = Claim::Halted {
+            store: of(1),
+            successor: None,
+        };
+        assert!(describe(recorded, outvoted).contains("keep its data"));
+        let foreign = Claim::Member(of(2));
+        let text = describe(recorded, foreign);
+        assert!(text.contains("ctl adopt") && !text.contains("empty"), "{text}");
+        assert!(describe(Claim::Member(of(1)), foreign).contains("move that data aside"));
     }
 }

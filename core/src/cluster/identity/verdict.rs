@@ -52,12 +52,14 @@ pub(super) fn judge(
     {
         return Verdict::Foreign(format!(
             "its data directory belongs to another cluster ({own}) than most of its configured nodes ({names}: {other}). The data is \
-             kept. Stop this node and give it its own data directory back, or an empty one to rebuild it from its peers"
+             kept: do not delete it, since those nodes may be the wrong ones. Compare the ids with `cluster_id` in cluster.json. If \
+             this node is right, correct their data directories and restart it. Otherwise stop it, move this data aside, and give it \
+             its own data directory back, or an empty one to rebuild it from its peers"
         ));
     }
     let conflict = format!(
         "the data directories of this node ({own}) and of core nodes {names} ({first}) belong to different clusters: stop the nodes \
-         that `throng ctl status` names, and give them their own data directory back, or an empty one"
+         that `throng ctl status` names, move their data aside, and give them their own data directory back, or an empty one"
     );
     let allies = claims
         .values()
@@ -72,8 +74,9 @@ pub(super) fn judge(
 /// The reason to halt a store of incarnation `own` after a recovery.
 pub(super) fn superseded(own: ClusterIdentity, later: ClusterIdentity) -> String {
     format!(
-        "its data ({own}) is from before `throng ctl recover`, which began incarnation {}. The data is kept. Stop this node, empty \
-         its data directory, start it, and add it with `throng ctl node add`",
+        "its data ({own}) is from before `throng ctl recover`, which began incarnation {}. The data is kept. Stop this node, move \
+         its data aside, start it, and add it with `throng ctl node add`. If the recovery was a mistake, keep the data in place and \
+         see docs/operate/identity.md",
         later.incarnation()
     )
 }
