@@ -36,8 +36,8 @@ pub async fn ask(
     ask_once(file, method, path, body, None).await
 }
 
-/// Asks the first core node that can be connected to: any of them finds whoever leads. What was sent once is not sent
-/// again to another.
+/// Sends a request to the first reachable core node that serves this cluster; that node forwards it to the leader. A request is
+/// never sent twice.
 pub async fn ask_once(
     file: &ClusterFile,
     method: Method,
@@ -103,7 +103,9 @@ async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {
     let trust = TcpTrust::ca_file(&file.ca_cert)
         .map_err(|error| Failure::certificate(&file.ca_cert, error).because(CA_CERT_SOURCE))?;
     let nodes = file.nodes.iter().filter_map(|node| node.server_api.as_ref());
-    let mut failed = nowhere("an address");
+    // The Server API needs no operator certificate; without one the nodes are not checked.
+    let admin = Admin::connect(file).await.ok();
+    let (mut failed, mut stranger) = (nowhere("an address"), None);
     for url in file.server_api.iter().chain(nodes) {
         let addr: HostPort = match url.trim_start_matches("https://").parse() {
             Ok(addr) => addr,
@@ -116,12 +118,20 @@ async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {
             }
         };
         match timeout(CONNECT_PATIENCE, trust.connect_to_host(addr.as_str())).await {
-            Ok(Ok(link)) => return Ok((addr, link)),
+            Ok(Ok(link)) => {
+                if let Some(admin) = &admin
+                    && let Err(failure) = admin.check_server_api(url).await
+                {
+                    stranger = Some(failure);
+                    continue;
+                }
+                return Ok((addr, link));
+            }
             Ok(Err(error)) => failed = no_answer(error.to_string(), &addr),
             Err(_) => failed = no_answer("the node is unreachable".to_owned(), &addr),
         }
     }
-    Err(failed)
+    Err(stranger.unwrap_or(failed))
 }
 
 fn nowhere(what: &str) -> Failure {

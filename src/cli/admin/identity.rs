@@ -8,12 +8,14 @@ use std::net::SocketAddr;
 use throng_protocol::cluster::{Claim, ClusterIdentity, PeerId};
 use throng_protocol::ids::NodeId;
 use throng_transport::{ClusterConnectError, PoolError};
+use tokio::time::timeout;
 
-use super::{Admin, Silence};
+use super::{Admin, STATUS_TIMEOUT, Silence};
 use crate::cli::failure::Failure;
 
 /// The remedy for a node with data from before a recovery.
-pub const REJOIN: &str = "stop it, move its data aside, start it, and add it with `throng ctl node add`; if the recovery was a mistake, see docs/operate/identity.md";
+pub const REJOIN: &str = "stop it, move its data aside, start it, and add it with `throng ctl node add`; if the recovery \
+    was a mistake, see docs/operate/identity.md";
 
 /// The remedy for a node with another cluster's data.
 const GIVE_BACK: &str =
@@ -45,6 +47,29 @@ impl Admin {
             self.pool.probe(node, &addr.to_string()).await;
         }
         Err(Silence::Stranger(describe(own, theirs)))
+    }
+
+    /// Fails if the node with the Server API at `url` has halted over its identity, or belongs to another cluster than
+    /// `cluster.json`. A node that does not respond passes: the cluster port need not be reachable for Server API requests.
+    pub async fn check_server_api(&self, url: &str) -> Result<(), Failure> {
+        let found = self
+            .file
+            .cores()
+            .find(|(_, node)| node.server_api.as_deref() == Some(url));
+        let Some((id, node)) = found else {
+            return Ok(());
+        };
+        let probe = self.pool.probe(NodeId(id), node.addr.as_str());
+        let Ok(Some(theirs)) = timeout(STATUS_TIMEOUT, probe).await else {
+            return Ok(());
+        };
+        let own = self.pool.claim();
+        let is_foreign =
+            matches!((own, theirs.store()), (Claim::Cluster(cluster), Some(store)) if store.id() != cluster);
+        if is_foreign || matches!(theirs, Claim::Halted { .. }) {
+            return Err(self.only_strangers(&format!("core-{id} {}", describe(own, theirs))));
+        }
+        Ok(())
     }
 
     /// Chooses the identity by a survey of all nodes, or moves on to a later incarnation that `seen` shows.

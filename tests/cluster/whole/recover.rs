@@ -57,8 +57,24 @@ fn status_names_an_old_node(nodes: &mut Nodes, data: &Path) {
         printed.contains("core-3 has data from before a recovery"),
         "{printed}"
     );
+    ctl_api_skips_core_3(nodes);
     nodes.cores[2].kill().expect("killed");
     std::fs::remove_dir_all(data).expect("removed");
+}
+
+/// Core node 3 has halted, and is the first Server API in the file.
+fn ctl_api_skips_core_3(nodes: &Nodes) {
+    let file = std::fs::read(nodes.cluster().join("cluster.json")).expect("read");
+    let mut file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
+    let listed = file["nodes"].as_array().expect("nodes");
+    let halted = listed.iter().find(|node| node["id"] == "core-3");
+    let url = halted.expect("listed")["server_api"].clone();
+    assert!(url.is_string(), "{url}");
+    file["server_api"] = url;
+    let dir = tempfile::tempdir().expect("a directory");
+    std::fs::write(dir.path().join("cluster.json"), file.to_string()).expect("written");
+    let dir = dir.path().display().to_string();
+    done(&["ctl", "api", "--cluster", &dir, "GET", "/v1/groups/after"]);
 }
 
 fn ctl_refuses_another_cluster(nodes: &Nodes, dir: &Path) {
@@ -68,13 +84,15 @@ fn ctl_refuses_another_cluster(nodes: &Nodes, dir: &Path) {
     file["cluster_id"] = "0".repeat(32).into();
     std::fs::write(dir.join("cluster.json"), file.to_string()).expect("written");
     let dir = dir.display().to_string();
-    let list = ["ctl", "api-key", "list", "--cluster", &dir];
-    let refused = throng().run(list).expect("it runs");
-    let printed = String::from_utf8_lossy(&refused.stderr);
-    assert!(
-        !refused.status.success() && printed.contains("another cluster"),
-        "{printed}"
-    );
+    for command in [&["api-key", "list"][..], &["api", "GET", "/v1/groups"][..]] {
+        let args = [&["ctl"][..], command, &["--cluster", dir.as_str()][..]].concat();
+        let refused = throng().run(args).expect("it runs");
+        let printed = String::from_utf8_lossy(&refused.stderr);
+        assert!(
+            !refused.status.success() && printed.contains("another cluster"),
+            "{command:?}: {printed}"
+        );
+    }
 }
 
 /// Restores a backup at another address, with the name and the CA of its cluster, which is still running.
@@ -123,6 +141,15 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     let cluster = nodes.cluster().display().to_string();
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
+    done(&[
+        "ctl",
+        "api-key",
+        "add",
+        "--cluster",
+        &cluster,
+        "--save",
+        "operator",
+    ]);
     chat(dir.path(), &nodes.cluster(), "town", &[]);
     let before = exported(&nodes.cluster(), "town");
     let copy = dir.path().join("copy").display().to_string();
