@@ -12,7 +12,10 @@ use super::health::Health;
 use super::tls::RENEW_ADMIN;
 
 /// The remedy for a node that will not return, while the others have a quorum.
-const REPLACE: &str = "If a node is lost for good, run `throng ctl node replace`";
+const REPLACE: &str = "If a node is lost for good, run `throng ctl node replace`; `throng ctl node list` shows an unfinished change";
+
+/// The remedy for a `cluster.json` that lists none of the current core nodes.
+const ADOPT: &str = "if the cluster was restored onto a core node that cluster.json does not list, run `throng ctl adopt` again";
 
 /// The last resort without a quorum.
 const RECOVER: &str = "If a majority has lost its data, run `throng ctl recover`";
@@ -125,6 +128,8 @@ impl Seen {
         problems.extend(self.trust_problem());
         problems.extend(self.cores.iter().filter_map(stranger));
         let waits: Vec<String> = self.cores.iter().filter_map(waits).collect();
+        let lists_no_member = waits.iter().all(|wait| wait.contains("is not a member"))
+            && silent.len() + waits.len() == self.cores.len();
         match waits.is_empty() {
             true => problems.extend(self.core_problem(unled, leaders.len(), &silent)),
             // Waiting replicas already name the missing nodes and the fix.
@@ -138,6 +143,9 @@ impl Seen {
             false if unled == 0 => self.is_edge_serving(),
             false => Some(false),
         };
+        if lists_no_member && (!leaders.is_empty() || serves == Some(true)) {
+            problems.push(ADOPT.to_owned());
+        }
         let leaderless = unled > 0 || leaders.is_empty();
         problems.extend(
             self.edges
@@ -509,7 +517,7 @@ mod tests {
                 Some(true),
                 "clients are served, but there are problems:",
                 "core-2 does not answer: start it again; one more failure loses the quorum. If a node is lost for good, run \
-                 `throng ctl node replace`",
+                 `throng ctl node replace`; `throng ctl node list` shows an unfinished change",
             ),
             (
                 seen([Some(0), None, None], &[lost()]),
@@ -529,7 +537,8 @@ mod tests {
                 seen([None; 3], &[READY]),
                 Some(true),
                 "clients are served, but there are problems:",
-                "no core node answers (core-1, core-2, core-3): start them, or check the network path to them",
+                "no core node answers (core-1, core-2, core-3): start them, or check the network path to them; if the cluster was \
+                 restored onto a core node that cluster.json does not list, run `throng ctl adopt` again",
             ),
         ];
         judged(cases);

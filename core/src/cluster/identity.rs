@@ -90,7 +90,7 @@ impl Identity {
         self.pool.claim().member()
     }
 
-    /// Why the node must halt at startup: its store was superseded before the restart.
+    /// Why the node must stay halted, also after a restart: a recovery has superseded its store.
     pub fn halt_reason(&self) -> Option<String> {
         match self.pool.claim() {
             Claim::Halted { store, successor } => Some(verdict::superseded(store, successor?)),

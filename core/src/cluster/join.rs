@@ -40,6 +40,10 @@ struct PeerStates {
 
 /// Makes a replica a voter of its shard's group. `parts` is present if its Raft group has not been started.
 pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<GroupParts>) {
+    let state = match parts {
+        Some(_) => "this node started with an empty store and has no vote yet",
+        None => "this node has data, but no leader has confirmed its vote since it started",
+    };
     if let Some(parts) = parts {
         let member = resolve_member(&cluster, &replica).await;
         let begun = match parts.log.become_member(member).await {
@@ -57,7 +61,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Opt
         }
     }
     match replica.handle().member() {
-        Some(member) if member.life > 0 => join(&cluster, &replica, member).await,
+        Some(member) if member.life > 0 => join(&cluster, &replica, member, state).await,
         _ => initialize_group(&cluster, &replica).await,
     }
     replica.handle().set_wait_reason(None);
@@ -180,8 +184,8 @@ async fn first_reply<T>(
     None
 }
 
-/// Repeats the join request until this replica is a voter and its predecessor is not.
-async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
+/// Repeats the join request until this replica is a voter and its predecessor is not. `state` begins the wait reason.
+async fn join(cluster: &Cluster, replica: &Replica, member: Member, state: &str) {
     loop {
         let voters = peers_of(cluster, replica);
         let reason = match request_join(cluster, replica, &voters, Some(member.life)).await {
@@ -193,11 +197,7 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member) {
                 _ => reason,
             },
         };
-        wait(
-            replica,
-            format!("this node started with an empty store and has no vote yet: {reason}"),
-        )
-        .await;
+        wait(replica, format!("{state}: {reason}")).await;
         if cluster.is_removed() {
             // Its own map says so, which may be old. If it is right, the others say no for as long as this node runs.
             let _ = timeout(REMOVAL_CHECK_INTERVAL, cluster.metadata.subscribe().changed()).await;

@@ -51,11 +51,13 @@ impl Readiness {
     /// Looks at a node.
     pub fn of(cluster: &Cluster) -> Self {
         let (replicas, missing) = (cluster.replicas(), cluster.missing_replicas());
+        // A recovery outdates the remedy of an earlier halt.
+        let superseded = cluster.identity.halt_reason();
         let mut readiness = Self {
             draining: cluster.draining.is_cancelled(),
             removed: cluster.is_removed(),
             released: cluster.is_released(),
-            halted: cluster.shards.halted().map(str::to_owned),
+            halted: superseded.or_else(|| cluster.shards.halted().map(str::to_owned)),
             has_map: cluster.state().is_ok(),
             shards: replicas.len() + missing.len(),
             stopped: missing.into_iter().collect(),

@@ -149,7 +149,8 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     Owner::of(&file).claim(&data)?;
     finish(&data).map_err(failed)?;
     tell::say(format!(
-        "core-{} is now a single-node cluster. Next:\n  1. start it\n  2. start the others on empty data directories, never on their old ones, and \
+        "core-{} is now a single-node cluster. Next:\n  1. start it; if cluster.json does not list it at this address, run `throng ctl \
+         adopt` again\n  2. start the others on empty data directories, never on their old ones, and \
          add each with `throng ctl node add`",
         file.id
     ));
@@ -327,7 +328,8 @@ async fn silent_ones(
                         "core-{id} is running and has data: a recovery would create a second cluster (split brain)"
                     ),
                     address.clone(),
-                    "start this node normally, because a majority needs no recovery; or first stop that node permanently",
+                    "if a majority has current data, start this node normally: it needs no recovery; otherwise first stop that node, even if it \
+                     has halted, and never start it on that data again",
                 ));
             }
         }

@@ -382,7 +382,8 @@ fn check_candidate(new: &NewNode, candidate: &Candidate) -> Result<(), Hindrance
     match candidate {
         Candidate::Unreachable(why) => Err(hindrance(
             format!("core-{node} does not answer at {}: {why}", new.address),
-            "start it first, with all core nodes and itself in its `nodes`: it waits until it is added",
+            "start it first, with all core nodes and itself in its `nodes`: it waits until it is added. If it runs on data of \
+             another cluster or from before a recovery, stop it and move that data aside",
         )),
         Candidate::Answers(groups) if groups.holds => Err(hindrance(
             format!("core-{node} has data already"),
