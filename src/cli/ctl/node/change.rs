@@ -119,8 +119,11 @@ pub(super) async fn run(common: Common, node: u64, change: Change) -> Result<Exi
     let answer = admin
         .change_nodes(change.request(NodeId(node)), dry_run, force)
         .await?;
-    let seen =
-        answer.map_err(|hindrance| Failure::usage(hindrance.what, format!("core-{node}"), hindrance.next))?;
+    let at = match &change {
+        Change::Replace { old, .. } => format!("core-{old} and core-{node}"),
+        _ => format!("core-{node}"),
+    };
+    let seen = answer.map_err(|hindrance| Failure::usage(hindrance.what, at, hindrance.next))?;
     if dry_run {
         tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
