@@ -2,9 +2,10 @@
 
 use throng_protocol::cluster::{Arrival, Reply, Request, UserRequest};
 use throng_protocol::ids::{ChannelId, GroupId, ShardId};
+use throng_protocol::model::Level;
 use throng_protocol::placement::PlacementKey;
 
-use crate::support::{TestCluster, TestPeer, app, channel, group, until_async, user};
+use crate::support::{TestCluster, TestPeer, app, channel, group, management_of, until_async, user};
 
 impl TestPeer {
     pub async fn arrive(&self, name: &str, registers: bool, opens: &[(&str, Option<&str>)]) -> Arrival {
@@ -93,7 +94,8 @@ async fn who_arrives_is_told_with_all_that_other_shards_know_of_the_places_to_op
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn who_arrives_is_told_though_a_group_cannot_be_asked() {
-    let mut cluster = TestCluster::start().await;
+    // Later levels erase users, so that a number needs a leader too.
+    let mut cluster = TestCluster::start_at(Level::SECOND).await;
     let edge = cluster.edge();
     let ann = edge.create_group("town", "ann").await;
     let directory = edge.map().await;
@@ -123,4 +125,22 @@ async fn who_arrives_is_told_though_a_group_cannot_be_asked() {
     });
     let answer = edge.ask_node(2, &unknown).await;
     assert!(!matches!(answer, Some(Ok(_))), "{answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_login_needs_only_the_leader_of_the_users_directory_shard() {
+    let cluster = TestCluster::start().await;
+    let edge = cluster.edge();
+    let map = edge.map().await;
+    let directory = map.shard_of(PlacementKey::Directory(&app(), &user("ann")));
+    let directory = directory.unwrap().id;
+    let mut names = (0..).map(|number| format!("town-{number}"));
+    let name = names.find(|name| management_of(&map, name) != directory).unwrap();
+    let ann = edge.create_group(&name, "ann").await;
+    for place in 0..3 {
+        let node = cluster.node(place);
+        node.stop_replica(management_of(&map, &name)).await.unwrap();
+    }
+    let arrival = edge.arrive("ann", true, &[(&name, None)]).await;
+    assert_eq!((arrival.number, arrival.grants), (Some(ann), Vec::new()));
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use throng_core::{CoreError, SystemClock};
 use throng_protocol::cluster::{FIRST_VERSION, PeerId};
 use throng_protocol::ids::{EdgeId, NodeId, Seq};
+use throng_protocol::model::Level;
 
 use crate::support::{TestCluster, free_addresses, start_again, until_async};
 
@@ -56,7 +57,8 @@ async fn a_cluster_goes_on_when_all_its_nodes_have_other_addresses() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn nodes_that_run_find_one_that_has_moved() {
-    let mut cluster = TestCluster::start().await;
+    // Only this level accepts the edges of the first release.
+    let mut cluster = TestCluster::start_at(Level::FIRST).await;
     let ann = cluster.edge().create_group("town", "ann").await;
     let hall = cluster.edge().create_channel("town", "hall", ann).await;
     for (place, address) in free_addresses(3).into_iter().enumerate() {
