@@ -36,7 +36,7 @@ pub struct Group {
     group: String,
     /// The version of the group's members and channels; increases with every change.
     version: u64,
-    /// The creator, while still a member.
+    /// The creator, while a member. From cluster version 3 on, `null` for good once the creator is kicked or erased.
     creator: Option<String>,
     /// The number of members.
     members: u64,

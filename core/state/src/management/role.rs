@@ -39,7 +39,7 @@ pub(crate) fn permissions(
 }
 
 /// Whether a user has the creator's rights. Only the app can kick the creator, and that ends them for good.
-pub(super) fn is_creator(
+pub(crate) fn is_creator(
     view: &dyn View,
     app: &AppId,
     of: &GroupId,

@@ -82,7 +82,10 @@ pub fn group_info(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Optio
     let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
         return Ok(None);
     };
-    let creator = read::<MemberRecord>(view, &keys::member(app, group, record.creator))?;
+    let creator = match role::is_creator(view, app, group, &record, record.creator)? {
+        true => read::<MemberRecord>(view, &keys::member(app, group, record.creator))?,
+        false => None,
+    };
     Ok(Some(GroupInfo {
         since: record.since,
         version: record.version,

@@ -579,5 +579,7 @@ fn a_kicked_creator_returns_as_an_ordinary_member_from_level_3_on() {
         management.reply(&join("g", 2));
         let kicks = matches!(management.reply(&kick("g", 2, Some(1))), Reply::Fenced { .. });
         assert_eq!(kicks, level == 2);
+        let info = query::group_info(&management, &app(), &group("g")).expect("readable");
+        assert_eq!(info.expect("a group").creator.is_some(), level == 2);
     }
 }
