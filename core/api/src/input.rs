@@ -48,6 +48,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Parameters<T> {
                 let expected = "expected a non-negative integer, such as 42";
                 let why = error
                     .body_text()
+                    .replace("Failed to deserialize query string: ", "")
                     .replace("invalid digit found in string", expected)
                     .replace("cannot parse integer from empty string", expected);
                 Err(ApiError::invalid(format!("the parameters: {why}")))

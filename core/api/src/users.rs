@@ -3,15 +3,16 @@
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{AppKey, MetaRequest, Reply, Request, TokenAlgorithm};
+use throng_protocol::cluster::{AppKey, ERASED_NAME, MetaRequest, Reply, Request, TokenAlgorithm};
 use throng_protocol::code::Code;
-use throng_protocol::ids::UserId;
+use throng_protocol::ids::{UserId, UserNumber};
 use utoipa::ToSchema;
 
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
 use crate::input::{Names, Spoken};
 use crate::limits::{TOKEN_SECONDS, TOKEN_SECONDS_MAX};
+use crate::people::number_or_nobody;
 use crate::{Api, now_ms, token, unexpected};
 
 /// A token request.
@@ -59,6 +60,11 @@ pub async fn make_token(
         return Err(ApiError::invalid(text).in_fields(&["seconds"]));
     }
     let app = caller.app;
+    // A user who registered the name before it was reserved keeps it.
+    if user.as_str() == ERASED_NAME && number_or_nobody(&api, &app, &user).await? == UserNumber::default() {
+        let text = format!("the name {ERASED_NAME} is reserved; choose another");
+        return Err(ApiError::invalid(text));
+    }
     let keys = match api
         .ask(Request::Meta(MetaRequest::App { app: app.clone() }))
         .await?

@@ -407,7 +407,13 @@ async fn what_cannot_be_is_refused_with_its_code() {
         let refused = world.refused(method, &path, body).await;
         assert_eq!(refused, expected, "{method} {path}");
     }
-    for (user, seconds) in [("ann", 86_401), ("ann", 0), (&*"x".repeat(65), 60), ("a%0Ab", 60)] {
+    for (user, seconds) in [
+        ("ann", 86_401),
+        ("ann", 0),
+        (&*"x".repeat(65), 60),
+        ("a%0Ab", 60),
+        ("(erased%20user)", 60),
+    ] {
         let path = format!("/v1/users/{user}/token");
         let refused = world.refused("POST", &path, json!({ "seconds": seconds })).await;
         assert_eq!(
