@@ -147,6 +147,9 @@ impl Sdk {
             ConnectError::Closed(CloseReason::Refused { code, text, .. }) => match code {
                 Some(Code::TokenExpired) => Failure::token(true, text, &edges),
                 Some(Code::TokenInvalid | Code::AppUnknown) => Failure::token(false, text, &edges),
+                Some(Code::InvalidField) => {
+                    Failure::new("the edge rejected the client", edges, "correct the user name or the token").because(text)
+                }
                 _ => Failure::new("the edge rejected the client", edges, "check the edge's log").because(text),
             },
             ConnectError::Closed(CloseReason::Untrusted(why)) => Failure::new(
@@ -191,6 +194,11 @@ pub async fn found(client: &Client, group: &GroupId) -> Result<(), Failure> {
         Err(error) if matches!(error.code, Some(Code::AlreadyExists | Code::Forbidden)) => {}
         Err(error) => return Err(refused("the group cannot be created", group.as_str(), &error)),
     }
+    join(client, group).await
+}
+
+/// Makes the client a member of a group.
+pub async fn join(client: &Client, group: &GroupId) -> Result<(), Failure> {
     client
         .join(group)
         .await

@@ -69,14 +69,29 @@ fn unreadable(channel: &ChannelId, error: &RequestError) -> Failure {
 async fn make(client: &Client, group: &GroupId, named: Option<ChannelId>) -> Result<ChannelId, Failure> {
     sdk::found(client, group).await?;
     let Some(channel) = named else {
-        let channels = client.channels(group, None).await;
+        let channels = as_member(client, group, || client.channels(group, None)).await?;
         let channels =
             channels.map_err(|error| sdk::refused("the channels cannot be read", group.as_str(), &error))?;
         return default_of(group, channels);
     };
-    let made = client.create_channel(group, &channel).await;
+    let made = as_member(client, group, || client.create_channel(group, &channel)).await?;
     made.map_err(|error| sdk::refused("the channel cannot be created", channel.as_str(), &error))?;
     Ok(channel)
+}
+
+/// Makes a request, and joins the group if that is missing. A repeated creation of a group succeeds, but does not bring back a creator
+/// who left or was kicked.
+async fn as_member<T, F: Future<Output = Result<T, RequestError>>>(
+    client: &Client,
+    group: &GroupId,
+    request: impl Fn() -> F,
+) -> Result<Result<T, RequestError>, Failure> {
+    match request().await {
+        Err(error) if error.code == Some(Code::NotMember) => {}
+        answer => return Ok(answer),
+    }
+    sdk::join(client, group).await?;
+    Ok(request().await)
 }
 
 /// The channel that the group names for who has named none.

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use throng_client::{
-    Change, Client, Code, Draft, Entry, Epoch, Event, Position, RequestError, Seq, Signal, State,
-    Subscription, UserId, reactions,
+    Change, Client, CloseReason, Code, Draft, Entry, Epoch, Event, Position, RequestError, Seq, Signal,
+    State, Subscription, UserId, reactions,
 };
 use tokio::io::{AsyncBufRead, BufReader};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::entering::Entered;
 use super::history::{Early, History};
@@ -48,6 +48,9 @@ const ON_SCREEN_MAX: usize = 50_000;
 
 /// How long chat stays after the last line for its own message to be delivered.
 const LAST_DELIVERY: Duration = Duration::from_secs(1);
+
+/// How long chat waits for the reason why its session has ended.
+const CLOSE_REASON_WAIT: Duration = Duration::from_secs(2);
 
 /// A line that waits for its turn.
 struct Waits {
@@ -207,7 +210,12 @@ impl Talk {
             tokio::select! {
                 event = self.live.recv_event() => match event {
                     Some(event) => self.happen(event).await?,
-                    None => return Err(self.over()),
+                    None => {
+                        if self.live.ended().is_none() {
+                            until_closed(&self.client).await;
+                        }
+                        return Err(self.over());
+                    }
                 },
                 typed = input.next(), if !has_ended && has_room => match typed {
                     Ok(Typed::Line(line)) => self.take(line),
@@ -433,7 +441,10 @@ impl Talk {
     fn show_read(&mut self, read: Read) {
         match read {
             Read::Told(lines) => note(lines.join("\n")),
-            Read::Original(place, entry) => note(format_args!("{place}: {}", self.shown.line_of(&entry))),
+            Read::Original(place, entry) => note(format_args!(
+                "quoted message {place}: {}",
+                self.shown.line_of(&entry)
+            )),
             Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
             // The newest last, as everything on the screen.
             Read::Mentions(mentions) => mentions.iter().rev().for_each(|mention| {
@@ -454,10 +465,8 @@ impl Talk {
         match self.live.ended() {
             Some(error) if error.code == Some(Code::NotMember) => {
                 let what = "you are no longer a member of the group";
-                because(
-                    Failure::new(what, group.as_str(), "start chat again to join"),
-                    error,
-                )
+                let next = "start chat again to join; if the app erased this user, that registers the name as a new user";
+                because(Failure::new(what, group.as_str(), next), error)
             }
             Some(error) if error.code == Some(Code::ChannelUnknown) => {
                 let what = "you lost access to the channel, or it was deleted";
@@ -468,12 +477,22 @@ impl Talk {
             }
             Some(error) => sdk::refused("the subscription has ended", channel.as_str(), error),
             None => {
-                let ended = Failure::new("the session has ended", channel.as_str(), "start chat again");
+                let ended = |next| Failure::new("the session has ended", channel.as_str(), next);
                 match &*self.client.state().borrow() {
-                    State::Closed(reason) => ended.because(reason.to_string()),
-                    _ => ended,
+                    State::Closed(CloseReason::Refused { text, .. }) => {
+                        ended("get a new token, or contact the app's administrator").because(text)
+                    }
+                    State::Closed(reason) => ended("start chat again").because(reason.to_string()),
+                    _ => ended("start chat again"),
                 }
             }
         }
     }
+}
+
+/// Waits for the close reason, which the SDK publishes only after it has ended the subscriptions.
+async fn until_closed(client: &Client) {
+    let mut state = client.state();
+    let closed = state.wait_for(|state| matches!(state, State::Closed(_)));
+    let _ = timeout(CLOSE_REASON_WAIT, closed).await;
 }

@@ -232,6 +232,15 @@ fn whoever_may_gets_in_and_nobody_else(town: Town<'_>) {
         let seen = look(town, user);
         assert!(text(&seen.stdout).ends_with("ann: hello\n"), "{user}: {seen:?}");
     }
+    // A kicked creator rejoins, with and without `--channel`.
+    for names_channel in [false, true] {
+        ask(town, "DELETE", "/members/ann", &json!({}));
+        let seen = match names_channel {
+            true => chat(town, "ann", "hall", ""),
+            false => look(town, "ann"),
+        };
+        assert!(seen.status.success(), "{seen:?}");
+    }
     ask(town, "PUT", "/policy", &json!({"join": "closed"}));
     let refused = look(town, "eve");
     let said = text(&refused.stderr);
