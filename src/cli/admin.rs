@@ -288,6 +288,12 @@ impl Admin {
         }
     }
 
+    /// Whether an app has a user of this name.
+    pub async fn has_user(&self, app: &str, user: &str) -> Result<bool, Failure> {
+        let user = UserId::new(user).map_err(|error| name("user", &error))?;
+        Ok(self.number_of(&app_id(app)?, &user).await?.is_some())
+    }
+
     /// The edges at which a user is online; none if nobody has that name.
     pub async fn edges_of(&self, app: &str, user: &str) -> Result<Option<Vec<OnlineAt>>, Failure> {
         let (app, user) = (

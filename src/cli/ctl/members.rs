@@ -6,6 +6,7 @@ use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
+use crate::cli::admin::Admin;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{api_client, tell};
@@ -96,6 +97,11 @@ async fn fence(
     let before: Group = serde_json::from_slice(&answer).map_err(|error| strange(&error, &group))?;
     let (status, answer) = api_client::ask(&file, method, &path, body).await?;
     if !status.is_success() {
+        // Only a kick: a mute outlasts the membership, so an unmute of a former member has not reached its goal.
+        if rest.is_empty() && is_known_non_member(&file, &args.user, &answer).await {
+            report_non_member(args, before.version);
+            return Ok(Exit::Holds);
+        }
         return Err(refused(&answer, &path));
     }
     let fenced: Fenced = serde_json::from_slice(&answer).map_err(|error| strange(&error, &path))?;
@@ -117,6 +123,31 @@ async fn fence(
         ));
     }
     Ok(Exit::Holds)
+}
+
+/// Whether a refusal is about an existing user who is no member. The Server API answers the same for a mistyped name.
+async fn is_known_non_member(file: &ClusterFile, user: &str, answer: &[u8]) -> bool {
+    if !serde_json::from_slice(answer).is_ok_and(|refused: Refused| refused.error.name == "not_member") {
+        return false;
+    }
+    let Ok(admin) = Admin::connect(file).await else {
+        return false;
+    };
+    let admin = admin.discover().await;
+    admin.has_user(&file.app_id, user).await.unwrap_or(false)
+}
+
+fn report_non_member(args: &MemberArgs, version: u64) {
+    let text = format!(
+        "{} is not a member of {}; nothing was changed",
+        args.user, args.group
+    );
+    if args.json {
+        tell::say(serde_json::json!({ "version": version, "done": true, "pending": [], "more": 0 }));
+        tell::note(text);
+    } else {
+        tell::say(text);
+    }
 }
 
 fn refused(answer: &[u8], path: &str) -> Failure {

@@ -176,4 +176,11 @@ fn an_operator_mutes_and_kicks_by_it_also_where_nodes_were_started_by_hand(folde
     );
     let (code, _, failed) = ctl(&["kick", "--group", "t o", "--user", "eve"]);
     assert!(code != Some(0) && failed.contains("not_member"), "{failed}");
+    // The user exists, and is no member of this group.
+    let (code, said, _) = ctl(&["kick", "--group", "village", "--user", "b/b"]);
+    assert_eq!(
+        (code, said.as_str()),
+        (Some(0), "b/b is not a member of village; nothing was changed\n")
+    );
+    assert_ne!(ctl(&["kick", "--group", "nowhere", "--user", "b/b"]).0, Some(0));
 }
