@@ -96,6 +96,11 @@ impl Change {
                 "the node is a voter in all shards, so there is no change to cancel".to_owned(),
                 "use `throng ctl node remove` or `throng ctl node replace`",
             ),
+            // After the election, the request would remove a full member.
+            Self::Cancel if !lacks_vote(votes, seen) => (
+                "some shards have no leader, so it is unknown whether the node is still joining".to_owned(),
+                "retry in a moment; if this persists, run `throng ctl status` for advice",
+            ),
             _ if self.place().is_some_and(is_elsewhere) => (
                 format!("the cluster already has a node with this id, at {address}"),
                 "give a new node a new id; to move a node, change its entry in `nodes`",
@@ -162,6 +167,11 @@ pub(super) async fn run(common: Common, node: u64, change: Change) -> Result<Exi
     Ok(Exit::Holds)
 }
 
+/// Whether a node with so many votes is known to lack one. Votes are counted only in shards that have a leader.
+fn lacks_vote(votes: u32, seen: &ClusterNodes) -> bool {
+    votes < seen.nodes.iter().map(|node| node.leads).sum::<u32>()
+}
+
 /// `cancel` names the new node. For a leaving one it only waits, as it must when a cancellation is repeated.
 fn note_if_leaving(node: u64, seen: &ClusterNodes) {
     let is_leaving = seen
@@ -218,4 +228,28 @@ async fn follow(admin: &Admin, mut seen: ClusterNodes, joins: Option<u64>) -> Re
         seen = admin.core_nodes().await?;
     }
     Ok(seen)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shard_without_a_leader_does_not_make_a_member_look_like_a_joining_node() {
+        let leader = NodeStanding {
+            node: NodeId(1),
+            address: Some("127.0.0.1:7101".to_owned()),
+            answers: true,
+            takes_part: true,
+            votes: 14,
+            leads: 14,
+        };
+        let seen = ClusterNodes {
+            version: 2,
+            shards: 15,
+            nodes: vec![leader],
+        };
+        assert!(!lacks_vote(14, &seen));
+        assert!(lacks_vote(13, &seen));
+    }
 }
