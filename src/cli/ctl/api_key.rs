@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use clap::Subcommand;
+use serde_json::json;
 use throng_protocol::cluster::{AppChange, AppOutcome};
+use throng_protocol::limits::NAME_BYTES_MAX;
 use throng_server_api::Key;
 
-use super::app::{AppArgs, Target, refuse_lost_output};
+use super::app::{KeyArgs, Target, refuse_lost_output, report};
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{server_api, tell};
@@ -17,7 +19,7 @@ pub enum ApiKeyCommand {
     /// Create a key and print it; it is shown only once
     Add {
         #[command(flatten)]
-        of: AppArgs,
+        args: KeyArgs,
         /// Key id, unique within the app: letters, digits, - and _
         id: String,
         /// Also replace the key in cluster.json, which `ctl api`, `kick` and `mute` use
@@ -27,24 +29,35 @@ pub enum ApiKeyCommand {
     /// Revoke a key; takes effect within moments
     Remove {
         #[command(flatten)]
-        of: AppArgs,
+        args: KeyArgs,
         /// Key id
         id: String,
     },
     /// List the key ids
     List {
         #[command(flatten)]
-        of: AppArgs,
+        args: KeyArgs,
     },
 }
 
 pub async fn run(command: ApiKeyCommand) -> Result<Exit, Failure> {
     match command {
-        ApiKeyCommand::Add { of, id, save } => add(&of.connect().await?, &id, save).await?,
-        ApiKeyCommand::Remove { of, id } => remove(&of.connect().await?, &id).await?,
-        ApiKeyCommand::List { of } => ids(&of.connect().await?).await?.iter().for_each(tell::say),
+        ApiKeyCommand::Add { args, id, save } => add(&args.of.connect().await?, &id, save, args.json).await?,
+        ApiKeyCommand::Remove { args, id } => remove(&args.of.connect().await?, &id, args.json).await?,
+        ApiKeyCommand::List { args } => list(&args.of.connect().await?, args.json).await?,
     }
     Ok(Exit::Holds)
+}
+
+async fn list(target: &Target, as_json: bool) -> Result<(), Failure> {
+    let ids = ids(target).await?;
+    if as_json {
+        let rows = ids.iter().map(|id| json!({ "kid": id }));
+        tell::say(json!({ "app": target.app, "keys": rows.collect::<Vec<_>>() }));
+    } else {
+        ids.iter().for_each(tell::say);
+    }
+    Ok(())
 }
 
 async fn ids(target: &Target) -> Result<Vec<String>, Failure> {
@@ -53,7 +66,16 @@ async fn ids(target: &Target) -> Result<Vec<String>, Failure> {
     Ok(keys.into_iter().map(|key| key.kid).collect())
 }
 
-async fn add(target: &Target, id: &str, save: bool) -> Result<(), Failure> {
+async fn add(target: &Target, id: &str, save: bool, as_json: bool) -> Result<(), Failure> {
+    // No dots: they separate the parts of an API key.
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    if !(1..=NAME_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_allowed) {
+        return Err(Failure::usage(
+            format!("the id of an API key has 1 to {NAME_BYTES_MAX} letters, digits, - and _"),
+            "the id",
+            "choose another",
+        ));
+    }
     if save && !target.is_app_of_file() {
         return Err(Failure::usage(
             format!("cluster.json is for the app {:?}", target.file.app_id),
@@ -73,7 +95,8 @@ async fn add(target: &Target, id: &str, save: bool) -> Result<(), Failure> {
     }
     let key = server_api::new_key(&target.app, id)?;
     target.admin.add_api_key(&target.app, key.kept()).await?;
-    tell::say(key.reveal());
+    let json = json!({ "app": target.app, "kid": id, "key": key.reveal(), "changed": true });
+    report(as_json, &json, &key.reveal());
     match tell::said() {
         _ if save => store(&target.dir, &key),
         Ok(()) => Ok(()),
@@ -88,7 +111,7 @@ fn store(dir: &Path, key: &Key) -> Result<(), Failure> {
         .map_err(|failure| failure.because("the key was created and printed, but not saved"))
 }
 
-async fn remove(target: &Target, id: &str) -> Result<(), Failure> {
+async fn remove(target: &Target, id: &str, as_json: bool) -> Result<(), Failure> {
     let change = AppChange::RemoveApiKey { kid: id.to_owned() };
     let mut outcome = target.admin.change_app(&target.app, change).await?;
     if outcome == AppOutcome::NeedsUpgrade {
@@ -99,11 +122,9 @@ async fn remove(target: &Target, id: &str) -> Result<(), Failure> {
             outcome = AppOutcome::Changed;
         }
     }
-    match outcome {
-        AppOutcome::Changed => {}
-        AppOutcome::Unchanged => tell::say(format_args!(
-            "the key {id:?} is already removed; nothing was changed"
-        )),
+    let text = match outcome {
+        AppOutcome::Changed => format!("removed the key {id:?}"),
+        AppOutcome::Unchanged => format!("the key {id:?} is already removed; nothing was changed"),
         AppOutcome::UnknownKey => {
             return Err(Failure::usage(
                 format!("the app has no key {id:?}"),
@@ -112,7 +133,9 @@ async fn remove(target: &Target, id: &str) -> Result<(), Failure> {
             ));
         }
         other => return Err(target.refusal(other)),
-    }
+    };
+    let json = json!({ "app": target.app, "kid": id, "changed": outcome == AppOutcome::Changed });
+    report(as_json, &json, &text);
     let own = target.file.api_key.as_deref().and_then(Key::parse);
     if target.is_app_of_file() && own.is_some_and(|key| key.kept().kid == id) {
         tell::note(

@@ -10,6 +10,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use throng_protocol::cluster::{AppChange, AppOutcome};
 
+pub(super) use self::key::KeyArgs;
 use self::secret::NewKey;
 pub(super) use self::secret::refuse_lost_output;
 pub(super) use self::target::{AppArgs, Target};
@@ -85,7 +86,7 @@ pub async fn run(command: AppCommand) -> Result<Exit, Failure> {
 }
 
 /// Prints a result in the chosen format.
-fn report(as_json: bool, json: &Value, text: &str) {
+pub(super) fn report(as_json: bool, json: &Value, text: &str) {
     match as_json {
         true => tell::say(json),
         false => tell::say(text),
@@ -128,8 +129,16 @@ async fn create(create: CreateArgs) -> Result<(), Failure> {
         let text = format!("the app {app:?} already exists; nothing was changed");
         report(args.json, &json!({ "app": app, "changed": false }), &text);
     };
+    let is_active = target.admin.app_keys(app).await?.is_some();
+    if restore_data && !is_active && !target.is_deleted().await? {
+        return Err(Failure::usage(
+            format!("the cluster has no deleted app {app:?} to restore; nothing was changed"),
+            "the app id",
+            "`throng ctl app list --deleted` lists the apps; omit --restore-data to create a new one",
+        ));
+    }
     if new.is_generated {
-        if target.admin.app_keys(app).await?.is_some() {
+        if is_active {
             exists();
             return Ok(());
         }
@@ -142,8 +151,12 @@ async fn create(create: CreateArgs) -> Result<(), Failure> {
         .await?
     {
         outcome if new.is_added(outcome) => {
-            new.print(&target, args.json, &format!("created the app {app:?} with"))
+            let done = if restore_data { "restored" } else { "created" };
+            new.print(&target, args.json, &format!("{done} the app {app:?} with"))
                 .await?;
+            if restore_data {
+                note_missing_api_key(&target);
+            }
         }
         AppOutcome::IdInUse if !new.is_generated => {
             return Err(Failure::usage(
@@ -157,6 +170,17 @@ async fn create(create: CreateArgs) -> Result<(), Failure> {
     }
     target.update_file().await;
     Ok(())
+}
+
+/// The deletion removed the API keys of an app, and a restore adds none.
+fn note_missing_api_key(target: &Target) {
+    let flags = match target.is_app_of_file() {
+        true => "--save".to_owned(),
+        false => format!("--app {:?}", target.app),
+    };
+    tell::note(format_args!(
+        "its API keys are not restored: add one with `throng ctl api-key add --cluster DIR {flags} ID`"
+    ));
 }
 
 async fn delete(args: &Args, app: String, is_confirmed: bool) -> Result<(), Failure> {

@@ -57,7 +57,10 @@ async fn keys_are_rotated_and_apps_deleted_and_a_restart_brings_neither_back() {
     blocking(|| chat(folder.path(), dir, "town", &["--chaos", "key-rotation=1"]));
     create_and_delete(dir, &folder.path().join("secret"));
     expect(dir, "ctl api-key add tools --save", 0, ".tools.");
-    expect(dir, "ctl api-key remove up", 0, "");
+    expect(dir, "ctl api-key add a.b", 2, "letters, digits");
+    expect(dir, "ctl api-key remove up", 0, "removed");
+    let api_keys = json!({ "app": "demo", "keys": [{ "kid": "tools" }] });
+    assert_eq!(json_of(dir, "ctl api-key list --json"), api_keys);
     let keys = run(dir, "ctl app key list");
 
     system.signal(rustix::process::Signal::TERM).expect("signalled");
@@ -112,6 +115,7 @@ fn create_and_delete(dir: &Path, secret: &Path) {
     expect(dir, &import, 2, "32 to 1024 bytes");
     std::fs::write(secret, "s".repeat(32)).expect("written");
     expect(dir, "ctl app delete shop --yes", 2, "no app");
+    expect(dir, "ctl app create shop --restore-data", 2, "no deleted app");
     expect(dir, &import, 0, "created");
     expect(dir, &import, 0, "nothing was changed");
     expect(dir, "ctl app delete shop", 2, "--yes");

@@ -42,14 +42,14 @@ pub enum KeyCommand {
     },
 }
 
-/// The arguments of every command about token keys.
+/// The arguments of every command about token keys or API keys.
 #[derive(Debug, Clone, clap::Args)]
 pub struct KeyArgs {
     #[command(flatten)]
-    of: AppArgs,
+    pub of: AppArgs,
     /// Print the result as JSON
     #[arg(long)]
-    json: bool,
+    pub json: bool,
 }
 
 pub(super) async fn run(command: KeyCommand) -> Result<(), Failure> {

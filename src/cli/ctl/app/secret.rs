@@ -111,21 +111,31 @@ fn import(path: &Path) -> Result<String, Failure> {
         false => File::open(path).and_then(|file| file.take(READ_BYTES_MAX).read_to_end(&mut bytes)),
     };
     read.map_err(|error| Failure::io("reading the secret", path, &error))?;
-    parse(&bytes).map(str::to_owned).ok_or_else(|| {
+    parse(&bytes).map(str::to_owned).map_err(|cause| {
         let (least, most) = SECRET_BYTES.into_inner();
         Failure::usage(
-            format!("the secret must be one line of UTF-8 text with {least} to {most} bytes"),
+            format!("the secret {cause}; it must be one line of UTF-8 text with {least} to {most} bytes"),
             format!("--secret-file {}", path.display()),
-            "make one with `openssl rand -hex 32`, or omit --secret-file to have it generated",
+            "correct the file, make a secret with `openssl rand -hex 32`, or omit --secret-file to have it generated",
         )
     })
 }
 
-/// The secret in a file, without the line ending and the byte order mark that editors add.
-fn parse(bytes: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(bytes).ok()?;
+/// The secret in a file, without the line ending and the byte order mark that editors add; or its defect. Surrounding spaces
+/// and quotes are refused, not trimmed: only the operator knows whether the back end signs with them.
+fn parse(bytes: &[u8]) -> Result<&str, &'static str> {
+    let text = std::str::from_utf8(bytes).map_err(|_| "is not UTF-8 (the file may be UTF-16 or binary)")?;
     let secret = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-    (SECRET_BYTES.contains(&secret.len()) && !secret.chars().any(char::is_control)).then_some(secret)
+    let is_in = |quote: char| secret.starts_with(quote) && secret.ends_with(quote);
+    match secret.len() {
+        0 => Err("is empty"),
+        _ if secret.chars().any(char::is_control) => Err("has several lines or a control character"),
+        _ if secret.trim() != secret => Err("begins or ends with a space"),
+        _ if is_in('"') || is_in('\'') => Err("is enclosed in quotes"),
+        length if length < *SECRET_BYTES.start() => Err("is too short"),
+        length if length > *SECRET_BYTES.end() => Err("is too long"),
+        _ => Ok(secret),
+    }
 }
 
 #[cfg(test)]
@@ -140,17 +150,18 @@ mod tests {
             format!("{secret}\n"),
             format!("\u{feff}{secret}\r\n"),
         ] {
-            assert_eq!(parse(file.as_bytes()), Some(&*secret));
+            assert_eq!(parse(file.as_bytes()), Ok(&*secret));
         }
-        let two_lines = format!("{secret}\n{secret}");
-        for file in [
-            &b""[..],
-            &[b's'; 31],
-            &[b's'; 1_025],
-            &[0xff; 32],
-            two_lines.as_bytes(),
+        for (file, cause) in [
+            (Vec::new(), "empty"),
+            (vec![b's'; 31], "too short"),
+            (vec![b's'; 1_025], "too long"),
+            (vec![0xff; 32], "not UTF-8"),
+            (format!("{secret}\n{secret}").into_bytes(), "several lines"),
+            (format!("{secret} \n").into_bytes(), "space"),
+            (format!("\"{secret}\"").into_bytes(), "quotes"),
         ] {
-            assert_eq!(parse(file), None);
+            assert!(parse(&file).is_err_and(|found| found.contains(cause)), "{cause}");
         }
     }
 }
