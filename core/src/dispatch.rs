@@ -336,15 +336,13 @@ mod tests {
             app: app.clone(),
             group: group.clone(),
         });
-        let (edge, core) = (PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)));
+        let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
+        let leaders = Request::Node(NodeRequest::Leaders { hand_over: None });
         for (request, may) in [
             (put, [false, false, true]),
             (Request::Node(NodeRequest::Status), [false, false, true]),
             (Request::Node(NodeRequest::RecordBackup), [false, false, true]),
-            (
-                Request::Node(NodeRequest::Leaders { hand_over: None }),
-                [false, false, true],
-            ),
+            (leaders, [false, false, true]),
             (Request::Node(NodeRequest::Leads), [true, false, true]),
             (lease, [false, true, false]),
             (Request::Node(NodeRequest::Clock), [true, true, false]),
@@ -356,7 +354,7 @@ mod tests {
             (of_member, [true, true, true]),
             (of_app, [false, true, true]),
         ] {
-            let found = [edge, core, PeerId::Admin].map(|peer| permitted(peer, &request));
+            let found = peers.map(|peer| permitted(peer, &request));
             assert_eq!(found, may, "{request:?}");
         }
     }

@@ -87,7 +87,12 @@ impl StoreChecks {
 
 /// The other two injected bugs would be masked by this module.
 fn is_disabled() -> bool {
-    planted!("stale_store_trusted") || planted!("emptied_disk_votes") || planted!("ack_before_sync")
+    let bugs = [
+        planted!("stale_store_trusted"),
+        planted!("emptied_disk_votes"),
+        planted!("ack_before_sync"),
+    ];
+    bugs.contains(&true)
 }
 
 fn lineages(cluster: &Cluster) -> &Lineages {

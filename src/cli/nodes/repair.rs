@@ -88,21 +88,30 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
         );
         return Ok(None);
     }
+    if !await_peers(file, &damage, lacks_wal).await? {
+        return Ok(Some(damage.to_string()));
+    }
+    set_aside(&file.folder(), ASIDE, &closed)?;
+    Ok(None)
+}
+
+/// Waits until the peers can rebuild a damaged store. Returns false if the node has to start with the damage instead.
+async fn await_peers(file: &CoreFile, damage: &Damage, lacks_wal: bool) -> Result<bool, Failure> {
     let others = Others::of(file)?;
     let mut said = None;
     while let Some(lack) = missing(file, &others).await {
-        match (&lack, &damage) {
+        match (&lack, damage) {
             (DiscardBlocker::OlderRelease, _) => {
                 tracing::error!(
                     "the other core nodes run an older release, so this one goes on with the damage until they are upgraded"
                 );
-                return Ok(Some(damage.to_string()));
+                return Ok(false);
             }
             (DiscardBlocker::NoMajority(nodes), Damage::Records(_)) => {
                 tracing::error!(
                     "this node goes on with the damage, as it is needed until {nodes}, and refuses the records that it cannot read"
                 );
-                return Ok(Some(damage.to_string()));
+                return Ok(false);
             }
             (DiscardBlocker::NoMajority(nodes), _) if lacks_wal && said.as_ref() != Some(&lack) => {
                 tracing::warn!(
@@ -120,8 +129,7 @@ pub async fn prepare(file: &CoreFile, ports: &Ports, until: Instant) -> Result<O
         said = Some(lack);
         sleep(PAUSE).await;
     }
-    set_aside(&file.folder(), ASIDE, &closed)?;
-    Ok(None)
+    Ok(true)
 }
 
 /// Puts a store aside under a name. The caller holds its lock, so no other process has it open.

@@ -145,6 +145,44 @@ async fn check_channels(ann: &Client, group: &GroupId, channels: &[ChannelId]) {
     }
 }
 
+/// Requests both erasures, and kills their coordinator as soon as the users' clients are disconnected.
+async fn erase_across_a_leader_change(system: &mut System, clients: [&Client; 2]) {
+    let (cluster, binary) = (system.cluster(), throng());
+    let coordinator = Status::ask(&binary, &cluster)
+        .expect("a status")
+        .leader(0)
+        .expect("a leader") as usize;
+    let requests = [
+        format!("/v1/users/{NAME}?messages=true"),
+        format!("/v1/users/{KEPT_NAME}"),
+    ]
+    .map(|path| {
+        let cluster = cluster.clone();
+        tokio::task::spawn_blocking(move || {
+            throng().run([
+                "ctl",
+                "api",
+                "--cluster",
+                &cluster.display().to_string(),
+                "DELETE",
+                &path,
+            ])
+        })
+    });
+    // The SDK reconnects with its old token, is refused, and gives up.
+    for client in clients {
+        let mut state = client.state();
+        let closed = timeout(START, state.wait_for(|state| matches!(state, State::Closed(_)))).await;
+        assert!(closed.is_ok(), "the client stays connected");
+    }
+    system.kill_core(coordinator).expect("killed");
+    system.spawn_core(coordinator).expect("restarted");
+    system.await_core(coordinator).expect("ready");
+    for request in requests {
+        request.await.expect("joined").expect("runs");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() {
     let folder = tempfile::tempdir().expect("a directory");
@@ -181,39 +219,7 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
         api(&cluster, "DELETE", "/v1/users/nobody")["error"]["name"],
         "target_unknown"
     );
-    let coordinator = Status::ask(&binary, &cluster)
-        .expect("a status")
-        .leader(0)
-        .expect("a leader") as usize;
-    let requests = [
-        format!("/v1/users/{NAME}?messages=true"),
-        format!("/v1/users/{KEPT_NAME}"),
-    ]
-    .map(|path| {
-        let cluster = cluster.clone();
-        tokio::task::spawn_blocking(move || {
-            throng().run([
-                "ctl",
-                "api",
-                "--cluster",
-                &cluster.display().to_string(),
-                "DELETE",
-                &path,
-            ])
-        })
-    });
-    // The SDK reconnects with its old token, is refused, and gives up.
-    for client in [&gone, &kept] {
-        let mut state = client.state();
-        let closed = timeout(START, state.wait_for(|state| matches!(state, State::Closed(_)))).await;
-        assert!(closed.is_ok(), "the client stays connected");
-    }
-    system.kill_core(coordinator).expect("killed");
-    system.spawn_core(coordinator).expect("restarted");
-    system.await_core(coordinator).expect("ready");
-    for request in requests {
-        request.await.expect("joined").expect("runs");
-    }
+    erase_across_a_leader_change(&mut system, [&gone, &kept]).await;
     until_done(&cluster, NAME).await;
     until_done(&cluster, KEPT_NAME).await;
     assert_eq!(

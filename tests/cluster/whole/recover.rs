@@ -141,15 +141,8 @@ fn a_copy_becomes_a_cluster_of_one_node_that_takes_others_in() {
     let mut nodes = Nodes::start(&throng(), dir.path(), 1, &[]).expect("the nodes serve");
     let cluster = nodes.cluster().display().to_string();
     throng().finish_upgrade(&nodes.cluster()).expect("finished");
-    done(&[
-        "ctl",
-        "api-key",
-        "add",
-        "--cluster",
-        &cluster,
-        "--save",
-        "operator",
-    ]);
+    let add_key = ["ctl", "api-key", "add", "--save", "operator"];
+    done(&[&add_key[..], &["--cluster", &cluster]].concat());
     chat(dir.path(), &nodes.cluster(), "town", &[]);
     let before = exported(&nodes.cluster(), "town");
     let copy = dir.path().join("copy").display().to_string();
