@@ -80,19 +80,13 @@ pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<
     while !(first.has_forgotten()? && second.has_forgotten()?) {
         ensure!(Instant::now() < deadline, "retention removes nothing");
     }
-    await_level(new, &cluster)?;
     // Nodes write applied records some seconds later, but at once for a backup. The first release has neither the delay nor backups.
     let delaying = if orders.released.release.level > Level::FIRST {
         CORES
     } else {
         CORES - 1
     };
-    for id in 1..=delaying {
-        let (cluster, copy) = (cluster.display().to_string(), folder.join(format!("copy-{id}")));
-        let (node, copy) = (format!("core-{id}"), copy.display().to_string());
-        let copied = blocking(|| new.run(["ctl", "backup", "--cluster", &cluster, &node, &copy]))?;
-        ensure!(copied.status.success(), "{node} gives no copy: {copied:?}");
-    }
+    flush_at_rest(new, &cluster, folder, delaying)?;
     system.kill_all()?;
 
     let nodes = blocking(|| logs::read(&system.stores()))?;
@@ -124,8 +118,28 @@ fn led_by(status: &Status, nodes: &[u64]) -> u64 {
     leaders.filter(|leader| nodes.contains(leader)).count() as u64
 }
 
-/// Waits until nothing is on its way any more: twice in a row all replicas have applied the same.
-fn await_level(binary: &Binary, cluster: &Path) -> Result<()> {
+/// Backs up the first `nodes` core nodes at the same applied indexes. A periodic purge may be committed between two backups.
+fn flush_at_rest(binary: &Binary, cluster: &Path, folder: &Path, nodes: usize) -> Result<()> {
+    let deadline = Instant::now() + PATIENCE;
+    let (mut before, mut round) = (await_level(binary, cluster)?, 0);
+    loop {
+        for id in 1..=nodes {
+            let copy = folder.join(format!("copy-{round}-{id}")).display().to_string();
+            let (cluster, node) = (cluster.display().to_string(), format!("core-{id}"));
+            let copied = blocking(|| binary.run(["ctl", "backup", "--cluster", &cluster, &node, &copy]))?;
+            ensure!(copied.status.success(), "{node} gives no copy: {copied:?}");
+        }
+        let after = await_level(binary, cluster)?;
+        if after == before {
+            return Ok(());
+        }
+        ensure!(Instant::now() < deadline, "the logs keep growing: {after:?}");
+        (before, round) = (after, round + 1);
+    }
+}
+
+/// Waits until all replicas report the same applied indexes twice in a row, and returns them by shard.
+fn await_level(binary: &Binary, cluster: &Path) -> Result<Vec<(u32, u64)>> {
     let deadline = Instant::now() + PATIENCE;
     let mut before = None;
     loop {
@@ -136,7 +150,7 @@ fn await_level(binary: &Binary, cluster: &Path) -> Result<()> {
         distinct.dedup();
         let is_level = distinct.len() * CORES == places.len() && !places.is_empty();
         if is_level && before.as_ref() == Some(&places) {
-            return Ok(());
+            return Ok(places);
         }
         before = Some(places);
         ensure!(
