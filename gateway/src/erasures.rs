@@ -175,7 +175,7 @@ mod tests {
         // Until the list is loaded, no token passes.
         assert_eq!(check("app", "ann", now_s).await, Err(Code::Unavailable));
         let load = async {
-            sleep(ERASURE_POLL).await;
+            tokio::task::yield_now().await;
             revoked.update(&page, now_s * 1_000);
             revoked.loaded.send_replace(true);
         };
