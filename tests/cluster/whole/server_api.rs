@@ -174,7 +174,7 @@ fn an_operator_mutes_and_kicks_by_it_also_where_nodes_were_started_by_hand(folde
         code == Some(0) && said.ends_with("nothing was changed\n"),
         "{said}"
     );
-    let (code, _, failed) = ctl(&["kick", "--group", "t o", "--user", "eve"]);
+    let (code, _, failed) = ctl(&["kick", "--group", "t o", "--user", "nobody"]);
     assert!(code != Some(0) && failed.contains("not_member"), "{failed}");
     // The user exists, and is no member of this group.
     let (code, said, _) = ctl(&["kick", "--group", "village", "--user", "b/b"]);
