@@ -25,6 +25,7 @@ use crate::log::decode_meta;
 use crate::raft::encoding;
 use crate::raft::types::{Applied, SnapshotMeta, TypeConfig};
 use crate::state::ShardState;
+pub use crate::state::retention::LogHold;
 use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::store::record;
 use crate::store::spool::{Cursor, Spool, SpoolFile};
@@ -62,6 +63,14 @@ enum Source {
 impl SnapshotData {
     pub(crate) fn live(state: Arc<ShardState>) -> Self {
         Self(Source::Live(state))
+    }
+
+    /// Retains the log entries after this snapshot while it is being sent; `None` for a snapshot that was received.
+    pub fn hold_log(&self) -> Option<LogHold> {
+        match &self.0 {
+            Source::Live(state) => Some(state.log_retention.hold()),
+            Source::Spooled(_) => None,
+        }
     }
 
     /// The snapshot as a stream.

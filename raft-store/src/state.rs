@@ -11,6 +11,7 @@
 pub(crate) mod cache;
 pub(crate) mod digest;
 mod overlay;
+pub(crate) mod retention;
 pub(crate) mod view;
 
 use std::io;
@@ -28,6 +29,7 @@ use tokio::sync::watch;
 
 use self::digest::Digests;
 use self::overlay::{Overlay, Records};
+use self::retention::LogRetention;
 use self::view::LiveView;
 use crate::log::{decode_meta, load_meta, put_meta};
 use crate::raft::health::Health;
@@ -155,6 +157,7 @@ pub(crate) struct ShardState {
     pub live: Arc<RwLock<Live>>,
     pub flushed: watch::Sender<Flushed>,
     pub digests: Digests,
+    pub log_retention: LogRetention,
     /// The last batch that is durable, whose records may leave the overlay.
     durable: Arc<AtomicU64>,
     /// Serialises flushes, so that batches reach the writer in order.
@@ -183,6 +186,7 @@ impl ShardState {
             store,
             health,
             spool,
+            log_retention: LogRetention::default(),
             flushed: watch::Sender::new(Flushed {
                 applied: applied.clone(),
                 ..Flushed::default()

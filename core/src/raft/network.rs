@@ -126,6 +126,7 @@ impl<T: Transport> Network<T> {
         // First of all: a node that is away must not cost a copy of the state for every attempt.
         self.snapshot_part(RaftBody::SnapshotBegin, SNAPSHOT_CHUNK_TIMEOUT)
             .await?;
+        let _hold = snapshot.snapshot.hold_log();
         let spooled = snapshot
             .snapshot
             .spool()
