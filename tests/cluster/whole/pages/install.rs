@@ -84,9 +84,8 @@ impl Site {
                 .on(machine, start.expect("a command"))
                 .replace("%i", &machine.to_string());
             let mut process = throng().start(start.split(' ')).expect("it starts");
-            if unit == CORE_UNIT {
-                process.wait_for_line("ready", START).expect("it listens");
-            }
+            // By then it has written its certificates, which the next machine copies.
+            process.wait_for_line("ready", START).expect("it listens");
             self.running.entry(machine).or_default().push(process);
         }
     }
