@@ -27,6 +27,12 @@ pub const CA_CERT_SOURCE: &str = "the path is set by `ca_cert` in cluster.json";
 pub struct ClusterFile {
     /// Where clients connect, `host:port`.
     pub edges: Vec<String>,
+    /// The edges' WebSocket URLs. Only `throng up` writes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub web_sockets: Vec<String>,
+    /// Hex SHA-256 hashes by which browsers pin the edges' development certificate, newest first. Only `throng up` writes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub certificate_hashes: Vec<String>,
     /// The name on the edges' certificate, if it is neither the host that clients connect to nor `localhost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
@@ -233,6 +239,8 @@ mod tests {
         let addr: HostPort = "edge-1.example:7443".parse().expect("an address");
         ClusterFile {
             edges: vec![addr.to_string()],
+            web_sockets: vec!["wss://chat.example/".to_owned()],
+            certificate_hashes: vec!["ab".repeat(32)],
             page: None,
             server_name: Some("chat.example".to_owned()),
             server_api: None,

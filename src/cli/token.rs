@@ -97,6 +97,8 @@ mod tests {
     fn cluster() -> ClusterFile {
         ClusterFile {
             edges: Vec::new(),
+            web_sockets: Vec::new(),
+            certificate_hashes: Vec::new(),
             page: None,
             server_name: None,
             server_api: None,

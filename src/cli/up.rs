@@ -5,6 +5,7 @@ mod layout;
 mod page;
 mod ports;
 mod supervisor;
+mod web;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -17,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
 
 use self::layout::{LockedFolder, Process};
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
@@ -46,6 +48,9 @@ pub struct UpArgs {
     /// Number of relays (edges fed by other edges); not supported yet, must be 0
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=0))]
     pub relays: u8,
+    /// Also admit web pages from this origin, such as that of a dev server; repeatable
+    #[arg(long = "web-origin", value_name = "URL", value_parser = web::parse_origin)]
+    pub web_origins: Vec<String>,
     /// Delete the data of earlier runs first
     #[arg(long)]
     pub fresh: bool,
@@ -89,7 +94,7 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
             _ => {}
         }
         let _kept = ports::keep(&held.layout);
-        match run_system(&held, &tls, &mut signals, &mut hangups).await {
+        match run_system(&held, &tls, &args.web_origins, &mut signals, &mut hangups).await {
             Ok(exit) => return Ok(exit),
             Err(failure) => failed = Some(failure),
         }
@@ -101,11 +106,12 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
 async fn run_system(
     held: &LockedFolder,
     tls: &Path,
+    web_origins: &[String],
     signals: &mut Signals,
     hangups: &mut Hangups,
 ) -> Result<Exit, Failure> {
     let to_nodes = watch::Sender::new(());
-    let mut system = System::start(held, tls, &to_nodes)?;
+    let mut system = System::start(held, tls, web_origins, &to_nodes)?;
     let outcome = tokio::select! {
         ready = system.serve(held) => ready.map(|()| Exit::Holds),
         () = signals.next() => Ok(Exit::Holds),
@@ -161,8 +167,13 @@ struct System {
 }
 
 impl System {
-    fn start(held: &LockedFolder, tls: &Path, hangups: &watch::Sender<()>) -> Result<Self, Failure> {
-        let plans = plans(held, tls)?;
+    fn start(
+        held: &LockedFolder,
+        tls: &Path,
+        web_origins: &[String],
+        hangups: &watch::Sender<()>,
+    ) -> Result<Self, Failure> {
+        let plans = plans(held, tls, web_origins)?;
         // A handful of children with a few events each in their whole life.
         let (sender, events) = mpsc::channel(64);
         let (cores, edges) = (watch::Sender::new(Stop::No), watch::Sender::new(Stop::No));
@@ -221,11 +232,19 @@ impl System {
         let raising = raise_level(&admin);
         tokio::pin!(raising);
         let mut is_raised = false;
+        let mut polls = tokio::time::interval(web::CERTIFICATE_POLL);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let name = tokio::select! {
                 () = &mut raising, if !is_raised => {
                     is_raised = true;
                     continue;
+                }
+                _ = polls.tick() => {
+                    if !web::refresh_hashes(&mut self.file.certificate_hashes, &self.file.tls) {
+                        continue;
+                    }
+                    Some("the edges' certificate was renewed; cluster.json has its hash".to_owned())
                 }
                 name = self.step(held) => name?,
             };
@@ -316,6 +335,10 @@ impl System {
         }
         let _ = writeln!(
             out,
+            "Your own web pages need --web-origin URL, and `edges`, `web_sockets` and `certificate_hashes` from {dir}/cluster.json."
+        );
+        let _ = writeln!(
+            out,
             "Ctrl-C drains and stops it; starting again on {dir} finds everything as it was."
         );
         let _ = out.flush();
@@ -384,8 +407,12 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
         .iter()
         .enumerate()
         .map(|(n, process)| record("edge", n, process, &["edge"]));
+    let web_sockets = layout.edges.iter().filter_map(|edge| edge.web_socket);
     ClusterFile {
         edges: layout.edges.iter().map(|edge| edge.addr.to_string()).collect(),
+        web_sockets: web_sockets.map(|addr| format!("ws://{addr}/")).collect(),
+        // An edge that cannot read its certificate fails to start, and reports why.
+        certificate_hashes: web::certificate_hash(tls).into_iter().collect(),
         server_name: None,
         page: layout.page.as_ref().map(layout::Page::link),
         server_api: layout.cores.first().and_then(|core| core.server_api).map(url),
@@ -402,7 +429,7 @@ fn file(held: &LockedFolder, tls: &Path) -> ClusterFile {
 }
 
 /// Writes the configuration of every child and says how to start it.
-fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
+fn plans(held: &LockedFolder, tls: &Path, web_origins: &[String]) -> Result<Vec<Plan>, Failure> {
     let layout = &held.layout;
     let logs = held.dir.join("logs");
     fs::create_dir_all(&logs).map_err(|error| Failure::io("creating the directory", &logs, &error))?;
@@ -455,6 +482,7 @@ fn plans(held: &LockedFolder, tls: &Path) -> Result<Vec<Plan>, Failure> {
             nodes: nodes.clone(),
         };
         file.settings.web_origins = layout.page.as_ref().map(page::origins).unwrap_or_default();
+        file.settings.web_origins.extend_from_slice(web_origins);
         plans.push(plan(held, &logs, "gateway", &name, &toml::to_string(&file))?);
     }
     Ok(plans)

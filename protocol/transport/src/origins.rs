@@ -30,7 +30,10 @@ impl Origins {
     pub(crate) fn refusal(origin: Option<&[u8]>) -> String {
         let origin = String::from_utf8_lossy(origin.unwrap_or_default());
         let origin: String = origin.chars().take(200).collect();
-        format!("this edge does not allow the origin {origin}: add it to `web_origins` in its configuration")
+        // Short, because WebSocket cuts a close reason after 123 bytes.
+        format!(
+            "this edge does not allow the origin {origin}: add it to `web_origins` or `throng up --web-origin`"
+        )
     }
 }
 

@@ -164,6 +164,8 @@ fn adopted(args: &AdoptArgs) -> Result<ClusterFile, Failure> {
         .map_err(|why| Failure::usage(why.to_string(), "--app", "use another name"))?;
     Ok(ClusterFile {
         edges: args.edges.iter().map(ToString::to_string).collect(),
+        web_sockets: Vec::new(),
+        certificate_hashes: Vec::new(),
         page: None,
         server_name: args.server_name.clone(),
         server_api: apis.into_iter().next(),

@@ -4,8 +4,6 @@
 //! requests need the key from the link, and a foreign `Host` or `Origin` is rejected (DNS rebinding, CSRF).
 
 use std::convert::Infallible;
-use std::fmt::Write as _;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +23,7 @@ use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 
 use super::layout::{LockedFolder, Page};
+use super::web;
 use crate::cli::api_client;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::Failure;
@@ -82,9 +81,6 @@ struct Site {
     cluster: ClusterFile,
     /// The directory of `cluster.json`, which has the current keys.
     dir: PathBuf,
-    /// The certificate that edges show to clients.
-    certificate: PathBuf,
-    web_sockets: Vec<SocketAddr>,
 }
 
 /// The origins that browsers name for the page.
@@ -112,13 +108,6 @@ pub async fn serve(held: &LockedFolder, cluster: &ClusterFile) -> Result<Option<
         page,
         cluster: cluster.clone(),
         dir: held.dir.clone(),
-        certificate: held.dir.join("tls/public.pem"),
-        web_sockets: held
-            .layout
-            .edges
-            .iter()
-            .filter_map(|edge| edge.web_socket)
-            .collect(),
     });
     let serving = tokio::spawn(take(listener, site)).abort_handle();
     Ok(Some(Served(serving)))
@@ -254,13 +243,9 @@ impl Site {
 
     /// Where the page connects to, and by which certificate it knows the edges.
     fn edges(&self) -> Answer {
-        match throng_transport::tls::fingerprint(&self.certificate) {
+        match web::certificate_hash(&self.cluster.tls) {
             Ok(hash) => {
-                let hash = hash.iter().fold(String::new(), |mut text, byte| {
-                    let _ = write!(text, "{byte:02x}");
-                    text
-                });
-                let sockets: Vec<String> = self.web_sockets.iter().map(|at| format!("ws://{at}/")).collect();
+                let sockets = &self.cluster.web_sockets;
                 let known =
                     json!({ "edges": self.cluster.edges, "certificate": hash, "webSockets": sockets });
                 said(StatusCode::OK, "application/json", known.to_string())

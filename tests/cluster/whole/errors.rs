@@ -88,6 +88,18 @@ fn a_folder_without_a_cluster_says_how_to_start_one() {
 }
 
 #[test]
+fn a_wrong_web_origin_is_a_usage_error() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let dir = dir.path().display().to_string();
+    let (code, text) = refused(&["up", "--dir", &dir, "--web-origin", "localhost:5173"]);
+    assert_eq!(code, Some(2));
+    assert!(
+        text.contains("--web-origin") && text.contains("http://localhost:5173"),
+        "{text}"
+    );
+}
+
+#[test]
 fn a_port_in_use_is_named() {
     let dir = tempfile::tempdir().expect("a folder");
     let holder = UdpSocket::bind("127.0.0.1:0").expect("a port");

@@ -2,13 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use serde_json::json;
 use throng_client::{Client, ClientConfig, DeviceId, GroupId, State, StaticToken, Trust};
 use throng_cluster::process::Running;
 use throng_cluster::sdk::connect;
 use throng_transport::dev_ca::DevCa;
+use throng_transport::tls::fingerprint;
 
 use crate::{START, throng, up};
 
@@ -74,11 +76,35 @@ fn hang_up(system: &Running) {
     system.signal(Signal::HUP).expect("signalled");
 }
 
+/// Renews the development certificate as an edge does, and waits until `cluster.json` has the new hash before the old one.
+fn the_cluster_file_follows_a_renewal(dir: &Path) {
+    let certificate = dir.join("tls/public.pem");
+    let hash = || -> String {
+        let hash = fingerprint(&certificate).expect("a certificate");
+        hash.iter().map(|byte| format!("{byte:02x}")).collect()
+    };
+    let listed = || {
+        let file = std::fs::read(dir.join("cluster.json")).expect("the file is there");
+        serde_json::from_slice::<serde_json::Value>(&file).expect("JSON")["certificate_hashes"].take()
+    };
+    let old = hash();
+    assert_eq!(listed(), json!([old]));
+    std::fs::remove_file(&certificate).expect("removed");
+    let ca = DevCa::open_shared(&dir.join("tls")).expect("a CA");
+    ca.server("public", &[]).expect("issued");
+    let (expected, deadline) = (json!([hash(), old]), Instant::now() + START);
+    while listed() != expected {
+        assert!(Instant::now() < deadline, "{} is not {expected}", listed());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_system_takes_certificates_and_settings_and_its_clients_notice_nothing() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("system");
     let mut system = up(&dir, 1);
+    the_cluster_file_follows_a_renewal(&dir);
     let ann = connect(&throng(), &dir, "ann", 0).await.expect("connected");
     let group = GroupId::new("town").expect("valid");
     ann.create_group(&group).await.expect("made");

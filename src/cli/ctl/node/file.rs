@@ -53,6 +53,8 @@ mod tests {
         };
         let mut file = ClusterFile {
             edges: Vec::new(),
+            web_sockets: Vec::new(),
+            certificate_hashes: Vec::new(),
             page: None,
             server_name: None,
             server_api: Some("https://api-3".to_owned()),
