@@ -1,5 +1,4 @@
 // Builds the package and the web page. With --check nothing is written: it fails where a file that is committed is not what its source makes.
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { build } from 'esbuild';
@@ -37,15 +36,5 @@ await bundle('page/src/app.ts', 'page/dist/app.js');
 await bundle('src/worker.ts', 'page/dist/worker.js');
 await bundle('page/src/app.css', 'page/dist/app.css');
 put('page/dist/index.html', readFileSync('page/src/index.html'));
-if (!isCheck) {
-  await bundle('src/index.ts', 'dist/index.js');
-  await bundle('src/worker.ts', 'dist/worker.js');
-  execFileSync(
-    'npx',
-    ['tsc', '--noEmit', 'false', '--emitDeclarationOnly', '--declaration', '--outDir', 'dist/types', '--rootDir', 'src', '--project', 'tsconfig.package.json'],
-    {
-      stdio: 'inherit',
-    },
-  );
-}
+if (!isCheck) await import('./package.mjs');
 process.exit(differs ? 1 : 0);

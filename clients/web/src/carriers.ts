@@ -7,6 +7,8 @@ export interface Edge {
   url: string;
   /** The certificate's SHA-256 in hex, to pin a certificate that browsers do not trust. */
   certificate?: string;
+  /** Further hashes of that kind: any of them may match. */
+  certificateHashes?: readonly string[];
 }
 
 /** The endpoints that a client may connect to. */
@@ -32,9 +34,22 @@ export interface Heard {
   closed(code: number, reason: string): void;
 }
 
+/** Options of a connection. */
+export interface ConnectOptions {
+  /** See `Options.ca`. */
+  ca?: string | undefined;
+  /** Cancels the attempt, and closes a WebSocket that has opened. */
+  signal: AbortSignal;
+}
+
+/** The part that Node's entry point replaces. */
+export const platform = {
+  webSocket: (url: string, protocols: string[], _ca: string | undefined): WebSocket => new WebSocket(url, protocols),
+};
+
 /** How long WebTransport is tried alone. Most connections take less. */
 const HEAD_START_MS = 400;
-const OPEN_WITHIN_MS = 8_000;
+export const OPEN_WITHIN_MS = 8_000;
 /** WebSocket has codes of applications from here on. */
 const CODES = 4_000;
 const LANES = [1, 2, 3];
@@ -43,10 +58,12 @@ const DATAGRAMS_WAITING = 64;
 const one = <T>(all: T[]): T | undefined => all[Math.floor(Math.random() * all.length)];
 
 /** Races the transports, keeps the first that opens, and sends the initial frames. */
-export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard): Promise<Carrier> {
+export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard, options: ConnectOptions): Promise<Carrier> {
+  const { signal } = options;
   const edge = typeof WebTransport === 'undefined' ? undefined : one(addresses.edges);
   const socket = one(addresses.webSockets);
   return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
     const reasons: string[] = [];
     let chosen: Carrier | undefined;
     let left = Number(Boolean(edge)) + Number(Boolean(socket));
@@ -71,7 +88,7 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard)
         (carrier) => {
           if (chosen) return carrier.close(0, '');
           chosen = carrier;
-          clearTimeout(late);
+          settle();
           for (const frame of first) carrier.send(frame);
           resolve(carrier);
         },
@@ -83,8 +100,12 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard)
         },
       );
     };
-    const fail = (): void => {
+    const settle = (): void => {
       clearTimeout(late);
+      signal.removeEventListener('abort', fail);
+    };
+    const fail = (): void => {
+      settle();
       chosen ??= { kind: 'WebSocket', send() {}, close() {} };
       reject(new Error(reasons.join('; ') || 'no edge address is known'));
     };
@@ -92,11 +113,12 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard)
       reasons.push('no edge responded in time');
       fail();
     }, OPEN_WITHIN_MS);
+    signal.addEventListener('abort', fail);
     let isTried = false;
     const second = (): void => {
       if (!socket || isTried || chosen) return;
       isTried = true;
-      attempt(socket, (mine) => webSocket(socket, mine));
+      attempt(socket, (mine) => webSocket(socket, mine, options));
     };
     if (edge) {
       attempt(edge.url, (mine) => webTransport(edge, mine));
@@ -108,9 +130,9 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard)
 
 const unhex = (text: string): Uint8Array<ArrayBuffer> => Uint8Array.from(text.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));
 
-async function webTransport({ url, certificate }: Edge, heard: Heard): Promise<Carrier> {
-  const hashes = certificate ? { serverCertificateHashes: [{ algorithm: 'sha-256', value: unhex(certificate) }] } : {};
-  const transport = new WebTransport(url, hashes);
+async function webTransport({ url, certificate, certificateHashes = [] }: Edge, heard: Heard): Promise<Carrier> {
+  const hashes = [certificate ?? '', ...certificateHashes].filter(Boolean).map((hash) => ({ algorithm: 'sha-256', value: unhex(hash) }));
+  const transport = new WebTransport(url, hashes.length > 0 ? { serverCertificateHashes: hashes } : {});
   let isOver = false;
   const over = (code: number, reason: string): void => {
     if (!isOver) heard.closed(code, reason);
@@ -124,7 +146,9 @@ async function webTransport({ url, certificate }: Edge, heard: Heard): Promise<C
     .then(() => transport.createBidirectionalStream())
     .catch(async (error: unknown) => {
       const info = await transport.closed.catch(() => undefined);
-      throw info?.reason ? new Error(info.reason) : error;
+      // Browsers do not reveal the cause of a failed handshake.
+      const trust = hashes.length > 0 ? 'that `certificateHashes` is current' : 'that the browser trusts its certificate, or pin it with `certificateHashes`';
+      throw new Error(info?.reason || `the WebTransport handshake failed (${error}): check that UDP reaches the edge and ${trust}`);
     });
   const writer = control.writable.getWriter();
   const close = (code: number, reason: string): void => {
@@ -170,13 +194,28 @@ async function webTransport({ url, certificate }: Edge, heard: Heard): Promise<C
   return { kind: 'WebTransport', send, close };
 }
 
-function webSocket(url: string, heard: Heard): Promise<Carrier> {
+/** Explains a WebSocket that did not open. Only Node reports an `error`. */
+function openFailure(url: string, error: { message: string; code?: string } | undefined): string {
+  const failed = 'the connection failed to open';
+  if (!error) return url.startsWith('ws:') ? failed : `${failed}: check the port, and that the browser trusts the certificate`;
+  const isUntrusted = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/.test(error.code ?? '');
+  return `${failed}: ${error.message || error.code}${isUntrusted ? '; the certificate is not trusted: pass its CA as `ca`' : ''}`;
+}
+
+function webSocket(url: string, heard: Heard, { ca, signal }: ConnectOptions): Promise<Carrier> {
   return new Promise((resolve, reject) => {
-    const socket = new WebSocket(url, ['throng.1']);
+    const socket = platform.webSocket(url, ['throng.1'], ca);
+    const abort = (): void => socket.close();
+    signal.addEventListener('abort', abort);
+    let error: Error | undefined;
+    socket.onerror = (event) => {
+      error = (event as ErrorEvent).error;
+    };
     socket.binaryType = 'arraybuffer';
     socket.onmessage = ({ data }) => heard.frame(new Uint8Array(data as ArrayBuffer));
     socket.onclose = ({ code, reason }) => {
-      reject(new Error(reason || 'the connection failed to open'));
+      signal.removeEventListener('abort', abort);
+      reject(new Error(reason || openFailure(url, error)));
       heard.closed(code >= CODES ? code - CODES : 0, reason);
     };
     socket.onopen = () => {

@@ -1,10 +1,11 @@
 // The client: one connection at a time, with automatic reconnects until it is closed.
+import { type AddressOptions, resolveAddresses } from './addresses.ts';
 import type { Addresses } from './carriers.ts';
 import { Channel } from './channel.ts';
 import { Edges } from './edges.ts';
 import { ThrongError } from './errors.ts';
 import { Follow, type Follower } from './follow.ts';
-import { type Host, here, inWorker } from './host.ts';
+import { type Host, here, inWorker, type WebWorker } from './host.ts';
 import { keepOnly, keptChannels } from './kept.ts';
 import { ChannelList, type Kept } from './list.ts';
 import type { Position } from './model.ts';
@@ -22,7 +23,7 @@ import type { Channels, Deliver, Groups, KeepChannel, List, ListNews, ListRead, 
 /** Client configuration. */
 export interface Options {
   /** The edge addresses. A function is called before each connection, since a certificate may have changed. */
-  addresses: Addresses | (() => Addresses | Promise<Addresses>);
+  addresses: AddressOptions | (() => AddressOptions | Promise<AddressOptions>);
   /** Fetches a fresh token from the app's back end. Called before each connection. */
   token: () => string | Promise<string>;
   /** The name of this installation. */
@@ -32,7 +33,9 @@ export interface Options {
   /** The name of the store; tabs that use the same name share it. */
   storeName?: string;
   /** A worker running this package's `worker.js`, which keeps the connection alive in hidden pages. */
-  worker?: Worker;
+  worker?: WebWorker;
+  /** Node only: the CAs to trust for `wss://` instead of the system's, as PEM text. */
+  ca?: string | undefined;
 }
 
 /** The connection state. */
@@ -110,7 +113,7 @@ export class Client {
   private cleanups: (() => void)[] = [];
 
   constructor(private readonly options: Options) {
-    this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here();
+    this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here(options.ca);
     this.store = options.store ?? memoryStore();
     this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.tell('outgoing', undefined));
     void this.outbox.begin();
@@ -352,7 +355,7 @@ export class Client {
     while (!this.session) {
       if (this.state.is === 'closed') throw new ThrongError('closed', this.state.why);
       const left = until - performance.now();
-      if (left <= 0) throw new ThrongError('no_answer', 'there is no connection to the cluster', true);
+      if (left <= 0) throw new ThrongError('no_answer', `there is no connection to the cluster${this.state.why ? `: ${this.state.why}` : ''}`, true);
       await new Promise<void>((resolve) => {
         const call = (): void => {
           this.waiters.delete(call);
@@ -373,7 +376,7 @@ export class Client {
       try {
         const { addresses } = this.options;
         const [token, where] = await Promise.all([this.options.token(), typeof addresses === 'function' ? addresses() : addresses]);
-        await this.serve(token, where);
+        await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
         tries = -1;
       } catch (error) {
         const why = error as ThrongError;

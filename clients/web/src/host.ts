@@ -5,6 +5,9 @@ import { type Addresses, type Carrier, connect, type Heard } from './carriers.ts
 /** A worker that has not answered by then is taken for missing: its `error` event may have fired before the client was made. */
 const WORKER_STARTS_WITHIN_MS = 5_000;
 
+/** The DOM's `Worker`, named so that the types also compile in a project without the DOM library. */
+export type WebWorker = typeof globalThis extends { Worker: { prototype: infer Instance } } ? Instance : never;
+
 /** What a client runs on. */
 export interface Host {
   /** Calls something after a time; returns how to give it up. */
@@ -13,11 +16,13 @@ export interface Host {
   end(): void;
 }
 
-/** In the thread that the client runs in. */
-export function here(): Host {
+/** In the thread that the client runs in. After `end`, no timer or socket keeps a Node process alive. */
+export function here(ca?: string): Host {
+  const ended = new AbortController();
   const timers = new Set<ReturnType<typeof setTimeout>>();
   return {
     after(ms, call) {
+      if (ended.signal.aborted) return () => {};
       const timer = setTimeout(() => {
         timers.delete(timer);
         call();
@@ -28,8 +33,9 @@ export function here(): Host {
         clearTimeout(timer);
       };
     },
-    connect,
+    connect: (addresses, first, heard) => connect(addresses, first, heard, { ca, signal: ended.signal }),
     end() {
+      ended.abort();
       for (const timer of timers) clearTimeout(timer);
     },
   };
@@ -103,7 +109,7 @@ export function serve(host: Host, tell: (answered: Answered) => void): (asked: A
 }
 
 /** In a worker, whose script is `worker.js` of this package. If that does not start, `failed` is called and the page takes over. */
-export function inWorker(worker: Worker, failed: (why: string) => void): Host {
+export function inWorker(worker: WebWorker, failed: (why: string) => void): Host {
   const timers = new Map<number, () => void>();
   const links = new Map<number, { heard: Heard; resolve(carrier: Carrier): void; reject(error: Error): void }>();
   let last = 0;
@@ -122,7 +128,7 @@ export function inWorker(worker: Worker, failed: (why: string) => void): Host {
     worker.terminate();
     ask = serve(page, take);
     for (const asked of requests) ask(asked);
-    failed('the worker failed to start: serve worker.js of @throng/client at the URL given to `new Worker`. Until then a hidden page may lose its connection');
+    failed('the worker failed to start: the URL given to `new Worker` must serve @throng/client/worker.js. Until then a hidden page may lose its connection');
   };
   page.after(WORKER_STARTS_WITHIN_MS, takeOver);
   worker.onerror = takeOver;

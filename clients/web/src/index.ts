@@ -1,4 +1,5 @@
 // The browser SDK of throng.
+export type { AddressOptions } from './addresses.ts';
 export type { Addresses, Edge } from './carriers.ts';
 export { Channel } from './channel.ts';
 export { Client, type Options, type State } from './client.ts';

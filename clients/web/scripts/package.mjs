@@ -1,0 +1,12 @@
+// Builds the npm package: bundles with source maps and type declarations in dist/, and the licences.
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, rmSync } from 'node:fs';
+import { build } from 'esbuild';
+
+rmSync('dist', { recursive: true, force: true });
+const common = { bundle: true, format: 'esm', target: 'es2022', packages: 'external', sourcemap: true, outdir: 'dist', logLevel: 'warning' };
+// These two are self-contained and minified, so that a page can also load them without a bundler.
+await build({ ...common, entryPoints: ['src/index.ts', 'src/worker.ts'], minify: true });
+await build({ ...common, entryPoints: { node: 'src/node.ts', react: 'src/react/index.ts' } });
+execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '--project', 'tsconfig.package.json'], { stdio: 'inherit' });
+for (const licence of ['LICENSE-APACHE', 'LICENSE-MIT']) copyFileSync(`../../${licence}`, licence);

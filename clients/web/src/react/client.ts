@@ -1,0 +1,61 @@
+// The client in a React tree: its lifetime, its context, its state and its channel list.
+import { createContext, createElement, type ReactElement, type ReactNode, useContext, useEffect, useState } from 'react';
+import type { Client, Listed, State } from '../index.ts';
+import { stopAll, useSnapshot } from './store.ts';
+
+const Context = createContext<Client | undefined>(undefined);
+
+/** The properties of `ThrongProvider`. */
+export interface ThrongProviderProps {
+  client: Client;
+  children?: ReactNode;
+}
+
+/** Makes a client available to the hooks below it. It does not close the client. */
+export function ThrongProvider({ client, children }: ThrongProviderProps): ReactElement {
+  return createElement(Context.Provider, { value: client }, children);
+}
+
+/**
+ * Creates a client on mount and closes it on unmount; `undefined` until then. A new `key`, such as the signed-in user, replaces the client.
+ * Create the worker inside `create` too, because closing a client terminates it.
+ */
+export function useNewClient(create: () => Client, key = ''): Client | undefined {
+  const [owned, setOwned] = useState<{ client: Client; key: string }>();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `create` is usually an inline function, so `key` alone decides
+  useEffect(() => {
+    const client = create();
+    setOwned({ client, key });
+    return () => client.close();
+  }, [key]);
+  return owned?.key === key ? owned.client : undefined;
+}
+
+/** The client of the nearest `ThrongProvider`. */
+export function useClient(): Client {
+  const client = useContext(Context);
+  if (!client) throw new Error('throng hooks need a <ThrongProvider client={…}> above them');
+  return client;
+}
+
+/** The connection state. */
+export function useConnectionState(): State {
+  const client = useClient();
+  const read = (): State => client.state;
+  return useSnapshot(read, (changed) => client.on('state', changed), [client]);
+}
+
+/** The signed-in user; empty until the client has connected or restored its store. */
+export function useUser(): string {
+  const client = useClient();
+  const read = (): string => client.user;
+  return useSnapshot(read, (changed) => stopAll(client.on('state', changed), client.on('list', changed)), [client]);
+}
+
+/** The visible rows of the channel list: pinned first, then by newest message. */
+export function useChannelList(): readonly Listed[] {
+  const client = useClient();
+  // Copies, because the list updates rows in place, which a memoized component would miss.
+  const read = (): Listed[] => client.list.shown.map((row) => ({ ...row }));
+  return useSnapshot(read, (changed) => client.on('list', changed), [client]);
+}
