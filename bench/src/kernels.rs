@@ -267,6 +267,7 @@ fn ping(rounds: u64) -> Result<()> {
         token: "token".to_owned(),
         device: throng_protocol::ids::DeviceId::new("device")?,
         opens: Vec::new(),
+        capabilities: false,
     };
     hear(&mut session, &Message::from(hello).encode())?;
     hear(&mut session, &Message::from(authenticate).encode())?;

@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::cluster::ReadUpTo;
 use crate::ids::{ChannelId, Epoch, GroupId, Seq, ShardId, UserNumber};
-use crate::listing::{ListRow, NewsRow};
-use crate::message::{List, ListNews, ListRead, MarkAllRead, ReadList, UNSENT};
+use crate::listing::{ChannelTitles, ListRow, NewsRow};
+use crate::message::{List, ListGroup, ListNews, ListRead, MarkAllRead, ReadList, UNSENT};
 
 /// Tombstones kept per list. They only have to outlast updates that are in flight: the `ListChanged` that follows corrects any others.
 const TOMBSTONES_MAX: usize = 256;
@@ -30,6 +30,31 @@ pub struct ChannelList {
     news: BTreeMap<ShardId, u64>,
     #[serde(skip)]
     removed: Tombstones,
+    /// `None` until a response has been applied, and in a list that was stored before titles existed. Must stay the last field.
+    #[serde(default, deserialize_with = "missing_at_end")]
+    titles: Option<BTreeMap<GroupId, Titles>>,
+}
+
+/// The titles of one group and its channels.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Titles {
+    group: String,
+    channels: ChannelTitles,
+}
+
+impl Titles {
+    fn apply(&mut self, changed: &mut ListGroup) {
+        self.group = std::mem::take(&mut changed.title);
+        for row in &changed.rows {
+            self.channels.remove(&row.channel);
+        }
+        self.channels.extend(std::mem::take(&mut changed.channel_titles));
+    }
+}
+
+/// Positional formats such as postcard report a missing last field as an error, not as an absent field.
+fn missing_at_end<'a, D: Deserializer<'a>, T: Deserialize<'a>>(from: D) -> Result<Option<T>, D::Error> {
+    Ok(Option::deserialize(from).unwrap_or_default())
 }
 
 /// The channels that left the list most recently, oldest first. A late `ListNews` must not create their rows again.
@@ -76,8 +101,13 @@ impl ChannelList {
     pub fn question(&self) -> ReadList {
         ReadList {
             request: UNSENT,
-            version: self.version.clone(),
+            // A version from before titles would leave the unchanged rows without theirs.
+            version: match self.titles {
+                Some(_) => self.version.clone(),
+                None => Bytes::new(),
+            },
             live: false,
+            titles: true,
         }
     }
 
@@ -115,11 +145,17 @@ impl ChannelList {
 
     /// Applies the response to the last [`Self::question`]. Returns whether to send another request at once.
     pub fn apply(&mut self, list: List) -> bool {
+        let mut titles = self.titles.take().unwrap_or_else(|| {
+            // The response to an empty version does not name the groups that the user has left.
+            self.groups.clear();
+            BTreeMap::new()
+        });
         if list.others {
             self.remove(|group, _| !list.all.contains(group));
             self.groups.retain(|group, _| list.all.contains(group));
         }
-        for told in list.groups {
+        for mut told in list.groups {
+            titles.entry(told.group.clone()).or_default().apply(&mut told);
             let rows = self.groups.entry(told.group.clone()).or_default();
             let before = match told.whole {
                 true => std::mem::take(rows),
@@ -138,6 +174,14 @@ impl ChannelList {
             // The version did not cover these channels, so the answer would name them if the user were still in them.
             self.remove(|_, known| known.counted == UNCONFIRMED);
         }
+        titles.retain(|group, titles| {
+            let Some(rows) = self.groups.get(group) else {
+                return false;
+            };
+            titles.channels.retain(|channel, _| rows.contains_key(channel));
+            true
+        });
+        self.titles = Some(titles);
         self.version = list.version;
         // It knows more than they did, or is of another cluster.
         self.news.clear();
@@ -159,8 +203,18 @@ impl ChannelList {
             return Taken::Stale;
         };
         let mut taken = Taken::Current;
+        let mut titles = self.titles.as_mut().and_then(|all| all.get_mut(&news.group));
         for come in &news.rows {
+            let epoch =
+                |rows: &BTreeMap<ChannelId, Known>| rows.get(&come.channel).map(|known| known.row.epoch);
+            let before = epoch(rows);
             taken = taken.max(take(rows, &mut self.removed, &news.group, come, user));
+            if let Some(titles) = &mut titles
+                && epoch(rows) != before
+            {
+                // The title belonged to a deleted channel.
+                titles.channels.remove(&come.channel);
+            }
         }
         if taken < Taken::Stale {
             let known = self.news.entry(news.shard).or_default();
@@ -187,6 +241,18 @@ impl ChannelList {
     /// Looks up a channel's row.
     pub fn get(&self, group: &GroupId, channel: &ChannelId) -> Option<&ListRow> {
         self.groups.get(group)?.get(channel).map(|known| &known.row)
+    }
+
+    /// The title of a group in the list; `None` if it has none.
+    pub fn group_title(&self, group: &GroupId) -> Option<&str> {
+        let title = self.titles.as_ref()?.get(group)?.group.as_str();
+        (!title.is_empty()).then_some(title)
+    }
+
+    /// The title of a channel in the list; `None` if it has none.
+    pub fn title(&self, group: &GroupId, channel: &ChannelId) -> Option<&str> {
+        let titles = self.titles.as_ref()?.get(group)?;
+        titles.channels.get(channel).map(String::as_str)
     }
 
     /// All rows, including hidden channels, ordered by name.
@@ -319,7 +385,6 @@ impl Known {
 mod tests {
     use super::*;
     use crate::listing::LastMessage;
-    use crate::message::ListGroup;
 
     fn row(name: &str, unread: u64, at_s: u64) -> ListRow {
         ListRow {
@@ -353,11 +418,7 @@ mod tests {
             all: all.into_iter().flatten().map(|name| group(name)).collect(),
             groups: groups
                 .iter()
-                .map(|(name, whole, rows)| ListGroup {
-                    group: group(name),
-                    whole: *whole,
-                    rows: rows.clone(),
-                })
+                .map(|(name, whole, rows)| ListGroup::new(group(name), *whole, rows.clone()))
                 .collect(),
             more: false,
         }
@@ -397,5 +458,82 @@ mod tests {
         assert_eq!((shown(&list), list.unread()), ("town/a ".to_owned(), (2, 1)));
         list.apply(answer(&[], Some(&[])));
         assert_eq!(list.rows().count(), 0);
+    }
+
+    fn town() -> GroupId {
+        GroupId::new("town").unwrap()
+    }
+
+    /// A response with rows of the group `town`, each given as its name and title.
+    fn titled(title: &str, whole: bool, rows: &[(&str, &str)]) -> List {
+        let plain = rows.iter().map(|(name, _)| row(name, 0, 1)).collect();
+        let mut list = answer(&[("town", whole, plain)], None);
+        let titles = rows.iter().filter(|(_, title)| !title.is_empty());
+        let titles = titles.map(|(name, title)| (ChannelId::new(name).unwrap(), (*title).to_owned()));
+        (list.groups[0].title, list.groups[0].channel_titles) = (title.to_owned(), titles.collect());
+        list
+    }
+
+    /// The titles of `town` and of its channels `a` and `b`.
+    fn titles(list: &ChannelList) -> [Option<&str>; 3] {
+        let of = |name| list.title(&town(), &ChannelId::new(name).unwrap());
+        [list.group_title(&town()), of("a"), of("b")]
+    }
+
+    #[test]
+    fn titles_follow_their_rows() {
+        let mut list = ChannelList::default();
+        list.apply(titled("Town", true, &[("a", "A"), ("b", "B")]));
+        assert_eq!(titles(&list), [Some("Town"), Some("A"), Some("B")]);
+        list.apply(titled("", false, &[("a", "")]));
+        assert_eq!(titles(&list), [None, None, Some("B")]);
+        list.apply(titled("Town", true, &[("a", "A")]));
+        assert_eq!(titles(&list), [Some("Town"), Some("A"), None]);
+        list.apply(answer(&[], Some(&[])));
+        assert_eq!(titles(&list), [None; 3]);
+    }
+
+    #[test]
+    fn an_update_keeps_a_title_unless_the_channel_is_replaced() {
+        let mut list = ChannelList::default();
+        list.apply(titled("Town", true, &[("a", "A"), ("b", "B")]));
+        let update = |name, epoch| NewsRow {
+            gone: false,
+            ..NewsRow::gone(ChannelId::new(name).unwrap(), Epoch(epoch))
+        };
+        let news = ListNews {
+            group: town(),
+            now_s: 99,
+            shard: ShardId(1),
+            index: 7,
+            rows: vec![update("a", 1), update("b", 2)],
+        };
+        assert_eq!(list.take(&news, UserNumber(1)), Taken::Current);
+        assert_eq!(titles(&list), [Some("Town"), Some("A"), None]);
+    }
+
+    #[test]
+    fn titles_are_stored_and_a_list_stored_without_them_is_loaded_again() {
+        let mut list = ChannelList::default();
+        list.apply(titled("Town", true, &[("a", "A")]));
+        let stored = postcard::to_allocvec(&list).unwrap();
+        assert_eq!(postcard::from_bytes(&stored).as_ref(), Ok(&list));
+        // The fields that released builds store.
+        let packed = postcard::to_allocvec(&(&list.version, &list.groups, &list.news)).unwrap();
+        let json = serde_json::json!({"version": list.version, "groups": list.groups, "news": list.news});
+        let older: [ChannelList; 2] = [
+            postcard::from_bytes(&packed).unwrap(),
+            serde_json::from_value(json).unwrap(),
+        ];
+        for mut older in older {
+            assert_eq!(shown(&older), "town/a ");
+            assert!(older.question().version.is_empty());
+            // The user has changed groups in the meantime.
+            older.apply(answer(&[("city", true, vec![row("a", 0, 1)])], None));
+            assert_eq!(
+                (shown(&older).as_str(), &older.question().version[..]),
+                ("city/a ", &b"v"[..])
+            );
+        }
     }
 }

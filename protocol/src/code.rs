@@ -75,6 +75,8 @@ codes! {
     Timeout = 107, "timeout", Retryable, true;
     /// The client floods the edge with transport-level control frames.
     Flooding = 108, "flooding", Fatal, true;
+    /// The edge or the cluster is too old for the request; the error message names the next step.
+    NotSupported = 109, "not_supported", Fatal, false;
     /// The token is malformed, or its signature is invalid.
     TokenInvalid = 200, "token_invalid", Fatal, true;
     /// The token has expired.

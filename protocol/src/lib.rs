@@ -20,6 +20,7 @@ pub mod message;
 pub mod model;
 pub mod originals;
 pub mod placement;
+pub mod profile;
 pub mod rate;
 pub mod session;
 pub mod settings;

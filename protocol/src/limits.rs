@@ -151,6 +151,42 @@ pub const DRAFT_BYTES_MAX: usize = 4 * 1024;
 /// enough to resolve before the first request arrives.
 pub const INTENTS_MAX: usize = 16;
 
+/// Most request types in `Capabilities`: one per frame type.
+pub const CAPABILITIES_MAX: usize = 256;
+
+/// Most members in one response, and most users in one lookup: several screens of a member list.
+pub const MEMBERS_MAX: usize = 100;
+
+/// Longest cursor of a member page in bytes: room for a few names in a text encoding.
+pub const MEMBERS_CURSOR_BYTES_MAX: usize = 512;
+
+/// Longest display name in bytes: 64 characters of any script.
+pub const DISPLAY_NAME_BYTES_MAX: usize = 256;
+
+/// Longest avatar URL in bytes: enough for a signed URL of an object store.
+pub const AVATAR_URL_BYTES_MAX: usize = 1_024;
+
+/// Most bytes of application-defined data in a user's profile: a small JSON object.
+pub const PROFILE_DATA_BYTES_MAX: usize = 1_024;
+
+/// Longest title of a group or channel in bytes, the same as for a display name.
+pub const TITLE_BYTES_MAX: usize = 256;
+
+/// Longest topic of a group or channel in bytes: a paragraph.
+pub const TOPIC_BYTES_MAX: usize = 1_024;
+
+/// Most users in one request for profiles. The largest profiles then take 152 KiB, which fits in a frame.
+pub const PROFILES_MAX: usize = 64;
+
+/// Most channels in one request for titles and topics. The largest ones then take 136 KiB, which fits in a frame.
+pub const CHANNEL_PROFILES_MAX: usize = 100;
+
+/// Most users, and most groups, in one `ProfilesChanged`: about 14 KiB with the longest names.
+pub const PROFILES_CHANGED_MAX: usize = 100;
+
+/// Most profile watches of a session: nearly twice the entries of an SDK's cache. The oldest is dropped.
+pub const PROFILE_WATCHES_MAX: usize = 2_000;
+
 /// FlatBuffers verifier: nesting of tables. The schema's deepest is 4.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

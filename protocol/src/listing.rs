@@ -6,6 +6,8 @@
 
 mod news;
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +15,7 @@ pub use news::{NewsItem, NewsRow, pack_news, unpack_news};
 
 use crate::cluster::ReadUpTo;
 use crate::ids::{ChannelId, Epoch, Position, Seq, UserId};
-use crate::limits::{LIST_BODY_BYTES_MAX, LIST_ROWS_MAX, NAME_BYTES_MAX};
+use crate::limits::{LIST_BODY_BYTES_MAX, LIST_ROWS_MAX, NAME_BYTES_MAX, TITLE_BYTES_MAX};
 
 const PRIVATE: u64 = 1;
 const PINNED: u64 = 1 << 1;
@@ -22,10 +24,15 @@ const DRAFT: u64 = 1 << 3;
 const LAST: u64 = 1 << 4;
 const GONE: u64 = 1 << 5;
 const CONTENT: u64 = 1 << 6;
+/// Requested by `ReadList.titles`.
+const TITLE: u64 = 1 << 7;
 
 /// The flags that every client can read. Frozen: a part has no length, so a client cannot skip one that it does not know. Any other flag
 /// is allowed only for a client that has requested its part (LI-5.10-M18).
 const BASE_FLAGS: u64 = 0x7f;
+
+/// The titles of the channels that have one. They travel beside the rows, because [`ListRow`] is frozen.
+pub type ChannelTitles = BTreeMap<ChannelId, String>;
 
 /// One channel in a user's channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,21 +87,25 @@ pub struct LastContent {
     pub body: Bytes,
 }
 
-/// Packs rows, which ascend by the bytes of their names. `now_s` is the time from which ages are told.
-pub fn pack(rows: &[ListRow], now_s: u64) -> Vec<u8> {
+/// Packs rows, which ascend by the bytes of their names. `now_s` is the time from which ages are told. `titles` must be empty
+/// unless the client has requested them.
+pub fn pack(rows: &[ListRow], titles: &ChannelTitles, now_s: u64) -> Vec<u8> {
     let (mut out, mut before) = (Vec::with_capacity(rows.len() * 24), "");
+    let readable = BASE_FLAGS | if titles.is_empty() { 0 } else { TITLE };
     for row in rows {
         let flag = |is: bool, flag: u64| if is { flag } else { 0 };
         let last = row.last.as_ref();
         let content = last.and_then(|last| last.content.as_ref());
+        let title = titles.get(&row.channel).filter(|title| !title.is_empty());
         let flags = flag(row.private, PRIVATE)
             | flag(row.pinned, PINNED)
             | flag(row.hidden, HIDDEN)
             | flag(row.draft, DRAFT)
             | flag(last.is_some(), LAST)
             | flag(last.is_some_and(|last| last.gone), GONE)
-            | flag(content.is_some(), CONTENT);
-        put_flags(&mut out, flags, BASE_FLAGS);
+            | flag(content.is_some(), CONTENT)
+            | flag(title.is_some(), TITLE);
+        put_flags(&mut out, flags, readable);
         put_name(&mut out, before, row.channel.as_str());
         before = row.channel.as_str();
         put(&mut out, u64::from(row.epoch.0));
@@ -113,6 +124,9 @@ pub fn pack(rows: &[ListRow], now_s: u64) -> Vec<u8> {
         put(&mut out, u64::from(row.read.generation));
         if let Some(last) = last {
             put_last(&mut out, row.head, last, now_s);
+        }
+        if let Some(title) = title {
+            put_bytes(&mut out, title.as_bytes());
         }
     }
     out
@@ -181,17 +195,22 @@ pub enum RowsError {
 }
 
 /// Reads what [`pack`] has written.
-pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<Vec<ListRow>, RowsError> {
+pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<(Vec<ListRow>, ChannelTitles), RowsError> {
     let mut reader = Reader { bytes, at: 0 };
     let mut rows: Vec<ListRow> = Vec::new();
+    let mut titles = ChannelTitles::new();
     while reader.at < bytes.len() {
         if rows.len() == LIST_ROWS_MAX {
             return Err(RowsError::Many);
         }
-        let row = reader.row(rows.last().map(|row| &row.channel), now_s)?;
+        let flags = reader.number()?;
+        let row = reader.row(flags, rows.last().map(|row| &row.channel), now_s)?;
+        if flags & TITLE != 0 {
+            titles.insert(row.channel.clone(), reader.text(TITLE_BYTES_MAX)?);
+        }
         rows.push(row);
     }
-    Ok(rows)
+    Ok((rows, titles))
 }
 
 struct Reader<'a> {
@@ -200,8 +219,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn row(&mut self, before: Option<&ChannelId>, now_s: u64) -> Result<ListRow, RowsError> {
-        let flags = self.number()?;
+    fn row(&mut self, flags: u64, before: Option<&ChannelId>, now_s: u64) -> Result<ListRow, RowsError> {
         let channel = self.name(before)?;
         let epoch = Epoch(u32::try_from(self.number()?).map_err(|_| RowsError::Field)?);
         let (head, oldest) = (Seq(self.number()?), Seq(self.number()?));
@@ -365,8 +383,10 @@ mod tests {
             let mut rows = rows;
             rows.sort_by(|one, other| one.channel.cmp(&other.channel));
             rows.dedup_by(|one, other| one.channel == other.channel);
-            let packed = Bytes::from(pack(&rows, NOW_S));
-            prop_assert_eq!(unpack(&packed, NOW_S), Ok(rows));
+            let titled = rows.iter().filter(|row| row.pinned);
+            let titles = titled.map(|row| (row.channel.clone(), format!("№ {}", row.channel))).collect();
+            let packed = Bytes::from(pack(&rows, &titles, NOW_S));
+            prop_assert_eq!(unpack(&packed, NOW_S), Ok((rows, titles)));
             for end in 0..packed.len() {
                 let _ = unpack(&packed.slice(..end), NOW_S);
             }
@@ -386,7 +406,7 @@ mod tests {
 
     #[test]
     fn what_is_no_row_is_refused() {
-        let of = |bytes: &[u8]| unpack(&Bytes::copy_from_slice(bytes), NOW_S).map(|rows| rows.len());
+        let of = |bytes: &[u8]| unpack(&Bytes::copy_from_slice(bytes), NOW_S).map(|(rows, _)| rows.len());
         let row = |name: &[u8]| [&[0, 0, name.len() as u8], name, &[1, 9, 1, 0, 0, 0, 0]].concat();
         assert_eq!(of(&row(b"a")), Ok(1));
         assert_eq!(of(&[row(b"a"), row(b"b")].concat()), Ok(2));

@@ -18,11 +18,15 @@ mod listing;
 #[macro_use]
 mod log;
 #[macro_use]
+mod member;
+#[macro_use]
 mod membership;
 #[macro_use]
 mod mention;
 #[macro_use]
 mod opening;
+#[macro_use]
+mod profile;
 #[macro_use]
 mod rights;
 #[macro_use]
@@ -54,9 +58,11 @@ pub use intent::Intent;
 pub use kinds::{Ask, Asked, CarryOut, Message, Request};
 pub use listing::*;
 pub use log::*;
+pub use member::*;
 pub use membership::*;
 pub use mention::*;
 pub use opening::*;
+pub use profile::*;
 pub use rights::*;
 pub use service::*;
 pub use session::*;
@@ -73,6 +79,9 @@ pub const ALPN: &[u8] = b"throng/1";
 
 /// The versions this build speaks, newest first.
 pub const VERSIONS: &[u16] = &[1];
+
+/// Request types from here on are served only by edges that list them in [`Capabilities`].
+pub const NEGOTIATED_KINDS_FROM: u8 = 67;
 
 /// Frame types from here on must not be skipped by a receiver that does not know them.
 pub const CRITICAL_KINDS_FROM: u8 = 128;

@@ -446,6 +446,7 @@ impl Driver {
                     self.shared.list_news.hear(Come::News(news));
                 }
                 ClientEvent::ListRead(read) => self.shared.list_news.hear(Come::Read(read)),
+                ClientEvent::ProfilesChanged(_) => {}
                 ClientEvent::Service {
                     serves,
                     reason,

@@ -105,7 +105,7 @@ impl From<CommandError> for RequestError {
                 text: error.to_string(),
                 outcome_unknown: false,
             },
-            CommandError::Signal { .. } => Self {
+            CommandError::Signal { .. } | CommandError::Profile(_) | CommandError::Count { .. } => Self {
                 code: Some(Code::InvalidField),
                 number: Code::InvalidField.number(),
                 ..Self::local(Class::Fatal, error.to_string())

@@ -274,6 +274,7 @@ impl Reconciler {
                 request: UNSENT,
                 version: self.version.clone(),
                 live: true,
+                titles: false,
             };
             let list = self.client.ask(read).await?;
             for changed in list.groups {

@@ -269,7 +269,7 @@ impl Told {
             let whole = !same.contains(&found.group);
             if whole || !rows.is_empty() {
                 let group = found.group.clone();
-                told.push(ListGroup { group, whole, rows });
+                told.push(ListGroup::new(group, whole, rows));
             }
         }
         told.sort_by_cached_key(|group| group.rows.iter().map(rank).min());
@@ -299,7 +299,8 @@ impl Told {
     fn within(self, now_s: u64, room: usize) -> (Vec<ListGroup>, BTreeSet<GroupId>) {
         let (mut told, mut left, mut bytes, mut rows) = (Vec::new(), BTreeSet::new(), 0, 0);
         for mut group in self.groups {
-            let size = pack(&group.rows, now_s).len() + group.group.as_str().len() + 32;
+            let size =
+                pack(&group.rows, &group.channel_titles, now_s).len() + group.group.as_str().len() + 32;
             if bytes + size <= room && rows + group.rows.len() <= LIST_ROWS_MAX {
                 bytes += size;
                 rows += group.rows.len();

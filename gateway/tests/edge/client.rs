@@ -126,7 +126,12 @@ impl Client {
     /// The same with what the client is about to ask for.
     pub async fn authenticate_for(&mut self, token: String, opens: Vec<Intent>) -> Message {
         let device = DeviceId::new("device").unwrap();
-        let authenticate = Authenticate { token, device, opens };
+        let authenticate = Authenticate {
+            token,
+            device,
+            opens,
+            capabilities: false,
+        };
         self.say(authenticate).await;
         self.hear().await
     }

@@ -1,6 +1,5 @@
 //! Frames for listing a group's channels.
 
-use super::fields::Fields;
 use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};
 use crate::ids::{ChannelId, ChannelNumber, GroupId};
@@ -62,7 +61,7 @@ impl Table for ReadChannels {
         Ok(Self {
             request: t.request(),
             group: fields.name("group", t.group(), GroupId::new)?,
-            after: name_or_none(&fields, "after_name", t.after_name())?,
+            after: fields.optional_channel("after_name", t.after_name())?,
         })
     }
 
@@ -104,7 +103,7 @@ impl Table for Channels {
         Ok(Self {
             request: t.request(),
             channels,
-            default_channel: name_or_none(&fields, "default_channel", t.default_channel())?,
+            default_channel: fields.optional_channel("default_channel", t.default_channel())?,
             more: t.more(),
         })
     }
@@ -133,17 +132,6 @@ fn build<'a>(b: &mut Builder<'a>, m: &ListedChannel) -> flatbuffers::WIPOffset<v
         archived: m.archived,
     };
     v1::ListedChannel::create(b, &args)
-}
-
-fn name_or_none(
-    fields: &Fields<'_>,
-    field: &'static str,
-    given: Option<&str>,
-) -> Result<Option<ChannelId>, DecodeError> {
-    match given {
-        None | Some("") => Ok(None),
-        given => fields.name(field, given, ChannelId::new).map(Some),
-    }
 }
 
 fn name_or_empty(channel: &Option<ChannelId>) -> &str {

@@ -5,7 +5,7 @@ use flatbuffers::{ForwardsUOffset, Vector};
 
 use super::DecodeError;
 use crate::code::Code;
-use crate::ids::{ClientMessageId, Epoch, NameError, Position, Seq, Ts, UserId, UserNumber};
+use crate::ids::{ChannelId, ClientMessageId, Epoch, NameError, Position, Seq, Ts, UserId, UserNumber};
 use crate::limits::{BODY_BYTES_MAX, EXPANSION_KEYS_MAX, EXPANSION_VALUE_BYTES_MAX, PAGE_ENTRIES_MAX};
 use crate::message::Entry;
 use crate::model::{check_expansion, check_expansion_key};
@@ -57,6 +57,25 @@ impl Fields<'_> {
         new: impl Fn(&str) -> Result<T, NameError>,
     ) -> Result<T, DecodeError> {
         new(name.unwrap_or_default()).map_err(|error| self.error(field, error.to_string()))
+    }
+
+    /// A channel's name; `None` if the field is empty.
+    pub fn optional_channel(
+        &self,
+        field: &'static str,
+        name: Option<&str>,
+    ) -> Result<Option<ChannelId>, DecodeError> {
+        match name {
+            None | Some("") => Ok(None),
+            name => self.name(field, name, ChannelId::new).map(Some),
+        }
+    }
+
+    pub fn at_most(&self, field: &'static str, count: usize, max: usize) -> Result<(), DecodeError> {
+        if count > max {
+            return Err(self.error(field, format!("{count} is over the limit of {max}")));
+        }
+        Ok(())
     }
 
     pub fn text(&self, field: &'static str, text: Option<&str>, max: usize) -> Result<String, DecodeError> {

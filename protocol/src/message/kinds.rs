@@ -135,6 +135,11 @@ macro_rules! requests {
                 matches!(kind, $($kind)|*)
             }
 
+            /// The frame type.
+            pub fn kind(&self) -> u8 {
+                match self { $(Self::$name(_) => $kind,)* }
+            }
+
             /// The request's id.
             pub fn request(&self) -> RequestId {
                 match self { $(Self::$name(request) => request.request,)* }
@@ -250,5 +255,6 @@ macro_rules! list {
 }
 
 list! {
-    (opening session group log subscription rights change signal mention version hidden channel service membership unread listing)
+    (opening session group log subscription rights change signal mention version hidden channel service membership unread listing
+        member profile)
 }

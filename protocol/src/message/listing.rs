@@ -3,14 +3,15 @@
 use bytes::Bytes;
 
 use super::fields::{Fields, position};
-use super::table::{Builder, Payload, Table, strings};
+use super::table::{Builder, Payload, Table, optional_string, strings};
 use super::{DecodeError, RequestId};
 use crate::cluster::{KeepChange, ReadUpTo};
 use crate::ids::{ChannelId, GroupId, Position, ShardId};
 use crate::limits::{
     DRAFT_BYTES_MAX, LIST_GROUPS_MAX, LIST_NEWS_SHARDS_MAX, LIST_ROWS_MAX, LIST_VERSION_BYTES_MAX,
 };
-use crate::listing::{ListRow, NewsRow, pack, pack_news, unpack, unpack_news};
+use crate::listing::{ChannelTitles, ListRow, NewsRow, pack, pack_news, unpack, unpack_news};
+use crate::profile::Field;
 use crate::wire::v1;
 
 macro_rules! listing {
@@ -47,6 +48,8 @@ pub struct ReadList {
     pub version: Bytes,
     /// Whether the client wants to hear from now on when something changes.
     pub live: bool,
+    /// Whether the client wants the titles of groups and channels.
+    pub titles: bool,
 }
 
 /// Rows of one group.
@@ -58,6 +61,23 @@ pub struct ListGroup {
     pub whole: bool,
     /// The channels, ascending by the bytes of their names.
     pub rows: Vec<ListRow>,
+    /// The group's current title; empty if it has none, or titles were not requested.
+    pub title: String,
+    /// The titles of the rows that have one. Must be empty unless titles were requested: other clients cannot skip them.
+    pub channel_titles: ChannelTitles,
+}
+
+impl ListGroup {
+    /// Rows without titles.
+    pub fn new(group: GroupId, whole: bool, rows: Vec<ListRow>) -> Self {
+        Self {
+            group,
+            whole,
+            rows,
+            title: String::new(),
+            channel_titles: ChannelTitles::new(),
+        }
+    }
 }
 
 /// See [`Message::List`](super::Message::List).
@@ -170,6 +190,7 @@ impl Table for ReadList {
             request: t.request(),
             version: version(&fields, t.version())?,
             live: t.live(),
+            titles: t.titles(),
         })
     }
 
@@ -178,6 +199,7 @@ impl Table for ReadList {
             request: self.request,
             version: Some(b.create_vector(&self.version[..])),
             live: self.live,
+            titles: self.titles,
         };
         let table = v1::ReadList::create(b, &args);
         b.finish_minimal(table);
@@ -204,7 +226,8 @@ impl Table for List {
             let packed = told
                 .rows()
                 .map_or_else(Bytes::new, |rows| fields.payload.slice_ref(rows.bytes()));
-            let rows = unpack(&packed, t.now_s()).map_err(|error| fields.error("rows", error.to_string()))?;
+            let (rows, channel_titles) =
+                unpack(&packed, t.now_s()).map_err(|error| fields.error("rows", error.to_string()))?;
             rows_in_all += rows.len();
             if rows_in_all > LIST_ROWS_MAX {
                 return Err(fields.error("rows", format!("more than {LIST_ROWS_MAX} rows")));
@@ -213,6 +236,8 @@ impl Table for List {
                 group: fields.name("group", told.group(), GroupId::new)?,
                 whole: told.whole(),
                 rows,
+                title: fields.profile_field(Field::Title, told.title())?,
+                channel_titles,
             });
         }
         Ok(Self {
@@ -228,11 +253,12 @@ impl Table for List {
 
     fn build(&self, b: &mut Builder<'_>) {
         let group = |told: &ListGroup| {
-            let rows = pack(&told.rows, self.now_s);
+            let rows = pack(&told.rows, &told.channel_titles, self.now_s);
             let args = v1::ListGroupArgs {
                 group: Some(b.create_string(told.group.as_str())),
                 whole: told.whole,
                 rows: Some(b.create_vector(&rows)),
+                title: optional_string(b, &told.title),
             };
             v1::ListGroup::create(b, &args)
         };

@@ -1,9 +1,9 @@
 //! Frames of the session handshake.
 
 use super::table::{Builder, Payload, Table};
-use super::{DecodeError, Intent, intent};
+use super::{DecodeError, Intent, NEGOTIATED_KINDS_FROM, Request, intent};
 use crate::ids::{DeviceId, SessionId, UserId, UserNumber};
-use crate::limits::{HELLO_VERSIONS_MAX, TEXT_BYTES_MAX, TOKEN_BYTES_MAX};
+use crate::limits::{CAPABILITIES_MAX, HELLO_VERSIONS_MAX, TEXT_BYTES_MAX, TOKEN_BYTES_MAX};
 use crate::wire::v1;
 
 macro_rules! opening {
@@ -17,6 +17,8 @@ macro_rules! opening {
             Authenticate = 3,
             /// Server: the session is open.
             Welcome = 4,
+            /// Server: the newer requests that it serves.
+            Capabilities = 67,
         }
     };
 }
@@ -50,6 +52,30 @@ pub struct Authenticate {
     pub device: DeviceId,
     /// What the client is about to ask for, the first thing first; at most `INTENTS_MAX`. A hint that changes no answer.
     pub opens: Vec<Intent>,
+    /// Whether the client wants [`Capabilities`] before [`Welcome`].
+    pub capabilities: bool,
+}
+
+/// See [`Message::Capabilities`](super::Message::Capabilities).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Capabilities {
+    /// The request frame types from [`NEGOTIATED_KINDS_FROM`] on that the edge serves; at most `CAPABILITIES_MAX`.
+    pub requests: Vec<u16>,
+}
+
+impl Capabilities {
+    /// The capabilities of an edge of this build.
+    pub fn all() -> Self {
+        let requests = (NEGOTIATED_KINDS_FROM..=u8::MAX).filter(|kind| Request::is_kind(*kind));
+        Self {
+            requests: requests.map(u16::from).collect(),
+        }
+    }
+
+    /// Whether a client may send this request to the edge.
+    pub fn serves(&self, request: &Request) -> bool {
+        request.kind() < NEGOTIATED_KINDS_FROM || self.requests.contains(&request.kind().into())
+    }
 }
 
 /// See [`Message::Welcome`](super::Message::Welcome).
@@ -140,6 +166,7 @@ impl Table for Authenticate {
             token,
             device: fields.name("device", t.device(), DeviceId::new)?,
             opens: intent::decode(&fields, t.opens())?,
+            capabilities: t.capabilities(),
         })
     }
 
@@ -147,8 +174,30 @@ impl Table for Authenticate {
         let token = Some(b.create_string(&self.token));
         let device = Some(b.create_string(self.device.as_str()));
         let opens = intent::build(b, &self.opens);
-        let args = v1::AuthenticateArgs { token, device, opens };
+        let args = v1::AuthenticateArgs {
+            token,
+            device,
+            opens,
+            capabilities: self.capabilities,
+        };
         let table = v1::Authenticate::create(b, &args);
+        b.finish_minimal(table);
+    }
+}
+
+impl Table for Capabilities {
+    fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
+        let requests = payload.table::<v1::Capabilities<'_>>()?.requests();
+        let count = requests.map_or(0, |requests| requests.len());
+        payload.fields(0).at_most("requests", count, CAPABILITIES_MAX)?;
+        Ok(Self {
+            requests: requests.iter().flatten().collect(),
+        })
+    }
+
+    fn build(&self, b: &mut Builder<'_>) {
+        let requests = Some(b.create_vector(&self.requests));
+        let table = v1::Capabilities::create(b, &v1::CapabilitiesArgs { requests });
         b.finish_minimal(table);
     }
 }

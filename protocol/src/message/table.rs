@@ -60,6 +60,11 @@ impl<'a> Payload<'a> {
     }
 }
 
+/// A text as a field; absent if it is empty.
+pub(super) fn optional_string<'a>(b: &mut Builder<'a>, text: &str) -> Option<WIPOffset<&'a str>> {
+    (!text.is_empty()).then(|| b.create_string(text))
+}
+
 /// Texts as a field; absent if there are none, since most entries have none.
 pub(super) fn strings<'a, 't>(
     b: &mut Builder<'a>,

@@ -61,6 +61,7 @@ fn samples() -> Vec<Message> {
         Authenticate {
             token: "a.b.c".to_owned(),
             device: DeviceId::new("phone").expect("valid"),
+            capabilities: true,
             opens: vec![Intent {
                 group: group.clone(),
                 channel: Some(channel.clone()),

@@ -30,11 +30,13 @@ impl Permissions {
     /// Decide about channels, by the back end of the app: who gets in, whether they are archived, how long they keep
     /// what is written, whether there are any.
     pub const MANAGE: Self = Self(1 << 9);
+    /// List, count and look up the group's members.
+    pub const LIST_MEMBERS: Self = Self(1 << 10);
     /// What members may do unless a group says otherwise.
     pub const EVERYONE: Self = Self(Self::SEND.0 | Self::EXPAND.0 | Self::CREATE_CHANNELS.0);
 
     /// Their names in the Server API.
-    pub const NAMES: [(&'static str, Self); 10] = [
+    pub const NAMES: [(&'static str, Self); 11] = [
         ("modify_others", Self::MODIFY_OTHERS),
         ("recall_others", Self::RECALL_OTHERS),
         ("delete_messages", Self::DELETE),
@@ -45,6 +47,7 @@ impl Permissions {
         ("mute", Self::MUTE),
         ("mention_all", Self::MENTION_ALL),
         ("manage", Self::MANAGE),
+        ("list_members", Self::LIST_MEMBERS),
     ];
 
     /// These and others.

@@ -14,8 +14,8 @@
 //! Send order: one send per (group, channel) is in flight, and the others wait. A retried send therefore
 //! cannot be overtaken, whichever edge or leader handles it; pipelining would require the server to reject a
 //! send while an earlier one is missing. A user's throughput in one channel is one message per round trip,
-//! and channels are independent. Last-writer-wins requests (mutes, drafts, pins, marks as unread) are ordered
-//! in the same way.
+//! and channels are independent. Last-writer-wins requests (mutes, drafts, pins, marks as unread, profiles)
+//! are ordered in the same way.
 
 mod absence;
 mod calls;
@@ -47,7 +47,9 @@ use bytes::Bytes;
 use crate::code::{Class, Code};
 use crate::frame::Frame;
 use crate::ids::{ChannelId, DeviceId, GroupId, SessionId};
-use crate::message::{self, Authenticate, Hello, Message, Pong, Request, RequestId, VERSIONS, Welcome};
+use crate::message::{
+    self, Authenticate, Capabilities, Hello, Message, Pong, Request, RequestId, VERSIONS, Welcome,
+};
 
 pub use crate::message::SyncFrom;
 use delivery::Orphans;
@@ -191,6 +193,8 @@ pub struct ClientMachine {
     welcome: Option<(Welcome, u64)>,
     /// The name of this connection's edge, once it has said it.
     edge: Option<String>,
+    /// Those of this connection's edge; empty if it is too old to send any.
+    capabilities: Capabilities,
     sends_wait_ms: u64,
     /// The shell has its next link up before it leaves this one.
     moves_first: bool,
@@ -221,6 +225,7 @@ impl ClientMachine {
             phase_since_ms: 0,
             welcome: None,
             edge: None,
+            capabilities: Capabilities::default(),
             moves_first: false,
             awaits_next: false,
             next_request: 1,
@@ -243,6 +248,7 @@ impl ClientMachine {
         self.enter(Phase::Hello, now_ms);
         self.keepalive = KeepAlive::default();
         self.edge = None;
+        self.capabilities = Capabilities::default();
         let hello = Hello {
             versions: VERSIONS.to_vec(),
             client: self.config.client.clone(),
@@ -274,7 +280,12 @@ impl ClientMachine {
         self.phase = Phase::Authenticating;
         let device = self.config.device.clone();
         let opens = self.opens();
-        self.transmit(Authenticate { token, device, opens });
+        self.transmit(Authenticate {
+            token,
+            device,
+            opens,
+            capabilities: true,
+        });
     }
 
     /// A frame came, on whichever stream.
@@ -305,6 +316,9 @@ impl ClientMachine {
             (Phase::Hello | Phase::Authenticating, Message::HelloOk(hello)) if self.edge.is_none() => {
                 self.handle_hello(now_ms, hello);
             }
+            (Phase::Authenticating, Message::Capabilities(capabilities)) if self.edge.is_some() => {
+                self.capabilities = capabilities;
+            }
             (Phase::Authenticating, Message::Welcome(welcome)) if self.edge.is_some() => {
                 self.handle_welcome(now_ms, welcome);
             }
@@ -331,6 +345,7 @@ impl ClientMachine {
             Message::ListChanged(_) => self.events.push_back(ClientEvent::ListChanged),
             Message::ListNews(news) => self.events.push_back(ClientEvent::ListNews(news)),
             Message::ListRead(read) => self.events.push_back(ClientEvent::ListRead(read)),
+            Message::ProfilesChanged(changed) => self.events.push_back(ClientEvent::ProfilesChanged(changed)),
             Message::Service(service) => self.handle_service(now_ms, service),
             Message::Drain(drain) => {
                 if self.phase == Phase::Open {

@@ -29,8 +29,8 @@ use crate::limits::{
     SUBSCRIPTIONS_MAX,
 };
 use crate::message::{
-    self, Authenticate, Drain, Hello, HelloOk, ListChanged, Message, Pong, RequestId, Service, VERSIONS,
-    Welcome,
+    self, Authenticate, Capabilities, Drain, Hello, HelloOk, ListChanged, Message, Pong, ProfilesChanged,
+    RequestId, Service, VERSIONS, Welcome,
 };
 
 pub use event::{Reason, ServerEvent, ServerRequest};
@@ -100,6 +100,8 @@ pub struct ServerSession {
     in_flight: BTreeMap<RequestId, InFlight>,
     /// Whether the edge serves, as the client believes it to.
     serves: bool,
+    /// Whether `Authenticate` has requested `Capabilities`.
+    sends_capabilities: bool,
     events: VecDeque<ServerEvent>,
     transmits: VecDeque<Bytes>,
 }
@@ -116,6 +118,7 @@ impl ServerSession {
             token_expires_ms: u64::MAX,
             in_flight: BTreeMap::new(),
             serves: true,
+            sends_capabilities: false,
             events: VecDeque::new(),
             transmits: VecDeque::new(),
         }
@@ -218,6 +221,9 @@ impl ServerSession {
         self.phase = Phase::Open;
         self.heard_ms = self.heard_ms.max(now_ms);
         self.token_expires_ms = welcome.token_expires_ms;
+        if self.sends_capabilities {
+            self.transmit(&Capabilities::all().into());
+        }
         self.transmit(&welcome.into());
         self.handle_timeout(now_ms);
     }
@@ -309,6 +315,13 @@ impl ServerSession {
         }
     }
 
+    /// Notifies the client that profiles which it watches have changed.
+    pub fn profiles_changed(&mut self, changed: ProfilesChanged) {
+        if self.is_open() {
+            self.transmit(&changed.into());
+        }
+    }
+
     /// Ends the connection for an error that is not about one request.
     pub fn close(&mut self, code: Code, text: impl Into<String>) {
         if self.phase == Phase::Closed {
@@ -353,7 +366,13 @@ impl ServerSession {
     fn handle_message(&mut self, now_ms: u64, message: Message) {
         match message {
             Message::Hello(hello) => self.handle_hello(now_ms, &hello),
-            Message::Authenticate(Authenticate { token, device, opens }) => {
+            Message::Authenticate(Authenticate {
+                token,
+                device,
+                opens,
+                capabilities,
+            }) => {
+                self.sends_capabilities = capabilities;
                 self.phase = Phase::Authenticating;
                 self.events
                     .push_back(ServerEvent::Authenticate { token, device, opens });

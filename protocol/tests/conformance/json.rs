@@ -108,6 +108,9 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| crate::unread::fields(message))
         .or_else(|| crate::listing::fields(message))
         .or_else(|| crate::service::fields(message))
+        .or_else(|| crate::capabilities::fields(message))
+        .or_else(|| crate::members::fields(message))
+        .or_else(|| crate::profiles::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,
@@ -123,6 +126,7 @@ fn opening(message: &Message) -> Option<Value> {
         }
         Message::Authenticate(m) => json!({
             "token": m.token, "device": m.device.as_str(), "opens": crate::service::opens(&m.opens),
+            "capabilities": m.capabilities,
         }),
         Message::Welcome(m) => json!({
             "session": long(m.session.0), "user": m.user.as_str(), "user_number": long(m.user_number.0),

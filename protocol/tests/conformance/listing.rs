@@ -93,7 +93,26 @@ fn list(groups: Vec<ListGroup>, all: Option<&[&str]>, more: bool) -> Message {
 }
 
 pub fn samples() -> Vec<Sample> {
-    [asked(), told(), kept()].concat()
+    [asked(), told(), kept(), titled()].concat()
+}
+
+fn titled() -> Vec<Sample> {
+    let read = ReadList {
+        request: 31,
+        version: Bytes::new(),
+        live: false,
+        titles: true,
+    };
+    let mut town = ListGroup::new(named("town"), true, rows());
+    town.title = "The Town".to_owned();
+    for (row, title) in [(0, "Général ☕"), (2, "Last")] {
+        town.channel_titles
+            .insert(town.rows[row].channel.clone(), title.to_owned());
+    }
+    vec![
+        ("read_list_with_titles", read.into()),
+        ("list_with_titles", list(vec![town], None, false)),
+    ]
 }
 
 fn named(name: &str) -> GroupId {
@@ -105,6 +124,7 @@ fn asked() -> Vec<Sample> {
         request: 31,
         version: Bytes::from_static(version),
         live: false,
+        titles: false,
     };
     let live = ReadList {
         live: true,
@@ -200,11 +220,7 @@ fn news_rows() -> Vec<NewsRow> {
 }
 
 fn told() -> Vec<Sample> {
-    let told = |name: &str, whole, rows| ListGroup {
-        group: named(name),
-        whole,
-        rows,
-    };
+    let told = |name: &str, whole, rows| ListGroup::new(named(name), whole, rows);
     let whole = vec![told("town", true, rows()), told("crew", true, Vec::new())];
     vec![
         ("list", list(whole, None, false)),
@@ -264,13 +280,14 @@ pub fn fields(message: &Message) -> Option<Json> {
     let long = |number: u64| number.to_string();
     Some(match message {
         Message::ReadList(m) => json!({
-            "request": long(m.request), "version": hex(&m.version), "live": m.live,
+            "request": long(m.request), "version": hex(&m.version), "live": m.live, "titles": m.titles,
         }),
         Message::ListChanged(_) => json!({}),
         Message::List(m) => {
             let told = |told: &ListGroup| {
                 json!({
-                    "group": told.group.as_str(), "whole": told.whole, "rows": hex(&pack(&told.rows, m.now_s)),
+                    "group": told.group.as_str(), "whole": told.whole, "title": told.title,
+                    "rows": hex(&pack(&told.rows, &told.channel_titles, m.now_s)),
                 })
             };
             json!({

@@ -58,11 +58,11 @@ fn list(unread: u64, mentions: u64) -> Message {
         now_s: NOW_S,
         others: false,
         all: Vec::new(),
-        groups: vec![ListGroup {
-            group: GroupId::new("town").expect("valid"),
-            whole: true,
-            rows: vec![row],
-        }],
+        groups: vec![ListGroup::new(
+            GroupId::new("town").expect("valid"),
+            true,
+            vec![row],
+        )],
         more: false,
     }
     .into()

@@ -1,6 +1,7 @@
 //! SPEC.md against the code: its tables, its vectors, and its rules for both sides, through the
 //! public API alone, as a stranger's implementation would be held to them.
 
+mod capabilities;
 mod channels;
 mod client;
 mod client_delivery;
@@ -9,9 +10,11 @@ mod json;
 mod listing;
 mod lists;
 mod malformed;
+mod members;
 mod memberships;
 mod mentions;
 mod originals;
+mod profiles;
 mod raw;
 mod receiving;
 mod rights;

@@ -60,6 +60,9 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("channels", crate::channels::malformed()),
         ("rights", crate::rights::malformed()),
         ("memberships", crate::memberships::malformed()),
+        ("capabilities", crate::capabilities::malformed()),
+        ("members", crate::members::malformed()),
+        ("profiles", crate::profiles::malformed()),
         ("unread", crate::unread::malformed()),
         ("listing", crate::listing::malformed()),
         (

@@ -91,6 +91,9 @@ pub fn all() -> Vec<Sample> {
         crate::unread::samples(),
         crate::listing::samples(),
         crate::service::samples(),
+        crate::capabilities::samples(),
+        crate::members::samples(),
+        crate::profiles::samples(),
         rest(),
     ]
     .concat()
@@ -127,6 +130,7 @@ fn opening() -> Vec<Sample> {
         token: token.to_owned(),
         device: DeviceId::new(device).expect("valid"),
         opens: Vec::new(),
+        capabilities: false,
     };
     let hello_ok = |edge: &str, server_time_ms| HelloOk {
         version: 1,

@@ -35,6 +35,7 @@ pub fn samples() -> Vec<Sample> {
         token: "header.claims.signature".to_owned(),
         device: DeviceId::new("phone").expect("valid"),
         opens,
+        capabilities: false,
     };
     let away = "this edge does not reach the core";
     vec![

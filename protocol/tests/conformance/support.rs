@@ -52,6 +52,7 @@ pub fn authenticate() -> Authenticate {
         token: "a.b.c".to_owned(),
         device: DeviceId::new("phone").expect("valid"),
         opens: Vec::new(),
+        capabilities: false,
     }
 }
 

@@ -129,7 +129,12 @@ impl Control {
         control.say(hello).await?;
         let device = DeviceId::new("bench")?;
         let opens = Vec::new();
-        let authenticate = Authenticate { token, device, opens };
+        let authenticate = Authenticate {
+            token,
+            device,
+            opens,
+            capabilities: false,
+        };
         control.say(authenticate).await?;
         loop {
             match control.hear().await? {

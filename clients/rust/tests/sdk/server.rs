@@ -467,11 +467,7 @@ impl Connection {
             now_s: 0,
             others: false,
             all: Vec::new(),
-            groups: vec![ListGroup {
-                group,
-                whole: false,
-                rows: vec![row],
-            }],
+            groups: vec![ListGroup::new(group, false, vec![row])],
             more: false,
         })
         .await;

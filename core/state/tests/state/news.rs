@@ -71,11 +71,7 @@ impl Reader {
             now_s: NOW_S,
             others: false,
             all: Vec::new(),
-            groups: vec![ListGroup {
-                group: group("g"),
-                whole: true,
-                rows,
-            }],
+            groups: vec![ListGroup::new(group("g"), true, rows)],
             more: false,
         });
     }

@@ -2,8 +2,8 @@
 
 use super::CommandError;
 use crate::limits::{
-    BODY_BYTES_MAX, CONTENT_TYPE_BYTES_MAX, FRAME_BYTES_MAX, MENTIONS_CURSOR_BYTES_MAX,
-    SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
+    BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, FRAME_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX,
+    MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
 };
 use crate::message::{Request, Send, Signal};
 use crate::model::{Qualities, check_expansion};
@@ -20,6 +20,15 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         Request::ReadMentions(read) if read.since.len() > MENTIONS_CURSOR_BYTES_MAX => {
             return Err(CommandError::Cursor(read.since.len()));
         }
+        Request::ReadMembers(read) if read.cursor.len() > MEMBERS_CURSOR_BYTES_MAX => {
+            return Err(CommandError::Cursor(read.cursor.len()));
+        }
+        Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
+        Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
+        Request::ReadProfiles(read) => at_most("users", read.users.len(), PROFILES_MAX)?,
+        Request::ReadGroupProfile(read) => at_most("channels", read.channels.len(), CHANNEL_PROFILES_MAX)?,
+        Request::SetProfile(set) => set.check().map_err(CommandError::Profile)?,
+        Request::SetGroupProfile(set) => set.check().map_err(CommandError::Profile)?,
         // In any order for applications; the wire wants them ascending.
         Request::Hide(hide) => {
             hide.seqs.sort_unstable();
@@ -28,6 +37,13 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         _ => {}
     }
     Ok(request)
+}
+
+fn at_most(field: &'static str, count: usize, max: usize) -> Result<(), CommandError> {
+    match count > max {
+        true => Err(CommandError::Count { field, count, max }),
+        false => Ok(()),
+    }
 }
 
 impl Send {

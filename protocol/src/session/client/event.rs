@@ -7,6 +7,7 @@ use crate::message::{
     Versions, Welcome,
 };
 use crate::model::{ChangeError, QualityError};
+use crate::profile::FieldError;
 
 /// A command given to the machine; answered by exactly one [`ClientEvent::Answered`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,6 +88,8 @@ pub enum ClientEvent {
     ListNews(message::ListNews),
     /// Up to where another device of the user has read a channel of it.
     ListRead(message::ListRead),
+    /// Watched profiles have changed, and their watches are disarmed.
+    ProfilesChanged(message::ProfilesChanged),
     /// The edge has said whether it can carry out requests. The connection and all that waits go on either way.
     Service {
         /// Whether it can.
@@ -253,6 +256,19 @@ pub enum CommandError {
     /// What is given as a cursor is longer than any.
     #[error("invalid cursor of {0} bytes: use the `next` of an earlier response")]
     Cursor(usize),
+    /// A profile field is invalid.
+    #[error(transparent)]
+    Profile(FieldError),
+    /// A count in a request for members or profiles is over its limit.
+    #[error("{field}: {count} is over the limit of {max}")]
+    Count {
+        /// The request's field.
+        field: &'static str,
+        /// Its value, or its number of elements.
+        count: usize,
+        /// The limit.
+        max: usize,
+    },
     /// The channel is subscribed to already.
     #[error("already subscribed to the channel")]
     AlreadySubscribed,

@@ -3,7 +3,7 @@
 use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};
 use crate::cluster::KeepChange;
-use crate::ids::{GroupId, UserId};
+use crate::ids::{ChannelId, GroupId, UserId};
 use crate::message::{self, Change, CreateGroup, Join, Leave, MarkRead, Request, Send};
 
 /// What keeps an order of its own.
@@ -25,6 +25,10 @@ pub(super) enum Line {
     Unread(Key),
     /// Marking all channels as read, and the marks as unread that follow.
     AllRead,
+    /// Writes of the user's own profile.
+    Profile,
+    /// Writes of the title and topic of a group or channel.
+    GroupProfile(GroupId, Option<ChannelId>),
 }
 
 impl Operations {
@@ -55,6 +59,8 @@ impl Operations {
                 let unread = self.lines.keys().filter(|line| matches!(line, Line::Unread(_)));
                 return unread.cloned().chain([Line::AllRead]).collect();
             }
+            Request::SetProfile(_) => Line::Profile,
+            Request::SetGroupProfile(set) => Line::GroupProfile(set.group.clone(), set.channel.clone()),
             _ => return Vec::new(),
         }]
     }

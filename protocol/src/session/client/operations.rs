@@ -13,7 +13,7 @@ use super::{
 };
 use crate::code::{Class, Code};
 use crate::ids::{ChannelId, ClientMessageId, GroupId};
-use crate::message::{self, Asked, Message, Request};
+use crate::message::{self, Asked, Message, Request, UNSENT};
 use throng_planted::planted;
 
 /// What a command does.
@@ -277,6 +277,17 @@ impl ClientMachine {
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return true;
         };
+        if let Task::Ask(request) = &operation.task
+            && !self.capabilities.serves(request)
+        {
+            // An older edge would skip the frame, and the caller would wait until the deadline.
+            let text = format!(
+                "{} is not supported: the edge runs an older release of throng",
+                request.name()
+            );
+            self.operation_refused(now_ms, op, message::Error::new(UNSENT, Code::NotSupported, text));
+            return true;
+        }
         if operation.task.writes() && operation.first_attempt_ms.is_none() {
             let first_attempt_ms = server_ms;
             self.events

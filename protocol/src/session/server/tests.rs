@@ -46,6 +46,7 @@ fn authenticate() -> Authenticate {
         token: "t".into(),
         device: DeviceId::new("d").expect("valid"),
         opens: Vec::new(),
+        capabilities: false,
     }
 }
 
@@ -142,7 +143,9 @@ fn a_session_opens_by_hello_authenticate_and_welcome() {
     };
     assert_eq!(sent(&mut session), vec![expected.into()]);
     session.handle_frame(NOW + 6, &frame_of(authenticate()));
-    let Authenticate { token, device, opens } = authenticate();
+    let Authenticate {
+        token, device, opens, ..
+    } = authenticate();
     assert_eq!(
         events(&mut session),
         vec![ServerEvent::Authenticate { token, device, opens }]
