@@ -39,6 +39,7 @@ use crate::config::ClientConfig;
 use crate::error::{CloseReason, ConnectError, RequestError};
 use crate::inbox::Inbox;
 use crate::list_news::{Come, ListNews};
+use crate::profiles::ProfileCache;
 use crate::removals::Removals;
 use crate::session::{State, Watched};
 use crate::signals::Listeners;
@@ -126,6 +127,7 @@ pub(crate) struct Shared {
     pub(crate) restored: Mutex<Vec<PendingSend>>,
     pub(crate) signals: Listeners,
     pub(crate) list_news: ListNews,
+    pub(crate) profiles: ProfileCache,
     pub(crate) removals: Removals,
     pub(crate) progress: Arc<Progress>,
     /// The channels that are on screens.
@@ -366,6 +368,7 @@ impl Driver {
         self.sinks.clear();
         self.shared.signals.close();
         self.shared.list_news.close();
+        self.shared.profiles.close();
     }
 
     fn now_ms(&self) -> u64 {
@@ -446,7 +449,7 @@ impl Driver {
                     self.shared.list_news.hear(Come::News(news));
                 }
                 ClientEvent::ListRead(read) => self.shared.list_news.hear(Come::Read(read)),
-                ClientEvent::ProfilesChanged(_) => {}
+                ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
                 ClientEvent::Service {
                     serves,
                     reason,
@@ -487,6 +490,9 @@ impl Driver {
             *known = user;
             is_news
         });
+        if self.ever_welcomed {
+            self.shared.profiles.reconnected();
+        }
         self.ever_welcomed = true;
         self.shared.removals.note_changed();
         self.shared.list_news.note();

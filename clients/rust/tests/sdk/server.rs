@@ -54,6 +54,12 @@ pub struct World {
     pub list_reads: watch::Sender<u32>,
     /// While it is set, reads of the list are refused as unavailable.
     pub refuses_lists: AtomicBool,
+    /// Whether edges send `Capabilities`; without, they are of an older release.
+    pub has_capabilities: AtomicBool,
+    /// Display names and titles, by the name of the user, group or channel. A channel without one is unknown.
+    display_names: Mutex<HashMap<String, String>>,
+    /// The number of users or channels in each read of profiles.
+    pub profile_reads: Mutex<Vec<usize>>,
     /// What an edge tells all its clients.
     notice: watch::Sender<Option<(String, Message)>>,
     folder: tempfile::TempDir,
@@ -75,6 +81,9 @@ impl World {
             hidden: Mutex::default(),
             list_reads: watch::Sender::new(0),
             refuses_lists: AtomicBool::new(false),
+            has_capabilities: AtomicBool::new(false),
+            display_names: Mutex::default(),
+            profile_reads: Mutex::default(),
             notice: watch::Sender::new(None),
             folder: tempfile::tempdir().unwrap(),
         })
@@ -166,6 +175,62 @@ impl World {
     /// Tells the clients of an edge something.
     pub fn tell(&self, edge: &str, message: impl Into<Message>) {
         self.notice.send_replace(Some((edge.to_owned(), message.into())));
+    }
+
+    /// Sets a display name or a title, without a notification.
+    pub fn set_name(&self, of: &str, name: &str) {
+        self.display_names
+            .lock()
+            .unwrap()
+            .insert(of.to_owned(), name.to_owned());
+    }
+
+    fn name(&self, of: &str) -> Option<String> {
+        self.display_names.lock().unwrap().get(of).cloned()
+    }
+
+    /// The response to a request about profiles; `None` for any other frame.
+    fn profiles(&self, message: &Message) -> Option<Message> {
+        Some(match message {
+            Message::ReadProfiles(read) if read.watch => {
+                self.profile_reads.lock().unwrap().push(read.users.len());
+                let profile = |user: &UserId| {
+                    Some(Profile {
+                        user: user.clone(),
+                        display_name: self.name(user.as_str())?,
+                        avatar_url: String::new(),
+                        data: String::new(),
+                    })
+                };
+                let (request, profiles) = (read.request, read.users.iter().filter_map(profile).collect());
+                Profiles { request, profiles }.into()
+            }
+            Message::ReadGroupProfile(read) if read.watch => {
+                self.profile_reads.lock().unwrap().push(read.channels.len());
+                let profile = |channel: &ChannelId| {
+                    Some(ChannelProfile {
+                        channel: channel.clone(),
+                        title: self.name(channel.as_str())?,
+                        topic: String::new(),
+                    })
+                };
+                Message::from(GroupProfile {
+                    request: read.request,
+                    title: self.name(read.group.as_str()).unwrap_or_default(),
+                    topic: String::new(),
+                    channels: read.channels.iter().filter_map(profile).collect(),
+                })
+            }
+            Message::SetProfile(set) => {
+                self.set_name("me", set.display_name.as_ref()?);
+                Done { request: set.request }.into()
+            }
+            Message::SetGroupProfile(set) => {
+                self.set_name(set.channel.as_ref()?.as_str(), set.title.as_ref()?);
+                Done { request: set.request }.into()
+            }
+            _ => return None,
+        })
     }
 
     /// Appends entries of somebody else.
@@ -306,7 +371,7 @@ impl Connection {
                     .close(u32::from(Code::TokenInvalid.number()), "not this one");
                 return None;
             }
-            Message::Authenticate(_) => self.answer(welcome()).await,
+            Message::Authenticate(_) => self.open_session().await,
             Message::Send(m) => return self.send(m).await,
             Message::Subscribe(m) => {
                 let place = Place {
@@ -352,9 +417,23 @@ impl Connection {
             Message::ReadList(m) => self.list(m.request).await,
             Message::ReadHidden(m) => self.hidden(m).await,
             Message::ClientAck(_) => {}
-            other => panic!("the client sent {other:?}"),
+            other => self.profiles(other).await,
         }
         Some(())
+    }
+
+    async fn profiles(&mut self, message: Message) {
+        match self.world.profiles(&message) {
+            Some(response) => self.answer(response).await,
+            None => panic!("the client sent {message:?}"),
+        }
+    }
+
+    async fn open_session(&mut self) {
+        if self.world.has_capabilities.load(Ordering::SeqCst) {
+            self.answer(Capabilities::all()).await;
+        }
+        self.answer(welcome()).await;
     }
 
     async fn send(&mut self, send: Send) -> Option<()> {

@@ -1,0 +1,327 @@
+//! An LRU cache of profiles that batches concurrent misses (the DataLoader pattern) and is invalidated by watches.
+//!
+//! A batch is a shared future: any of its callers drives it, and it ends with the last of them, so cancelling one lookup
+//! never affects another. An invalidation also removes an entry that is still loading. The response then reaches the
+//! callers that were already waiting, but is neither cached nor given to a later one.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, FutureExt, Shared, WeakShared, join_all};
+use parking_lot::Mutex;
+use throng_protocol::ids::{ChannelId, GroupId, UserId};
+use throng_protocol::limits::{CHANNEL_PROFILES_MAX, PROFILES_MAX};
+use throng_protocol::message::{ProfilesChanged, ReadGroupProfile, ReadProfiles, UNSENT};
+use tokio::sync::broadcast;
+use tokio::time::Instant;
+
+use super::{Heading, Profile, ProfileChange};
+use crate::client::Client;
+use crate::error::RequestError;
+
+/// Cached users, groups and channels together: at most 2.5 MB, and half the watches that an edge keeps for a session.
+pub(super) const ENTRIES_MAX: usize = 1_000;
+
+/// The lifetime of an entry, which bounds its staleness if the edge has dropped its watch.
+const TIME_TO_LIVE: Duration = Duration::from_secs(5 * 60);
+
+/// How long a batch collects lookups: enough for the rows of one screen, and far below a frame of the display.
+const BATCH_WINDOW: Duration = Duration::from_millis(2);
+
+/// Keys in a batch of either kind.
+const BATCH_MAX: usize = PROFILES_MAX;
+const _: () = assert!(BATCH_MAX <= CHANNEL_PROFILES_MAX);
+
+/// Notifications held for an application that does not take them. Beyond that it gets `all`.
+const CHANGES_HELD: usize = 16;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Key {
+    User(UserId),
+    /// A group, or one of its channels.
+    Heading(GroupId, Option<ChannelId>),
+}
+
+impl Key {
+    /// Keys with the same group can share a request.
+    fn group(&self) -> Option<&GroupId> {
+        match self {
+            Self::User(_) => None,
+            Self::Heading(group, _) => Some(group),
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Value {
+    Profile(Profile),
+    Heading(Heading),
+}
+
+/// The values in a response. Keys without one are omitted.
+type Found = Vec<(Key, Value)>;
+type Load = BoxFuture<'static, Result<Arc<Found>, RequestError>>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct BatchId(u64);
+
+/// The keys of one request. The future is held weakly, because it owns a [`Client`].
+#[derive(Debug)]
+struct Batch {
+    id: BatchId,
+    load: WeakShared<Load>,
+    group: Option<GroupId>,
+    keys: Vec<Key>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    /// The value of [`Inner::clock`] at the last lookup.
+    used: u64,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Loading(BatchId, Option<WeakShared<Load>>),
+    /// `None` for a user without a profile.
+    Loaded(Option<Value>, Instant),
+}
+
+enum Lookup {
+    Hit(Option<Value>),
+    /// The batch that loads the key.
+    Miss(BatchId, Shared<Load>),
+}
+
+#[derive(Debug)]
+struct Inner {
+    entries: HashMap<Key, Entry>,
+    /// The batches that still take keys; bounded by the number of waiting callers.
+    open: Vec<Batch>,
+    /// Counts lookups.
+    clock: u64,
+    /// `None` once the client is closed.
+    changes: Option<broadcast::Sender<ProfileChange>>,
+}
+
+/// Shared by the client's handles, which look up, and its driver, which invalidates.
+#[derive(Debug)]
+pub(crate) struct ProfileCache(Mutex<Inner>);
+
+impl Default for ProfileCache {
+    fn default() -> Self {
+        Self(Mutex::new(Inner {
+            entries: HashMap::new(),
+            open: Vec::new(),
+            clock: 0,
+            changes: Some(broadcast::Sender::new(CHANGES_HELD)),
+        }))
+    }
+}
+
+impl ProfileCache {
+    /// Applies a notification from the edge.
+    pub(crate) fn changed(&self, ProfilesChanged { users, groups, all }: ProfilesChanged) {
+        self.publish(ProfileChange { users, groups, all });
+    }
+
+    /// The watches have ended with the previous connection.
+    pub(crate) fn reconnected(&self) {
+        self.publish(ProfileChange::ALL);
+    }
+
+    pub(crate) fn close(&self) {
+        let mut inner = self.0.lock();
+        inner.entries.clear();
+        inner.changes = None;
+    }
+
+    pub(super) fn invalidate(&self, key: &Key) {
+        self.0.lock().entries.remove(key);
+    }
+
+    pub(super) fn subscribe(&self) -> broadcast::Receiver<ProfileChange> {
+        match &self.0.lock().changes {
+            Some(changes) => changes.subscribe(),
+            None => broadcast::channel(1).1,
+        }
+    }
+
+    fn publish(&self, change: ProfileChange) {
+        let mut inner = self.0.lock();
+        inner.entries.retain(|key, _| {
+            let is_named = match key {
+                Key::User(user) => change.users.contains(user),
+                Key::Heading(group, _) => change.groups.contains(group),
+            };
+            !is_named && !change.all
+        });
+        if let Some(changes) = &inner.changes {
+            // Fails if there is no receiver.
+            let _ = changes.send(change);
+        }
+    }
+}
+
+impl Inner {
+    fn get(&mut self, client: &Client, key: &Key) -> Lookup {
+        self.clock += 1;
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.used = self.clock;
+            match &entry.state {
+                State::Loaded(value, at) if at.elapsed() < TIME_TO_LIVE => return Lookup::Hit(value.clone()),
+                State::Loaded(..) => {}
+                State::Loading(id, load) => {
+                    if let Some(load) = load.as_ref().and_then(WeakShared::upgrade) {
+                        return Lookup::Miss(*id, load);
+                    }
+                }
+            }
+        } else if self.entries.len() >= ENTRIES_MAX {
+            let oldest = self.entries.values().map(|entry| entry.used).min();
+            self.entries.retain(|_, entry| Some(entry.used) != oldest);
+        }
+        let (id, load) = self.enqueue(client, key);
+        let (used, state) = (self.clock, State::Loading(id, load.downgrade()));
+        self.entries.insert(key.clone(), Entry { used, state });
+        Lookup::Miss(id, load)
+    }
+
+    /// Adds a key to an open batch, or to a new one.
+    fn enqueue(&mut self, client: &Client, key: &Key) -> (BatchId, Shared<Load>) {
+        self.open.retain(|batch| batch.load.upgrade().is_some());
+        for batch in &mut self.open {
+            if batch.group.as_ref() == key.group()
+                && batch.keys.len() < BATCH_MAX
+                && let Some(load) = batch.load.upgrade()
+            {
+                batch.keys.push(key.clone());
+                return (batch.id, load);
+            }
+        }
+        let id = BatchId(self.clock);
+        let load = client.clone().load_batch(id).boxed().shared();
+        self.open.extend(load.downgrade().map(|load| Batch {
+            id,
+            load,
+            group: key.group().cloned(),
+            keys: vec![key.clone()],
+        }));
+        (id, load)
+    }
+
+    /// Closes a batch for further keys.
+    fn seal(&mut self, id: BatchId) -> Option<Batch> {
+        let index = self.open.iter().position(|batch| batch.id == id)?;
+        Some(self.open.swap_remove(index))
+    }
+
+    /// Caches the response to a batch; `None` if it has failed.
+    fn store(&mut self, batch: &Batch, found: Option<&Found>) {
+        for key in &batch.keys {
+            let entry = self.entries.get_mut(key);
+            let Some(entry) =
+                entry.filter(|entry| matches!(entry.state, State::Loading(id, _) if id == batch.id))
+            else {
+                continue;
+            };
+            match (key, found.map(|found| value_of(found, key))) {
+                // An unknown channel is not cached: no watch fires when it is created or opened to the user.
+                (_, None) | (Key::Heading(..), Some(None)) => drop(self.entries.remove(key)),
+                (_, Some(value)) => entry.state = State::Loaded(value, Instant::now()),
+            }
+        }
+    }
+}
+
+fn value_of(found: &Found, key: &Key) -> Option<Value> {
+    let found = found.iter().find(|(found, _)| found == key);
+    found.map(|(_, value)| value.clone())
+}
+
+impl Client {
+    /// The values of those keys that have one, in no particular order.
+    pub(super) async fn look_up(&self, keys: &[Key]) -> Result<Vec<Value>, RequestError> {
+        let (mut values, mut missing, mut ids, mut loads) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for key in keys {
+            let cached = self.shared.profiles.0.lock().get(self, key);
+            match cached {
+                Lookup::Hit(value) => values.extend(value),
+                Lookup::Miss(id, load) => {
+                    let index = ids.iter().position(|known| *known == id).unwrap_or(ids.len());
+                    if index == ids.len() {
+                        ids.push(id);
+                        loads.push(load);
+                    }
+                    missing.push((key, index));
+                }
+            }
+        }
+        let batches = join_all(loads).await;
+        for (key, index) in missing {
+            let found = batches[index].as_ref().map_err(Clone::clone)?;
+            values.extend(value_of(found, key));
+        }
+        Ok(values)
+    }
+
+    async fn load_batch(self, id: BatchId) -> Result<Arc<Found>, RequestError> {
+        tokio::time::sleep(BATCH_WINDOW).await;
+        let batch = self.shared.profiles.0.lock().seal(id);
+        let batch = batch.expect("a batch stays open for as long as its future lives");
+        let found = self.read_batch(&batch).await;
+        self.shared.profiles.0.lock().store(&batch, found.as_ref().ok());
+        found.map(Arc::new)
+    }
+
+    async fn read_batch(&self, batch: &Batch) -> Result<Found, RequestError> {
+        let (mut users, mut channels, mut found) = (Vec::new(), Vec::new(), Vec::new());
+        for key in &batch.keys {
+            match key {
+                Key::User(user) => users.push(user.clone()),
+                Key::Heading(_, channel) => channels.extend(channel.clone()),
+            }
+        }
+        let (request, watch) = (UNSENT, true);
+        let Some(group) = &batch.group else {
+            for profile in self
+                .ask(ReadProfiles {
+                    request,
+                    users,
+                    watch,
+                })
+                .await?
+                .profiles
+            {
+                let profile = Profile {
+                    user: profile.user,
+                    display_name: profile.display_name,
+                    avatar_url: profile.avatar_url,
+                    data: profile.data,
+                };
+                found.push((Key::User(profile.user.clone()), Value::Profile(profile)));
+            }
+            return Ok(found);
+        };
+        let read = ReadGroupProfile {
+            request,
+            group: group.clone(),
+            channels,
+            watch,
+        };
+        let response = self.ask(read).await?;
+        let mut add = |channel, title, topic| {
+            found.push((
+                Key::Heading(group.clone(), channel),
+                Value::Heading(Heading { title, topic }),
+            ));
+        };
+        add(None, response.title, response.topic);
+        for profile in response.channels {
+            add(Some(profile.channel), profile.title, profile.topic);
+        }
+        Ok(found)
+    }
+}
