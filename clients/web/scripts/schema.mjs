@@ -9,6 +9,11 @@ export function made(path) {
   const source = readFileSync(path, 'utf8');
   const kinds = new Map();
   for (const [, kind, name] of source.matchAll(/\/\/ Frame (\d+),[^\n]*\n(?:\/\/[^\n]*\n)*table (\w+)/g)) kinds.set(name, kind);
+  const responses = [];
+  for (const [, comment, name] of source.matchAll(/(\/\/ Frame \d+, client[^\n]*\n(?:\/\/[^\n]*\n)*)table (\w+)/g)) {
+    const response = comment.replaceAll('\n//', '').match(/answered by (\w+)/)?.[1];
+    if (kinds.has(response)) responses.push(`  ${name}: ${response};`);
+  }
   const plain = source.replace(/\/\/[^\n]*/g, '');
   const enums = new Map();
   for (const [, name, body] of plain.matchAll(/enum (\w+) : ubyte \{(.*?)\}/gs)) {
@@ -44,6 +49,15 @@ ${types.join('\n\n')}
 export interface Messages {
 ${messages.join('\n')}
 }
+
+/** The requests that have one response, with its type. */
+export interface Responses {
+${responses.join('\n')}
+}
+
+/** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
+export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> | undefined };
+type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntries(enums))};

@@ -1,5 +1,4 @@
 // Transports to an edge: WebTransport, with WebSocket as the fallback where UDP is blocked. Both carry whole frames.
-import { codeNumber } from './errors.ts';
 import { FrameReader, Refused } from './wire/frames.ts';
 
 /** An edge's WebTransport endpoint. */
@@ -52,6 +51,9 @@ const HEAD_START_MS = 400;
 export const OPEN_WITHIN_MS = 8_000;
 /** WebSocket has codes of applications from here on. */
 const CODES = 4_000;
+/** The two errors of framing. The table of all codes would add a tenth to the worker's size. */
+const MALFORMED_FRAME = 100;
+const FRAME_TOO_LARGE = 101;
 const LANES = [1, 2, 3];
 const DATAGRAMS_WAITING = 64;
 
@@ -173,7 +175,7 @@ async function webTransport({ url, certificate, certificateHashes = [] }: Edge, 
       // To finish its control stream is how an edge ends a session.
       if (!isLane) close(0, 'the edge closed the session');
     } catch (error) {
-      if (error instanceof Refused) close(codeNumber(error.code), error.message);
+      if (error instanceof Refused) close(error.code === 'frame_too_large' ? FRAME_TOO_LARGE : MALFORMED_FRAME, error.message);
     }
   };
   const each = async <T>(all: ReadableStream<T>, take: (one: T) => void): Promise<void> => {

@@ -1,50 +1,59 @@
 // A live view of a channel: its newest messages, older ones loaded on demand, and pending sends.
+import { abortable, type CallOptions } from './abort.ts';
+import type { LoadOptions } from './chat.ts';
 import type { Client } from './client.ts';
-import type { ThrongError } from './errors.ts';
+import { stable } from './collections.ts';
+import { codeName, ThrongError } from './errors.ts';
+import { changes, expansion, SEQS_MAX } from './history.ts';
 import { keep, keepOnly, kept, prune } from './kept.ts';
-import { type Entry, entry, type Position } from './model.ts';
+import { type Body, type Entry, entriesOf, type Place, type Position } from './model.ts';
 import type { Original, Wanted } from './originals.ts';
-import type { Draft, Fate } from './outbox.ts';
+import type { Fate } from './outbox.ts';
 import { Quotes } from './quotes.ts';
-import { reactionKey } from './reactions.ts';
 import { ReadPosition } from './reading.ts';
 import type { Told } from './receiving.ts';
 import { Removed } from './removed.ts';
+import { TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
 import type { Outgoing } from './store.ts';
 import { type Range, type Stretch, Timeline } from './timeline.ts';
-import { bytes } from './wire/flat.ts';
-import type { KeptDraft, Page, Versions } from './wire/schema.ts';
+import type { ModifyOptions, SendOptions } from './writes.ts';
 
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
 const PAGE = 60;
-/** `Changes` names at most so many entries. */
-const CHANGES_MAX = 300;
-/** `Hide` names at most so many messages. */
-const HIDE_MAX = 300;
-const DRAFT_BYTES_MAX = 4_096;
-const TYPING_EVERY_MS = 3_000;
+/** How often an expansion is read if its message changes meanwhile. */
+const EXPANSION_READS_MAX = 3;
 /** A page that ends without a word loses so much of what it keeps; the next one asks the cluster for it. */
 const KEEP_EVERY_MS = 10_000;
 
-/** A live view of a channel, for a UI. */
+/** A live view of a channel, for a UI. Messages are named by their `seq`. Each array keeps its identity until it changes. */
 export class Channel {
   readonly timeline: Timeline = new Timeline((epoch, seq) => this.removed.has(epoch, seq));
-  /** Messages that are hidden, or removed by retention. */
+  /** @internal */
   readonly removed: Removed;
+  /** @internal */
+  readonly position: ReadPosition;
+  /** @internal */
+  readonly typists: Typists;
   /** The sequence number of the last known entry. */
   head = 0;
   /** The reason why the channel cannot be read, if any. */
-  closed: string | undefined;
+  error: ThrongError | undefined;
+  /** The open chats, and the channel itself between `open` and `close`. */
+  private readonly holders = new Set<object>();
+  private knownGaps: Range[] = [];
+  private pending: Outgoing[] = [];
+  /** The pending messages that listeners were last notified of. */
+  private notified = this.pending;
   private readonly listeners = new Set<() => void>();
   private readonly quotes: Quotes;
   private stop: (() => void) | undefined;
   private loading: Promise<void> | undefined;
   private prev = 0;
-  private readonly position: ReadPosition;
   private typed = Number.NEGATIVE_INFINITY;
   private isKeeping = false;
 
+  /** @internal */
   constructor(
     private readonly client: Client,
     readonly group: string,
@@ -52,31 +61,54 @@ export class Channel {
   ) {
     this.removed = new Removed(client, this.place, () => {
       void prune(client.store, [group, name], this.removed);
-      client.prune(group);
+      // Any channel of the group may show the messages as quotes.
+      for (const channel of [...client.channels.values()]) if (channel.group === group) channel.prune();
     });
     this.position = new ReadPosition(client, this.place);
-    const read = async ({ channel, epoch, seqs }: Wanted): Promise<Page> => {
+    this.typists = new Typists(client.host, () => this.notify());
+    const read = async ({ channel, epoch, seqs }: Wanted): Promise<Entry[]> => {
       const { removed } = client.channel(group, channel);
-      return removed.load(client.ask('ReadMessages', { group, channel, epoch, seqs: seqs.map(BigInt) }, Number.POSITIVE_INFINITY));
+      return entriesOf(await removed.load(client.ask('ReadMessages', { group, channel, epoch, seqs }, Number.POSITIVE_INFINITY)));
     };
     const isRemoved = ({ channel, epoch, seq }: Original): boolean => client.channel(group, channel).removed.has(epoch, seq);
     this.quotes = new Quotes(name, this.timeline, read, isRemoved, () => this.tell());
   }
 
-  private get place(): { group: string; channel: string } {
+  private get place(): Place {
     return { group: this.group, channel: this.name };
   }
 
-  /** Registers a listener for changes to the messages. Returns a function that removes it. */
+  /** The message of {@link error}. */
+  get closed(): string | undefined {
+    return this.error?.message;
+  }
+
+  /** The loaded messages in their current state, oldest first. */
+  get messages(): readonly Entry[] {
+    return this.timeline.messages;
+  }
+
+  /** The other users who are typing. A user leaves it after 5 s, or with a message. */
+  get typingUsers(): readonly string[] {
+    return this.typists.users;
+  }
+
+  /** Registers a listener for changes to the messages, quotes, gaps, pending messages, typing users and error. Returns a function that removes it. */
   on(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
 
-  /** Subscribes and loads the newest messages. Messages from the store are shown first. */
+  /** Subscribes and loads the newest messages. Messages from the store are shown first. Calls are not counted; those of {@link Client.chat} are. */
   open(): void {
+    this.retain(this);
+  }
+
+  /** @internal */
+  retain(holder: object): void {
+    this.holders.add(holder);
     if (this.stop) return;
-    this.closed = undefined;
+    this.error = undefined;
     let isOver = false;
     this.stop = () => {
       isOver = true;
@@ -90,7 +122,7 @@ export class Channel {
     const from = this.head > 0 ? { epoch: this.timeline.epoch, seq: this.prev } : undefined;
     let isOver = false;
     const inTurn = (action: () => void): void => this.removed.whenKnown(() => isOver || action());
-    const stop = this.client.subscribe(this.group, this.name, from, ABSENCE_MAX, {
+    const stop = this.client.follows.add(this.group, this.name, from, ABSENCE_MAX, {
       subscribing: () => this.revalidate(),
       begun: (at) =>
         inTurn(() => {
@@ -113,7 +145,7 @@ export class Channel {
     if (this.head === 0) return;
     // The smallest response that names the oldest entry.
     const [epoch, head] = [this.timeline.epoch, BigInt(this.head)];
-    this.client.ask<Versions>('ReadVersions', { ...this.place, epoch, from: head, to: head, since: head }).then(
+    this.client.ask('ReadVersions', { ...this.place, epoch, from: head, to: head, since: head }).then(
       ({ oldest }) => this.removed.add(epoch, Number(oldest)),
       // The subscription reports a channel that is closed or rebuilt.
       () => {},
@@ -121,18 +153,26 @@ export class Channel {
   }
 
   /** Drops removed messages from the timeline and from quotes. */
-  prune(): void {
+  private prune(): void {
     const { timeline, removed } = this;
     const isCut = this.head > 0 && timeline.epoch === removed.epoch && timeline.oldest < removed.oldest;
     if ([isCut, timeline.prune(), this.quotes.prune()].includes(true)) this.tell();
   }
 
+  /** Whether the channel is subscribed. */
   get isOpen(): boolean {
     return this.stop !== undefined;
   }
 
-  /** Unsubscribes. Loaded messages are kept. */
+  /** Undoes {@link open}: unsubscribes, unless a chat is open. Loaded messages are kept. */
   close(): void {
+    this.release(this);
+  }
+
+  /** @internal */
+  release(holder: object): void {
+    this.holders.delete(holder);
+    if (this.holders.size > 0) return;
     this.stop?.();
     this.stop = undefined;
     void this.position.report();
@@ -146,55 +186,90 @@ export class Channel {
 
   /** The pending messages of this channel. */
   get outgoing(): Outgoing[] {
-    return this.client.outbox.all.filter((one) => one.group === this.group && one.channel === this.name);
+    const now = this.client.outbox.all.filter((one) => one.group === this.group && one.channel === this.name);
+    this.pending = stable(this.pending, now);
+    return this.pending;
   }
 
-  /** Loads the messages before a sequence number. Resolves when they are in the timeline. */
-  older(before: number): Promise<void> {
-    return this.load(before);
+  /** @internal */
+  outgoingChanged(): void {
+    if (this.listeners.size === 0 || this.notified === this.outgoing) return;
+    this.notified = this.pending;
+    this.notify();
+  }
+
+  /** Loads the messages before a sequence number. Resolves when they are in the timeline, or {@link error} is set. */
+  older(before: number, options?: CallOptions): Promise<void> {
+    return abortable(options?.signal, () => this.load(before));
   }
 
   /** Loads the messages after a sequence number, to fill a gap before newer loaded messages. */
-  newer(after: number): Promise<void> {
-    return this.load(after, 'After');
+  newer(after: number, options?: CallOptions): Promise<void> {
+    return abortable(options?.signal, () => this.load(after, 'After'));
+  }
+
+  /** Loads a page at the newer end of a gap, by default the first one: for scrolling up. Does nothing if there is no gap. */
+  async loadOlder({ gap = this.gaps[0], signal }: LoadOptions = {}): Promise<void> {
+    if (gap) await this.older(gap.to + 1, { signal });
+  }
+
+  /** Loads a page at the older end of a gap, by default the first one: for scrolling down. Does nothing if there is no gap. */
+  async loadNewer({ gap = this.gaps[0], signal }: LoadOptions = {}): Promise<void> {
+    if (gap) await this.newer(gap.from - 1, { signal });
+  }
+
+  /** Loads the key-value extensions and reactions of a message with `expansionElsewhere` into the timeline. */
+  async loadExpansion(seq: number, options?: CallOptions): Promise<void> {
+    const target = this.at(seq);
+    for (let reads = 0; reads < EXPANSION_READS_MAX; reads += 1) {
+      const found = await expansion(this.client, this.place, target, options);
+      if (target.epoch !== this.timeline.epoch || this.timeline.complete(seq, found)) return this.tell();
+    }
+    throw new ThrongError('overloaded', 'the message changes faster than its expansion can be read', true);
   }
 
   /** The unloaded ranges, oldest first. */
   get gaps(): Range[] {
-    return this.timeline.gaps(this.head);
+    this.knownGaps = stable(this.knownGaps, this.timeline.gaps(this.head), (one, other) => one.from === other.from && one.to === other.to);
+    return this.knownGaps;
   }
 
-  /** Sends a message. Resolves with the outcome once the cluster has stored or refused it; there is no timeout. */
-  send(text: string | Uint8Array, draft: Draft = {}): Promise<Fate> {
-    return this.client.outbox.add(this.group, this.name, typeof text === 'string' ? bytes(text) : text, draft);
+  /**
+   * Sends a message. Resolves with the outcome once the cluster has stored or refused it; there is no timeout.
+   * A refused message stays in {@link outgoing} until {@link Outbox.again} or {@link Outbox.discard}.
+   */
+  send(body: Body, options: SendOptions = {}): Promise<Fate> {
+    return abortable(options.signal, () => this.client.outbox.add(this.group, this.name, body, options));
   }
 
   /** Edits a message. */
-  modify = (seq: number, text: string): Promise<void> => this.change(seq, 2, { body: bytes(text) });
-  /** Recalls a message. */
-  recall = (seq: number): Promise<void> => this.change(seq, 3, {});
+  modify = async (seq: number, body: Body, options?: ModifyOptions): Promise<void> => {
+    await this.client.modify(this.group, this.name, this.at(seq), body, options);
+  };
+
+  /** Recalls (unsends) a message. */
+  recall = async (seq: number, options?: CallOptions): Promise<void> => {
+    await this.client.recall(this.group, this.name, this.at(seq), options);
+  };
+
+  /** Deletes a message for everyone. Requires the permission `delete_messages`. */
+  async delete(seq: number, options?: CallOptions): Promise<void> {
+    await this.client.delete(this.group, this.name, this.at(seq), options);
+  }
 
   /** Sets key-value extensions of a message; an `undefined` value removes its key. */
-  expand(seq: number, keys: Record<string, string | undefined>): Promise<void> {
-    const set = Object.entries(keys).filter((one): one is [string, string] => one[1] !== undefined);
-    const removed = Object.keys(keys).filter((key) => keys[key] === undefined);
-    return this.change(seq, 5, { keys: set.map(([key]) => key), values: set.map(([, value]) => value), removed });
+  async expand(seq: number, keys: Record<string, string | undefined>, options?: CallOptions): Promise<void> {
+    await this.client.expand(this.group, this.name, this.at(seq), keys, options);
   }
 
   /** Adds or removes the user's reaction to a message. */
-  react(seq: number, reaction: string, isSet: boolean): Promise<void> {
-    return this.expand(seq, { [reactionKey(reaction, this.client.user)]: isSet ? '' : undefined });
+  async react(seq: number, reaction: string, isSet = true, options?: CallOptions): Promise<void> {
+    await this.client[isSet ? 'react' : 'unreact'](this.group, this.name, this.at(seq), reaction, options);
   }
 
   /** Hides messages for this user, permanently and on all devices. */
-  async hide(...seqs: number[]): Promise<void> {
-    const { epoch } = this.timeline;
-    const sorted = [...new Set(seqs)].sort((one, other) => one - other);
-    for (let at = 0; at < sorted.length; at += HIDE_MAX) {
-      const part = sorted.slice(at, at + HIDE_MAX);
-      await this.client.ask('Hide', { ...this.place, epoch, seqs: part.map(BigInt) });
-      this.removed.add(epoch, 1, part);
-    }
+  hide(seqs: readonly number[], options?: CallOptions): Promise<void> {
+    return this.removed.hide(this.timeline.epoch, seqs, options);
   }
 
   /** Advances the user's read position to an entry. */
@@ -202,39 +277,25 @@ export class Channel {
     this.position.advance(this.timeline.epoch, seq);
   }
 
-  /** Sends a typing indicator, at most once every few seconds. */
+  /** Sends a typing indicator, at most once every 3 s. */
   typing(): void {
     if (performance.now() - this.typed < TYPING_EVERY_MS) return;
     this.typed = performance.now();
-    this.client.signal(this.group, this.name, 'typing').catch(() => {});
+    this.client.signal(this.group, this.name, TYPING).catch(() => {});
   }
 
   /** Returns the user's draft, saved on any device. */
-  async draft(): Promise<string> {
-    return (this.client.settings.pending(this.key('draft')) as string | undefined) ?? this.storedDraft();
+  draft(options?: CallOptions): Promise<string> {
+    return this.client.draft(this.group, this.name, options);
   }
 
   /** Saves the user's draft; an empty text clears it. The last call wins. */
-  keepDraft(text: string): Promise<void> {
-    const draft = bytes(text).slice(0, DRAFT_BYTES_MAX);
-    const write = { value: new TextDecoder().decode(draft), fields: { ...this.place, change: 4, draft }, read: () => this.storedDraft() };
-    return this.client.settings.set(this.key('draft'), write);
+  keepDraft(text: string, options?: CallOptions): Promise<void> {
+    return this.client.keepDraft(this.group, this.name, text, options);
   }
 
-  private async storedDraft(): Promise<string> {
-    const { draft } = await this.client.ask<KeptDraft>('ReadDraft', this.place);
-    return new TextDecoder().decode(draft);
-  }
-
-  private key(of: string | number): string {
-    return `${this.group}\n${this.name}\n${of}`;
-  }
-
-  private async change(seq: number, kind: number, made: object): Promise<void> {
-    const key = crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
-    const first = BigInt(Math.round(this.client.now));
-    const target = { epoch: this.timeline.epoch, target: BigInt(seq), kind };
-    await this.client.askInOrder(this.key(seq), 'Change', { ...this.place, client_message_id: key, first_attempt_ms: first, ...target, ...made });
+  private at(seq: number): Position {
+    return { epoch: this.timeline.epoch, seq };
   }
 
   /** Begins with what an earlier page has kept. */
@@ -280,27 +341,14 @@ export class Channel {
   }
 
   private async versions(of: Stretch): Promise<void> {
-    if (of.to - of.from < CHANGES_MAX) return;
+    if (of.to - of.from < SEQS_MAX) return;
     const asked = { ...this.place, epoch: this.timeline.epoch, from: BigInt(of.from), to: BigInt(of.to), since: BigInt(of.since) };
-    this.timeline.versions(of, await this.client.ask<Versions>('ReadVersions', asked, Number.POSITIVE_INFINITY));
+    this.timeline.versions(of, await this.client.ask('ReadVersions', asked, Number.POSITIVE_INFINITY));
   }
 
   private async changes(of: Stretch): Promise<void> {
-    const part = { ...of, from: Math.max(of.from, of.to - CHANGES_MAX + 1) };
-    const { epoch } = this.timeline;
-    const to = BigInt(part.to);
-    let first: Page | undefined;
-    const entries: Page['entries'] = [];
-    for (let from = BigInt(part.from); from <= to; ) {
-      const asked = { ...this.place, epoch, from, to, since: BigInt(of.since) };
-      const page = await this.client.ask<Page>('Changes', asked, Number.POSITIVE_INFINITY);
-      first ??= page;
-      const last = page.entries.at(-1);
-      if (!last) break;
-      entries.push(...page.entries);
-      from = last.seq + 1n;
-    }
-    if (first) this.timeline.changes(part, { ...first, entries });
+    const part = { ...of, from: Math.max(of.from, of.to - SEQS_MAX + 1) };
+    this.timeline.changes(part, await changes(this.client, this.place, this.at(part.from), part.to, of.since, Number.POSITIVE_INFINITY));
   }
 
   /** One page at a time: what is asked for meanwhile may be in it. */
@@ -311,12 +359,12 @@ export class Channel {
     if (from > 0 && (this.closed !== undefined || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
     this.loading = (async () => {
       const asked = { ...this.place, anchor: BigInt(from), direction, limit: PAGE };
-      const page = await this.removed.load(this.client.ask<Page>('History', asked, Number.POSITIVE_INFINITY));
+      const page = await this.removed.load(this.client.ask('History', asked, Number.POSITIVE_INFINITY));
       this.timeline.page(page);
       this.head = Math.max(this.head, Number(page.head));
       // Nothing before it is for the user.
       if (from > 0 && direction === 'Before' && page.entries.length === 0) this.timeline.keepFrom(from);
-      this.delivered(page.entries.map(entry));
+      this.delivered(entriesOf(page));
       this.tell();
     })();
     try {
@@ -325,7 +373,7 @@ export class Channel {
       const why = error as ThrongError;
       // Of a client that is closed this says nothing.
       if (why.code === 'closed') return;
-      this.closed = why.message;
+      this.error = why;
       this.tell();
     }
   }
@@ -338,10 +386,11 @@ export class Channel {
       this.prev = (entries.at(-1) as Entry).seq;
       this.head = Math.max(this.head, this.prev);
       this.delivered(entries);
+      for (const one of entries) if (one.kind === 'message') this.typists.remove(one.sender);
     } else if ('reset' in told) this.begin(told.reset);
     else if ('gone' in told) this.timeline.keepFrom(told.gone + 1);
     else {
-      this.closed = told.message || 'you have no access to this channel';
+      this.error = new ThrongError(codeName(told.ended), told.message || 'you have no access to this channel');
       this.stop?.();
       this.stop = undefined;
     }
@@ -359,7 +408,8 @@ export class Channel {
   private delivered(entries: Entry[]): void {
     this.quotes.follow(entries);
     const own = entries.filter((one) => one.senderNumber === this.client.userNumber);
-    this.client.outbox.delivered(own.map((one) => one.key));
+    const ids = own.map((one) => one.id);
+    this.client.outbox.delivered(this.place, ids);
   }
 
   /** The timeline learns the oldest entry from pages and deliveries, `removed` from the list: each needs the other's. */
@@ -369,9 +419,13 @@ export class Channel {
     removed.add(timeline.epoch, timeline.oldest);
   }
 
+  private notify(): void {
+    for (const listener of this.listeners) listener();
+  }
+
   private tell(): void {
     this.shareOldest();
-    for (const listener of this.listeners) listener();
+    this.notify();
     if (this.isKeeping) return;
     this.isKeeping = true;
     this.client.host.after(KEEP_EVERY_MS, () => {

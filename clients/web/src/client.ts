@@ -1,24 +1,32 @@
-// The client: one connection at a time, with automatic reconnects until it is closed.
-import { type AddressOptions, resolveAddresses } from './addresses.ts';
-import type { Addresses } from './carriers.ts';
+// The public API. Each method documents an operation and delegates it to the module of its subject.
+import { abortable, type CallOptions } from './abort.ts';
+import type { AddressOptions } from './addresses.ts';
 import { Channel } from './channel.ts';
-import { Edges } from './edges.ts';
-import { ThrongError } from './errors.ts';
-import { Follow, type Follower } from './follow.ts';
+import { Chat } from './chat.ts';
+import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
+import { type ErrorCode, ThrongError } from './errors.ts';
+import type { Follower } from './follow.ts';
+import { Follows } from './follows.ts';
+import * as groups from './groups.ts';
+import * as log from './history.ts';
 import { type Host, here, inWorker, type WebWorker } from './host.ts';
-import { keepOnly, keptChannels } from './kept.ts';
-import { ChannelList, type Kept } from './list.ts';
-import type { Position } from './model.ts';
+import { ChannelList, type Listed } from './list.ts';
+import { Listing } from './listing.ts';
+import { type Body, bodyOf, type Entry, type Position } from './model.ts';
 import { Outbox } from './outbox.ts';
+import { type Heading, type HeadingUpdate, type Profile, type ProfileChange, Profiles, type ProfileUpdate } from './profiles.ts';
 import { Queues } from './queues.ts';
+import { reactionKey, reactionValue } from './reactions.ts';
 import type { Told } from './receiving.ts';
-import { type Events, Session } from './session.ts';
+import type { Session } from './session.ts';
 import { Settings } from './settings.ts';
+import { type Signal, type SignalOptions, signalOf } from './signals.ts';
 import { memoryStore, type Store, USER } from './store.ts';
-import { Sweep } from './sweep.ts';
+import { Pipe, type Stream } from './stream.ts';
+import { feed, type SubscribeOptions, type SubscriptionEvent, subscribe } from './subscription.ts';
 import type { Message } from './wire/frames.ts';
-import { unpackNews } from './wire/rows.ts';
-import type { Channels, Deliver, Groups, KeepChannel, List, ListNews, ListRead, Messages, Service, Signalled } from './wire/schema.ts';
+import type { Ack, Fields, ListRead, Messages, Responses, Signalled } from './wire/schema.ts';
+import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
 
 /** Client configuration. */
 export interface Options {
@@ -40,110 +48,295 @@ export interface Options {
 
 /** The connection state. */
 export type State =
-  /** `why` is the last error, if any. */
-  | { is: 'connecting'; why?: string }
+  /** `why` and `code` describe the last error, if any. */
+  | { is: 'connecting'; why?: string; code?: ErrorCode }
   /** `why` is set while the edge cannot serve requests. */
   | { is: 'open'; by: 'WebTransport' | 'WebSocket'; why?: string }
   /** Closed permanently; `why` gives the reason and the remedy. */
-  | { is: 'closed'; why: string };
+  | { is: 'closed'; why: string; code?: ErrorCode };
 
-interface Happenings {
+/** The events of {@link Client.on}, with their payloads. */
+export interface ClientEvents {
   state: State;
   /** The channel list has changed. */
   list: ChannelList;
-  signal: Signalled;
+  signal: Signal & Signalled;
   /** The pending messages have changed. */
   outgoing: undefined;
+  /** Profiles that were read have changed. */
+  profiles: ProfileChange;
   /** A problem with the setup that the client works around. Without a listener it goes to the console. */
   warning: string;
 }
 
-const CLIENT = 'throng-web/0.1.0';
-const ANSWER_WITHIN_MS = 30_000;
-const PAUSE_MIN_MS = 50;
-const PAUSE_MAX_MS = 2_000;
-/** After so many refused tokens the pauses grow further: the back end has a problem that it will not solve at once. */
-const REFUSED_PAUSE_MAX_MS = 30_000;
-const LOOK_MS = 5_000;
-/** Somebody who looks at a page waits for messages: it asks whether the edge is there when nothing has come for so long. */
-const QUIET_MS = 7_500;
-/** The clock has leapt: the machine slept. */
-const LEAP_MS = 10_000;
-const SOON_MS = 60_000;
-const SERVED_WITHIN_MS = 300;
-/** A list of thousands of rows is not saved at each update. */
-const SAVE_LIST_AFTER_MS = 2_000;
-const EARLY_MAX = 200;
-/** The key of the list in the store. */
-const LIST = 'list';
-/** An `Authenticate` names at most so many channels. */
-const OPENS_MAX = 16;
+/** The events that a stream of signals or profile changes buffers for a slow consumer. */
+const BUFFERED_MAX = 1_000;
+const ALL_PROFILES: ProfileChange = { users: [], groups: [], all: true };
 
-/** A user's connection to a cluster. */
+/**
+ * A user's connection to a cluster. It connects at once, and reconnects until it is closed.
+ *
+ * Calls can be made in any state. They are retried for 30 s, and reject with a {@link ThrongError}.
+ */
 export class Client {
-  state: State = { is: 'connecting' };
   /** The token's user; known after the first connection. */
   user = '';
+  /** The user's number, as in {@link Entry.senderNumber}. */
   userNumber = 0n;
   /** The user's channel list, updated live. */
   readonly list = new ChannelList();
+  /** The pending messages of all channels. */
   readonly outbox: Outbox;
-  /** Pending writes of pins, hidden channels and drafts. The list reflects the first two immediately. */
-  readonly settings: Settings = new Settings(this, ANSWER_WITHIN_MS, ({ value }) => typeof value === 'boolean' && this.refresh());
-  readonly host: Host;
   readonly store: Store;
-  private session: Session | undefined;
-  private ahead = 0;
-  private waiters = new Set<() => void>();
-  private follows = new Set<Follow>();
-  private channels = new Map<string, Channel>();
-  private early: Deliver[] = [];
-  private readonly edges = new Edges();
-  private readonly sweep: Sweep = new Sweep(this);
+  /** @internal */
+  readonly host: Host;
+  /** @internal */
+  readonly connection: Connection;
+  /** @internal */
+  readonly follows: Follows;
+  /** @internal */
+  readonly listing: Listing;
+  /** @internal */
+  readonly settings = new Settings(this);
+  /** @internal */
+  readonly channels = new Map<string, Channel>();
+  private readonly cache = new Profiles(this);
   private readonly queues = new Queues<string>();
-  /** The session, while its edge does not reach the cluster. */
-  private unserved: Session | undefined;
-  private listeners = new Map<string, Set<(happened: never) => void>>();
-  private readonly restored: Promise<void>;
-  private isListAsked = false;
-  private isListOld = false;
-  private isListSaving = false;
-  /** Whoever waits to try again. */
-  private sleepers = new Set<() => void>();
-  private cleanups: (() => void)[] = [];
+  private readonly listeners = new Map<string, Set<(event: never) => void>>();
 
-  constructor(private readonly options: Options) {
+  constructor(options: Options) {
     this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here(options.ca);
     this.store = options.store ?? memoryStore();
-    this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.tell('outgoing', undefined));
+    this.connection = new Connection(options, this.host, this.hooks());
+    this.follows = new Follows(this.host, this.connection);
+    this.listing = new Listing(this, () => this.emit('list', this.list));
+    this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.outgoingChanged());
     void this.outbox.begin();
-    this.restored = this.restore();
-    this.watch();
-    void this.run();
+    this.connection.onClose(() => this.outbox.close());
+    this.connection.start();
   }
 
-  /** Begins with what an earlier page has kept. */
-  private async restore(): Promise<void> {
-    const [user, list] = await Promise.all([this.store.get(USER), this.store.get(LIST)]);
-    if (user && !this.user) [this.user, this.userNumber] = user as [string, bigint];
-    if (!list) return;
-    this.list.restore(list as Kept);
-    this.tell('list', this.list);
-  }
+  // ---- connection
 
-  /** Registers an event listener. Returns a function that removes it. */
-  on<What extends keyof Happenings>(what: What, listener: (happened: Happenings[What]) => void): () => void {
-    const all = this.listeners.get(what) ?? new Set();
-    this.listeners.set(what, all.add(listener));
-    return () => all.delete(listener);
+  /** The connection state. It keeps its identity until the `state` event. */
+  get state(): State {
+    return this.connection.state;
   }
 
   /** The edge's clock, Unix milliseconds. */
   get now(): number {
-    return Date.now() + this.ahead;
+    return Date.now() + this.connection.ahead;
   }
 
-  /** Returns the view of a channel. Its messages are loaded once it is opened. */
+  /** Registers an event listener. Returns a function that removes it. */
+  on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): () => void {
+    const all = this.listeners.get(name) ?? new Set();
+    this.listeners.set(name, all.add(listener));
+    return () => all.delete(listener);
+  }
+
+  /** Waits until the client is connected, without a timeout. */
+  async opened(options?: CallOptions): Promise<void> {
+    options?.signal?.throwIfAborted();
+    await this.connection.connected(Number.POSITIVE_INFINITY, options?.signal);
+  }
+
+  /** Closes the client. The next client with the same store sends the pending messages. */
+  close(): void {
+    this.connection.close();
+  }
+
+  // ---- groups and channels
+
+  /** Creates a group, with the user as its first member. */
+  createGroup = (group: string, options?: CallOptions): Promise<void> => this.thenList(this.askInOrder(group, 'CreateGroup', { group }, options));
+
+  /** Creates a public channel. Requires the permission `create_channels`. */
+  createChannel = (group: string, channel: string, options?: CallOptions): Promise<void> =>
+    this.thenList(this.ask('CreateChannel', { group, channel }, { signal: options?.signal }));
+
+  /** Joins a group. */
+  join = (group: string, options?: CallOptions): Promise<void> => this.thenList(this.askInOrder(group, 'Join', { group }, options));
+
+  /** Leaves a group, which ends its subscriptions. */
+  leave = async (group: string, options?: CallOptions): Promise<void> => {
+    await this.thenList(this.askInOrder(group, 'Leave', { group }, options));
+    this.cache.invalidate({ users: [], groups: [group], all: false });
+  };
+
+  /** Lists the user's groups. */
+  groups(options?: CallOptions): Promise<string[]> {
+    return groups.groups(this, options);
+  }
+
+  /** Lists the channels of a group that the user can access. */
+  groupChannels(group: string, options?: CallOptions): Promise<groups.GroupChannel[]> {
+    return groups.groupChannels(this, group, options);
+  }
+
+  /** Like {@link groupChannels}, with names only. */
+  async channelsOf(group: string, options?: CallOptions): Promise<string[]> {
+    return (await this.groupChannels(group, options)).map((one) => one.channel);
+  }
+
+  // ---- rights and moderation
+
+  /** Returns the user's permissions, roles and mute in a group. */
+  rights(group: string, options?: CallOptions): Promise<groups.Rights> {
+    return groups.rights(this, group, options);
+  }
+
+  /** Removes a member from a group. Requires the permission `kick`. */
+  async kick(group: string, user: string, options?: CallOptions): Promise<groups.Fenced> {
+    return groups.fencedOf(await this.ask('Kick', { group, user }, options));
+  }
+
+  /** Stops a member from sending until a time, or for a number of milliseconds by the edge's clock. Requires the permission `mute`. */
+  async mute(group: string, user: string, until: Date | number, options?: CallOptions): Promise<groups.Fenced> {
+    const fields = () => ({ group, user, until_ms: Math.max(0, Math.round(until instanceof Date ? until.getTime() : this.now + until)) });
+    return groups.fencedOf(await this.askInOrder(`${group}\n${user}\nmute`, 'Mute', fields, options));
+  }
+
+  /** Ends a member's mute. */
+  unmute(group: string, user: string, options?: CallOptions): Promise<groups.Fenced> {
+    return this.mute(group, user, new Date(0), options);
+  }
+
+  // ---- sending and changing
+
+  /**
+   * Sends a message, and resolves once the cluster has stored it. It is retried without a timeout and stored exactly once, in call order.
+   * A refusal rejects and drops the message; {@link Channel.send} keeps it for the user to retry instead.
+   */
+  send(group: string, channel: string, body: Body, options: SendOptions = {}): Promise<Sent> {
+    return abortable(options.signal, () => this.connection.whileOpen(this.outbox.addOrDrop({ group, channel }, body, options)));
+  }
+
+  /** Returns the position of the message that the user has stored under an id, within the idempotency window. */
+  async querySend(group: string, channel: string, id: bigint | number, options?: CallOptions): Promise<Position | undefined> {
+    try {
+      const { epoch, seq } = await this.ask('QuerySend', { group, channel, client_message_id: id }, options);
+      return { epoch, seq: Number(seq) };
+    } catch (error) {
+      if (error instanceof ThrongError && error.code === 'send_unknown') return undefined;
+      throw error;
+    }
+  }
+
+  /** Edits a message. Like all changes, it returns the position of the change's own entry. */
+  modify(group: string, channel: string, target: Position, body: Body, options?: ModifyOptions): Promise<Position> {
+    return change(this, { group, channel }, target, () => modification(body, options?.mentions), options);
+  }
+
+  /** Recalls (unsends) a message. That of another user requires the permission `recall_others`. */
+  recall(group: string, channel: string, target: Position, options?: CallOptions): Promise<Position> {
+    return change(this, { group, channel }, target, () => ({ kind: RECALL }), options);
+  }
+
+  /** Deletes a message for everyone. Requires the permission `delete_messages`. */
+  delete(group: string, channel: string, target: Position, options?: CallOptions): Promise<Position> {
+    return change(this, { group, channel }, target, () => ({ kind: DELETE }), options);
+  }
+
+  /** Sets 1 to 20 key-value extensions of a message; an `undefined` value removes its key. */
+  expand(group: string, channel: string, target: Position, keys: Record<string, string | undefined>, options?: CallOptions): Promise<Position> {
+    const fields = extension(keys);
+    return change(this, { group, channel }, target, () => fields, options);
+  }
+
+  /** Returns all key-value extensions of a message, also if they are too large for its entry. */
+  async expansion(group: string, channel: string, target: Position, options?: CallOptions): Promise<Map<string, string>> {
+    return (await log.expansion(this, { group, channel }, target, options)).expansion;
+  }
+
+  /** Adds the user's reaction, such as an emoji, to a message. */
+  react(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
+    return change(this, { group, channel }, target, () => extension({ [reactionKey(reaction, this.user)]: reactionValue(reaction) }), options);
+  }
+
+  /** Removes the user's reaction from a message. */
+  unreact(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
+    return change(this, { group, channel }, target, () => extension({ [reactionKey(reaction, this.user)]: undefined }), options);
+  }
+
+  // ---- reading
+
+  /** Reads a page of the log before or after a sequence number or a time; by default the newest entries. It includes changes and hidden messages. */
+  history(group: string, channel: string, options: log.HistoryOptions = {}): Promise<log.HistoryPage> {
+    return log.history(this, { group, channel }, options);
+  }
+
+  /** Reads a page of the entries after a position or a time. Another epoch in the page means that the log was rebuilt. */
+  sync(group: string, channel: string, after: Position | Date, options: log.PageOptions = {}): Promise<log.HistoryPage> {
+    return log.sync(this, { group, channel }, after, options);
+  }
+
+  /** Reads messages in their current state, oldest first. Sequence numbers that hold no message are omitted. */
+  messages(group: string, channel: string, epoch: number, seqs: readonly number[], options?: CallOptions): Promise<Entry[]> {
+    return log.messages(this, { group, channel }, epoch, seqs, options);
+  }
+
+  /** Reads the messages of the range `from` to `to`, at most 300 entries, that have changed after the entry `since`. */
+  async changes(group: string, channel: string, from: Position, to: number, since: number, options?: CallOptions): Promise<log.HistoryPage> {
+    return log.pageOf(await log.changes(this, { group, channel }, from, to, since, options));
+  }
+
+  /** Finds the blocks of a range of any length that have changed after the entry `since`, to revalidate a cache with {@link changes}. */
+  versions(group: string, channel: string, from: Position, to: number, since: number, options?: CallOptions): Promise<log.BlockVersions> {
+    return log.versions(this, { group, channel }, from, to, since, options);
+  }
+
+  /** Hides messages for this user, permanently and on all devices. */
+  hide(group: string, channel: string, epoch: number, seqs: readonly number[], options?: CallOptions): Promise<void> {
+    return this.channel(group, channel).removed.hide(epoch, seqs, options);
+  }
+
+  /** Lists the messages that the user has hidden in a channel. */
+  hidden(group: string, channel: string, options?: CallOptions): Promise<Position[]> {
+    return this.channel(group, channel).removed.fetch(options);
+  }
+
+  /** Reads a page of the user's mentions in a group, newest first. Pass each `next` as `cursor`; `limit` is at most 50. */
+  mentions(group: string, options: groups.CursorOptions = {}): Promise<groups.MentionPage> {
+    return groups.mentions(this, group, false, options);
+  }
+
+  /** Like {@link mentions}, but skips the older mentions that `cursor` has not reached and returns only new ones. */
+  newMentions(group: string, options: groups.CursorOptions = {}): Promise<groups.MentionPage> {
+    return groups.mentions(this, group, true, options);
+  }
+
+  // ---- live
+
+  /**
+   * Subscribes to a channel's log, and resolves once the edge has confirmed it. Each entry arrives once and in order, across reconnects.
+   *
+   * @example
+   * for await (const event of await client.subscribe('readers', 'books')) {
+   *   if (event.type === 'entry' && event.entry.kind === 'message') console.log(event.entry.text);
+   * }
+   */
+  subscribe(group: string, channel: string, options?: SubscribeOptions): Promise<Stream<SubscriptionEvent>>;
+  /** Subscribes with callbacks, and restarts at the head if more than `skips` entries are missing. Returns a function that unsubscribes. */
+  subscribe(group: string, channel: string, from: Position | undefined, skips: number, follower: Follower): () => void;
+  subscribe(group: string, channel: string, from?: SubscribeOptions | Position, skips = 0, follower?: Follower): unknown {
+    if (follower) return this.follows.add(group, channel, from as Position | undefined, skips, follower);
+    return subscribe(this, { group, channel }, (from ?? {}) as SubscribeOptions);
+  }
+
+  /** Like {@link subscribe}, in batches, and starting only with the first iteration. Without a position, yields new entries only. */
+  async *follow(group: string, channel: string, from?: Position, options?: CallOptions): AsyncGenerator<Told, void> {
+    const pipe = this.pipe<Told>(options?.signal);
+    feed(this, { group, channel }, from, pipe, { convert: (told) => [told] });
+    yield* pipe;
+  }
+
+  /** Opens the view of a channel for a UI. Any number of chats can be open on one channel; close each one. */
+  chat(group: string, channel: string): Chat {
+    return new Chat(this.channel(group, channel));
+  }
+
+  /** Returns the view of a channel without opening it, always the same object. */
   channel(group: string, channel: string): Channel {
     const key = `${group}\n${channel}`;
     const known = this.channels.get(key) ?? new Channel(this, group, channel);
@@ -151,457 +344,294 @@ export class Client {
     return known;
   }
 
-  /** Yields a channel's entries after a position, in order and without duplicates. Without a position, yields new entries only. */
-  async *follow(group: string, channel: string, from?: Position): AsyncGenerator<Told, void> {
-    const all: Told[] = [];
-    let wake = (): void => {};
-    const told = (one: Told): void => {
-      all.push(one);
-      wake();
+  // ---- signals
+
+  /**
+   * Sends a signal: an ephemeral event of at most 1024 bytes for online users, in a channel or, without one, in the whole group.
+   * It is never retried, and dropped while the client is not connected.
+   */
+  async signal(group: string, channel: string | undefined, contentType: string, body: Body = '', options: SignalOptions = {}): Promise<void> {
+    const fields = { group, channel, users: options.users, content_type: contentType, priority: options.lowPriority ? 1 : 0, body: bodyOf(body) };
+    await abortable(options.signal, async () => this.connection.session?.ask('Signal', fields));
+  }
+
+  /** Streams the signals of subscribed channels, and those sent to the user. A slow consumer loses the oldest ones. */
+  signals(options?: CallOptions): Stream<Signal> {
+    return this.stream<'signal', Signal>('signal', options, (pipe, signal) => {
+      if (pipe.queue.length >= BUFFERED_MAX) pipe.queue.shift();
+      pipe.push(signal);
+    });
+  }
+
+  /** Sends a typing indicator, at most once every 3 s per channel. Call it at every keystroke. */
+  typing(group: string, channel: string): void {
+    this.channel(group, channel).typing();
+  }
+
+  // ---- read positions
+
+  /** Advances the user's read position in the background, at most once every 5 s per channel. Call it whenever the user has seen an entry. */
+  hasRead(group: string, channel: string, position: Position): void;
+  /** @internal */
+  hasRead(read: ListRead): void;
+  hasRead(group: string | ListRead, channel = '', position?: Position): void {
+    if (typeof group !== 'string') this.listing.hasRead(group);
+    else if (position) this.channel(group, channel).position.advance(position.epoch, position.seq);
+  }
+
+  /** Advances the user's read position on all devices. Returns the effective position, which may be a later one. */
+  markRead(group: string, channel: string, position: Position, options?: CallOptions): Promise<Position> {
+    return this.channel(group, channel).position.mark(position, false, options);
+  }
+
+  /** Marks the messages after a position as unread, on all devices. Returns the effective read position. */
+  markUnread(group: string, channel: string, position: Position, options?: CallOptions): Promise<Position> {
+    return this.channel(group, channel).position.mark(position, true, options);
+  }
+
+  /** Marks everything in the channel list as read. */
+  markAllRead(options?: CallOptions): Promise<void> {
+    return this.thenList(this.listing.markAllRead(options));
+  }
+
+  /** Returns the unread counts of a group's channels. {@link list} has them too, live and without a request. */
+  unreadChannels(group: string, options?: CallOptions): Promise<groups.UnreadChannel[]> {
+    return groups.unreadChannels(this, group, options);
+  }
+
+  /** Returns the unread counts of the user's groups. */
+  unreadGroups(options?: CallOptions): Promise<groups.UnreadGroup[]> {
+    return groups.unreadGroups(this, options);
+  }
+
+  // ---- channel list
+
+  /** Streams the visible rows of {@link list} in display order: first the current ones, then each change. A slow consumer gets only the latest. */
+  channelList(options?: CallOptions): Stream<readonly Listed[]> {
+    let last: readonly Listed[] | undefined;
+    const update = (pipe: Pipe<readonly Listed[]>): void => {
+      if (last === this.list.shown) return;
+      last = this.list.shown;
+      pipe.queue = [];
+      pipe.push(last);
     };
-    const stop = this.subscribe(group, channel, from, Number.POSITIVE_INFINITY, { told, skipped() {} });
-    try {
-      for (;;) {
-        const next = all.shift();
-        if (next) {
-          yield next;
-          if ('ended' in next) return;
-        } else {
-          await new Promise<void>((resolve) => {
-            wake = resolve;
-          });
-        }
-      }
-    } finally {
-      stop();
-    }
-  }
-
-  /** Subscribes to a channel. Returns a function that unsubscribes. */
-  subscribe(group: string, channel: string, from: Position | undefined, skips: number, follower: Follower): () => void {
-    const follow = new Follow(this.host, group, channel, from, skips, follower);
-    this.follows.add(follow);
-    if (this.session) void this.begin(follow, this.session);
-    return () => {
-      this.follows.delete(follow);
-      follow.stop();
-      this.unsubscribe(follow);
-    };
-  }
-
-  /** Ends a subscription that nobody follows any more. */
-  private unsubscribe({ number, group, channel }: Follow): void {
-    const isFollowed = [...this.follows].some((one) => one.group === group && one.channel === channel);
-    if (number > 0n && !isFollowed) this.session?.ask('Unsubscribe', { channel: number }).catch(() => {});
-  }
-
-  createGroup = (group: string): Promise<void> => this.done('CreateGroup', { group });
-  createChannel = (group: string, channel: string): Promise<void> => this.done('CreateChannel', { group, channel });
-  join = (group: string): Promise<void> => this.askInOrder(group, 'Join', { group }).then(() => this.refresh());
-  leave = (group: string): Promise<void> => this.askInOrder(group, 'Leave', { group }).then(() => this.refresh());
-
-  /** Lists the user's groups. */
-  async groups(): Promise<string[]> {
-    const all: string[] = [];
-    for (let more = true; more; ) {
-      const page = await this.ask<Groups>('ReadGroups', { after_name: all.at(-1) ?? '' });
-      all.push(...page.groups);
-      more = page.more;
-    }
-    return all;
-  }
-
-  /** Lists the channels of a group that the user can access. */
-  async channelsOf(group: string): Promise<string[]> {
-    const all: string[] = [];
-    for (let more = true; more; ) {
-      const page = await this.ask<Channels>('ReadChannels', { group, after_name: all.at(-1) ?? '' });
-      all.push(...page.channels.map((one) => one.channel));
-      more = page.more;
-    }
-    return all;
-  }
-
-  /** Sends a signal: an ephemeral event that only online users receive. */
-  async signal(group: string, channel: string, contentType: string, body: Uint8Array = new Uint8Array()): Promise<void> {
-    // A second one would be another signal.
-    await this.session?.ask('Signal', { group, channel, users: [], content_type: contentType, body });
-  }
-
-  /** Marks all channels in the list as read. */
-  async markAllRead(): Promise<void> {
-    await this.done('MarkAllRead', { version: this.list.version, news: this.list.news });
+    const pipe = this.stream('list', options, update);
+    if (this.list.version.length > 0) update(pipe);
+    return pipe;
   }
 
   /** Pins or unpins a channel in the list. The last call wins. */
-  pin = (group: string, channel: string, pinned: boolean): Promise<void> => this.setFlag('pinned', pinned, { group, channel, change: pinned ? 1 : 2 });
+  pin = (group: string, channel: string, pinned: boolean, options?: CallOptions): Promise<void> => this.settings.pin({ group, channel }, pinned, options);
 
-  /** Hides a channel from the list until its next message, or shows it again. The last call wins. */
-  async hideChannel(group: string, channel: string, hidden: boolean): Promise<void> {
+  /** Hides a channel from the list until it has a message after `upTo`, by default its last entry in the list. The last call wins. */
+  async hideChannel(group: string, channel: string, upTo?: Position, options?: CallOptions): Promise<void> {
     const row = this.list.get(group, channel);
-    if (!row) throw new ThrongError('channel_unknown', `${group}/${channel} is not in the list`);
-    await this.setFlag('hidden', hidden, { group, channel, change: 3, epoch: row.epoch, seq: BigInt(hidden ? row.head : 0) });
+    const position = upTo ?? (row && { epoch: row.epoch, seq: row.head });
+    if (!position) throw new ThrongError('channel_unknown', `${group}/${channel} is not in the list`);
+    await this.settings.hide({ group, channel }, position, options);
   }
 
-  private setFlag(flag: 'pinned' | 'hidden', value: boolean, fields: Partial<KeepChannel> & { group: string; channel: string }): Promise<void> {
-    const { group, channel } = fields;
-    return this.settings.set(`${group}\n${channel}\n${flag}`, { value, fields, read: async () => this.list.get(group, channel)?.[flag] });
+  /** Shows a hidden channel in the list again. */
+  unhideChannel(group: string, channel: string, options?: CallOptions): Promise<void> {
+    return this.settings.hide({ group, channel }, { epoch: 0, seq: 0 }, options);
   }
 
-  /** Sends a request and retries it until it is answered or the deadline passes. */
-  ask<Answer>(name: keyof Messages, fields: object, withinMs = ANSWER_WITHIN_MS): Promise<Answer> {
-    return this.retry(async (session) => {
-      const answer = await session.ask(name, fields as Partial<Messages[typeof name]>);
-      if (answer.name === 'Ack') for (const follow of this.numbered(answer.fields.channel)) follow.expect(Number(answer.fields.seq));
-      return answer.fields as Answer;
-    }, withinMs);
+  /** Saves the first 4096 bytes of the user's draft for all devices; an empty text clears it. The last call wins. */
+  keepDraft(group: string, channel: string, text: string, options?: CallOptions): Promise<void> {
+    return this.settings.keepDraft({ group, channel }, text, options);
   }
 
-  /** Like `ask`, after all earlier requests with the same key: otherwise a retry could overtake a later call. */
-  askInOrder(key: string, name: keyof Messages, fields: object): Promise<unknown> {
+  /** Returns the user's draft, saved on any device; empty if there is none. */
+  draft(group: string, channel: string, options?: CallOptions): Promise<string> {
+    return this.settings.draft({ group, channel }, options);
+  }
+
+  // ---- members
+
+  /** Reads a page of a group's members. Like the next two methods, it requires the permission `list_members`. */
+  members(group: string, options: groups.MemberOptions = {}): Promise<groups.MemberPage> {
+    return groups.members(this, group, options);
+  }
+
+  /** Returns the number of a group's members. */
+  async memberCount(group: string, options?: CallOptions): Promise<number> {
+    return Number((await this.ask('FindMembers', { group }, options)).count);
+  }
+
+  /** Returns those of the named users who are members of a group, with their roles. */
+  findMembers(group: string, users: readonly string[], options?: CallOptions): Promise<groups.Member[]> {
+    return groups.findMembers(this, group, users, options);
+  }
+
+  // ---- profiles
+
+  /** Returns a user's profile, if there is one. Profiles are cached, and the lookups of one tick share a request. */
+  async profile(user: string, options?: CallOptions): Promise<Profile | undefined> {
+    return (await this.profiles([user], options)).get(user);
+  }
+
+  /** Returns profiles by user name. Users without one, unknown and erased users are omitted. */
+  profiles(users: readonly string[], options?: CallOptions): Promise<Map<string, Profile>> {
+    return abortable(options?.signal, () => this.cache.read(users));
+  }
+
+  /** Changes the user's own profile, if the app allows clients to. */
+  setProfile(update: ProfileUpdate, options?: CallOptions): Promise<void> {
+    return this.cache.set(update, options);
+  }
+
+  /** Returns the title and topic of a group that the user is in. */
+  groupProfile(group: string, options?: CallOptions): Promise<Heading> {
+    return abortable(options?.signal, () => this.cache.heading(group));
+  }
+
+  /** Returns the title and topic of a channel; rejects with `channel_unknown` if the user cannot access it. */
+  channelProfile(group: string, channel: string, options?: CallOptions): Promise<Heading> {
+    return abortable(options?.signal, () => this.cache.heading(group, channel));
+  }
+
+  /** Changes a group's title or topic, if the app allows clients to. Requires the permission `manage`. */
+  setGroupProfile(group: string, update: HeadingUpdate, options?: CallOptions): Promise<void> {
+    return this.thenList(this.cache.setHeading(group, undefined, update, options));
+  }
+
+  /** Changes a channel's title or topic, if the app allows clients to. Requires the permission `manage`. */
+  setChannelProfile(group: string, channel: string, update: HeadingUpdate, options?: CallOptions): Promise<void> {
+    return this.thenList(this.cache.setHeading(group, channel, update, options));
+  }
+
+  /** Streams the `profiles` event: notices about profiles that this client has read. A slow consumer gets one notice with `all`. */
+  profileChanges(options?: CallOptions): Stream<ProfileChange> {
+    return this.stream<'profiles', ProfileChange>('profiles', options, (pipe, notice) => {
+      const isFull = pipe.queue.length >= BUFFERED_MAX;
+      if (isFull) pipe.queue = [];
+      pipe.push(isFull ? ALL_PROFILES : notice);
+    });
+  }
+
+  // ---- raw requests
+
+  /** Sends a request of the protocol and retries it until it is answered. A number as `options` replaces the deadline, in milliseconds. */
+  ask<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>, options?: CallOptions | number): Promise<Responses[Name]>;
+  /** @deprecated Omit the type argument, so that the fields are checked and the response's type is inferred. */
+  ask<Answer = never>(name: [Answer] extends [never] ? never : keyof Messages, fields: object, withinMs?: number): Promise<Answer>;
+  ask(name: keyof Messages, fields: object, options?: CallOptions | number): Promise<unknown> {
+    const [withinMs, signal] = typeof options === 'number' ? [options] : [ANSWER_WITHIN_MS, options?.signal];
+    return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name as keyof Responses, fields), withinMs, signal));
+  }
+
+  /**
+   * Like `ask`, after all earlier requests with the same key: otherwise a retry could overtake a later call.
+   * A function as `fields` is called once, at the first attempt.
+   * @internal
+   */
+  askInOrder<Name extends keyof Responses>(
+    key: string,
+    name: Name,
+    fields: Fields<Messages[Name]> | (() => Fields<Messages[Name]>),
+    options?: CallOptions,
+  ): Promise<Responses[Name]> {
     const until = performance.now() + ANSWER_WITHIN_MS;
-    return this.queues.run(key, () => this.ask(name, fields, until - performance.now()));
+    const signal = options?.signal;
+    let request: Fields<Messages[Name]> | undefined;
+    const attempt = (session: Session): Promise<Responses[Name]> => {
+      request ??= typeof fields === 'function' ? fields() : fields;
+      return this.attempt(session, name, request);
+    };
+    return abortable(signal, () => this.queues.run(key, () => this.connection.retry(attempt, until - performance.now(), signal)));
   }
 
-  /** Repeats an attempt after temporary errors, with backoff and across connections, until a deadline. */
-  async retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number): Promise<T> {
-    const until = performance.now() + withinMs;
-    for (let tries = 0; ; tries += 1) {
-      const session = await this.connected(until);
-      try {
-        return await attempt(session);
-      } catch (error) {
-        const why = error as ThrongError & { retryAfterMs?: number };
-        if (!why.isTemporary || this.state.is === 'closed') throw why;
-        if (performance.now() > until) throw new ThrongError('no_answer', `the cluster does not answer: ${why.message}`, true);
-        if (why.code !== 'closed') await this.sleep(why.retryAfterMs || pause(tries + 1, PAUSE_MAX_MS));
-      }
+  /**
+   * A stream that ends with the client.
+   * @internal
+   */
+  pipe<T>(signal: AbortSignal | undefined): Pipe<T> {
+    const pipe = new Pipe<T>(signal);
+    pipe.onEnd(this.connection.onClose(() => pipe.end()));
+    return pipe;
+  }
+
+  private stream<Name extends keyof ClientEvents, T>(
+    name: Name,
+    options: CallOptions | undefined,
+    push: (pipe: Pipe<T>, event: ClientEvents[Name]) => void,
+  ): Pipe<T> {
+    const pipe = this.pipe<T>(options?.signal);
+    pipe.onEnd(this.on(name, (event) => push(pipe, event)));
+    return pipe;
+  }
+
+  private async attempt<Name extends keyof Responses>(session: Session, name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
+    const response = await session.ask(name, fields);
+    if (name === 'Send' || name === 'Change') this.follows.expect((response as Ack).channel, Number((response as Ack).seq));
+    return response;
+  }
+
+  /** Awaits a write that changes the list, and refetches the list at once instead of waiting for the notice. */
+  private async thenList(write: Promise<unknown>): Promise<void> {
+    await write;
+    this.listing.refresh();
+  }
+
+  private hooks(): Hooks {
+    const restored = this.store.get(USER).then((user) => {
+      if (user) [this.user, this.userNumber] = user as [string, bigint];
+    });
+    let isReconnect = false;
+    return {
+      opens: () => this.follows.opens,
+      isReceiving: () => this.follows.isReceiving,
+      admit: async (user) => {
+        await Promise.all([restored, this.listing.restored]);
+        if (!this.user || this.user === user) return;
+        throw new ThrongError('other_user', `the store belongs to ${this.user}, but the token is for ${user}: use one client and one store per user`);
+      },
+      opened: (session) => {
+        this.user = session.welcome.user;
+        this.userNumber = session.welcome.user_number;
+        void this.store.set(USER, [this.user, this.userNumber]);
+        this.follows.opened(session);
+        this.listing.refresh();
+        // Watches end with their connection.
+        if (isReconnect) this.profilesChanged(ALL_PROFILES);
+        isReconnect = true;
+      },
+      received: (message) => this.receive(message),
+      lost: () => this.follows.lost(),
+      changed: (state) => this.emit('state', state),
+    };
+  }
+
+  private receive({ name, fields }: Message): void {
+    if (name === 'Deliver') this.follows.deliver(fields);
+    else if (name === 'Ended') this.follows.ended(fields);
+    else if (name === 'ListChanged') this.listing.refresh();
+    else if (name === 'ListRead') this.listing.hasRead(fields);
+    else if (name === 'ListNews') this.listing.take(fields);
+    else if (name === 'ProfilesChanged') this.profilesChanged(fields);
+    else if (name === 'Signalled') {
+      const signal = signalOf(fields);
+      if (signal.isTyping && signal.sender !== this.user) this.channels.get(`${signal.group}\n${signal.channel}`)?.typists.add(signal.sender);
+      this.emit('signal', signal);
     }
   }
 
-  /** Waits until the client is connected. */
-  async opened(): Promise<void> {
-    await this.connected(Number.POSITIVE_INFINITY);
+  private profilesChanged(notice: ProfileChange): void {
+    this.cache.invalidate(notice);
+    this.emit('profiles', notice);
   }
 
-  /** Closes the client. The next client with the same store sends the pending messages. */
-  close(): void {
-    if (this.state.is === 'closed') return;
-    this.end('the client was closed');
-  }
-
-  private get isClosed(): boolean {
-    return this.state.is === 'closed';
-  }
-
-  /** Applies a local read position to the list without waiting for the server's update. */
-  hasRead(read: ListRead): void {
-    this.list.hasRead(read);
-    this.tell('list', this.list);
-  }
-
-  /** Messages of a group were removed: any of its channels may show them as quotes. */
-  prune(group: string): void {
-    for (const channel of [...this.channels.values()]) if (channel.group === group) channel.prune();
+  private outgoingChanged(): void {
+    this.emit('outgoing', undefined);
+    for (const channel of this.channels.values()) channel.outgoingChanged();
   }
 
   private warn(why: string): void {
-    if (this.listeners.get('warning')?.size) this.tell('warning', why);
+    if (this.listeners.get('warning')?.size) this.emit('warning', why);
     else console.warn(`throng: ${why}`);
   }
 
-  private async done(name: keyof Messages, fields: object): Promise<void> {
-    await this.ask(name, fields);
-    // All of these change the list, and whoever did it wants to see that at once.
-    this.refresh();
+  private emit<Name extends keyof ClientEvents>(name: Name, event: ClientEvents[Name]): void {
+    for (const listener of this.listeners.get(name) ?? []) (listener as (event: ClientEvents[Name]) => void)(event);
   }
-
-  private tell<What extends keyof Happenings>(what: What, happened: Happenings[What]): void {
-    for (const listener of this.listeners.get(what) ?? []) (listener as (happened: Happenings[What]) => void)(happened);
-  }
-
-  private become(state: State): void {
-    this.state = state;
-    this.tell('state', state);
-  }
-
-  private end(why: string): void {
-    const { session } = this;
-    this.become({ is: 'closed', why });
-    session?.close(new ThrongError('closed', 'the client was closed'));
-    this.nudge();
-    for (const call of [...this.waiters, ...this.cleanups]) call();
-    this.outbox.close();
-    this.host.end();
-  }
-
-  private sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        this.sleepers.delete(wake);
-        cancel();
-        resolve();
-      };
-      const cancel = this.host.after(ms, wake);
-      this.sleepers.add(wake);
-    });
-  }
-
-  private nudge(): void {
-    for (const wake of [...this.sleepers]) wake();
-  }
-
-  private async connected(until: number): Promise<Session> {
-    while (!this.session) {
-      if (this.state.is === 'closed') throw new ThrongError('closed', this.state.why);
-      const left = until - performance.now();
-      if (left <= 0) throw new ThrongError('no_answer', `there is no connection to the cluster${this.state.why ? `: ${this.state.why}` : ''}`, true);
-      await new Promise<void>((resolve) => {
-        const call = (): void => {
-          this.waiters.delete(call);
-          cancel();
-          resolve();
-        };
-        const cancel = Number.isFinite(left) ? this.host.after(left, call) : () => {};
-        this.waiters.add(call);
-      });
-    }
-    return this.session;
-  }
-
-  /** Connects again and again. This is the one place that decides how long to wait. */
-  private async run(): Promise<void> {
-    for (let tries = 0; !this.isClosed; tries += 1) {
-      let most = PAUSE_MAX_MS;
-      try {
-        const { addresses } = this.options;
-        const [token, where] = await Promise.all([this.options.token(), typeof addresses === 'function' ? addresses() : addresses]);
-        await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
-        tries = -1;
-      } catch (error) {
-        const why = error as ThrongError;
-        const isRefused = /^token_/.test(why.code);
-        if (why instanceof ThrongError && !why.isTemporary && !isRefused) return this.end(why.message);
-        if (isRefused) most = REFUSED_PAUSE_MAX_MS;
-        if (!this.isClosed) this.become({ is: 'connecting', why: why.message });
-      }
-      if (!this.isClosed) await this.sleep(pause(tries + 1, most));
-    }
-  }
-
-  /** Serves one connection until it ends. */
-  private async serve(token: string, addresses: Addresses): Promise<void> {
-    let over: (why: ThrongError) => void = () => {};
-    const ended = new Promise<ThrongError>((resolve) => {
-      over = resolve;
-    });
-    const opens = [...this.follows].slice(0, OPENS_MAX).map(({ group, channel }) => ({ group, channel }));
-    const opening = { token, device: this.options.device ?? 'web', client: CLIENT, opens };
-    // What comes together with the `Welcome` is heard once the session is this client's.
-    const early: Message[] = [];
-    let hear = (message: Message): unknown => early.push(message);
-    const events: Events = {
-      heard: (message) => void hear(message),
-      closed: over,
-      silent: (kind) => this.edges.distrust(kind),
-      isReceiving: () => [...this.follows].some((follow) => follow.isReceiving),
-    };
-    const session = await Session.open(this.host, this.edges.choose(addresses), opening, events).catch((error: ThrongError) => {
-      if (error.code === 'no_connection' || error.code === 'no_answer') this.edges.silent();
-      throw error;
-    });
-    await this.restored;
-    if (this.user && this.user !== session.welcome.user) {
-      const why = `the store belongs to ${this.user}, but the token is for ${session.welcome.user}: use one client and one store per user`;
-      session.close(new ThrongError('closed', why));
-      throw new ThrongError('other_user', why);
-    }
-    if (this.state.is === 'closed') return session.close(new ThrongError('closed', 'the client was closed'));
-    this.session = session;
-    this.ahead = session.now - Date.now();
-    this.user = session.welcome.user;
-    this.userNumber = session.welcome.user_number;
-    void this.store.set(USER, [this.user, this.userNumber]);
-    this.become({ is: 'open', by: session.kind });
-    for (const call of [...this.waiters]) call();
-    for (const follow of this.follows) void this.begin(follow, session);
-    this.refresh();
-    hear = (message) => this.hear(message);
-    for (const message of early) hear(message);
-    const why = await ended;
-    this.session = undefined;
-    this.early = [];
-    for (const follow of this.follows) follow.lost();
-    if (!this.isClosed) this.become({ is: 'connecting', why: why.message });
-    if (!why.isTemporary && why.code !== 'token_expired') throw why;
-  }
-
-  private async begin(follow: Follow, session: Session): Promise<void> {
-    await follow.begin(session);
-    // It may have been given up meanwhile.
-    if (follow.isOver && session === this.session) return this.unsubscribe(follow);
-    // What came before its answer.
-    const mine = this.early.filter((one) => one.channel === follow.number);
-    this.early = this.early.filter((one) => one.channel !== follow.number);
-    for (const one of mine) follow.deliver(one);
-  }
-
-  private numbered(channel: bigint): Follow[] {
-    return [...this.follows].filter((one) => one.number === channel);
-  }
-
-  private hear({ name, fields }: Message): void {
-    if (name === 'Ended') {
-      for (const follow of this.numbered(fields.channel)) follow.ended(fields);
-    } else if (name === 'Deliver') {
-      const all = this.numbered(fields.channel);
-      for (const follow of all) follow.deliver(fields);
-      // It may belong to a subscription whose answer comes later.
-      const isAsking = [...this.follows].some((one) => one.number === 0n);
-      if (all.length === 0 && isAsking && this.early.length < EARLY_MAX) this.early.push(fields);
-    } else if (name === 'Signalled') this.tell('signal', fields);
-    else if (name === 'ListChanged') this.refresh();
-    else if (name === 'ListRead') {
-      this.list.hasRead(fields);
-      this.tell('list', this.list);
-    } else if (name === 'ListNews') {
-      this.saveListIfCut(fields);
-      const ask = this.list.take(fields, this.userNumber);
-      this.applyRetention();
-      if (this.list.hasLost) this.forget();
-      if (ask === 'now') this.refresh();
-      if (ask === 'soon') this.host.after(SOON_MS * Math.random(), () => this.refresh());
-      this.tell('list', this.list);
-    } else if (name === 'Drain') this.moveOn(new ThrongError('draining', 'the edge is draining', true));
-    else if (name === 'Service') this.served(fields);
-  }
-
-  /** Goes to another edge once all answers have come. */
-  private moveOn(why: ThrongError): void {
-    const { session } = this;
-    this.session = undefined;
-    if (session) this.edges.avoid(session.kind);
-    session?.leave(why);
-  }
-
-  /** The edge says whether it reaches the cluster. */
-  private served({ serves, reason }: Service): void {
-    const { session } = this;
-    if (!session) return;
-    this.unserved = serves ? undefined : session;
-    if (!serves) return this.look(session, reason);
-    this.become({ is: 'open', by: session.kind });
-    // Who waits to try again does so soon, and not together with all other clients.
-    this.host.after(Math.random() * SERVED_WITHIN_MS, () => this.nudge());
-  }
-
-  /** Goes to an edge that may reach the cluster. While none is known the client stays, and looks again. */
-  private look(session: Session, reason: string): void {
-    if (session !== this.session || session !== this.unserved) return;
-    if (this.edges.avoid(session.kind)) return this.moveOn(new ThrongError('unavailable', reason, true));
-    this.become({ is: 'open', by: session.kind, why: reason });
-    this.host.after(LOOK_MS, () => this.look(session, reason));
-  }
-
-  /** Keeps no messages of channels that the user has lost. */
-  private forget(): void {
-    this.list.hasLost = false;
-    void keepOnly(this.store, (group, channel) => this.list.get(group, channel) !== undefined);
-  }
-
-  /** Messages leave the store also in channels that are not open, and in those that another tab has stored. */
-  private async watchStored(): Promise<void> {
-    const stored = (await keptChannels(this.store)).map((place) => this.channel(...place));
-    for (const { removed } of stored) removed.isWatched = true;
-    await this.sweep.resume(stored);
-  }
-
-  /** Each row of the list names the oldest entry that its channel keeps. */
-  private applyRetention(): void {
-    for (const { group, name, removed } of [...this.channels.values()]) {
-      const row = this.list.get(group, name);
-      if (row) removed.add(row.epoch, row.oldest);
-    }
-  }
-
-  /** The stored list has the text of last messages, which retention may have removed. */
-  private saveListIfCut({ group, rows, now_s }: ListNews): void {
-    if (this.isListSaving) return;
-    this.isListSaving = unpackNews(rows, Number(now_s)).some(({ channel, oldest }) => oldest > (this.list.get(group, channel)?.oldest ?? oldest));
-    if (!this.isListSaving) return;
-    this.host.after(SAVE_LIST_AFTER_MS, () => {
-      this.isListSaving = false;
-      void this.store.set(LIST, this.list.kept);
-    });
-  }
-
-  /** Brings the list up to date, one question at a time. */
-  private refresh(): void {
-    this.isListOld = true;
-    if (this.isListAsked) return;
-    this.isListAsked = true;
-    void (async () => {
-      try {
-        await this.restored;
-        await this.watchStored();
-        while (this.isListOld) {
-          this.isListOld = false;
-          const answer = await this.ask<List>('ReadList', this.list.question(), Number.POSITIVE_INFINITY);
-          const rows = new Map([...this.channels.values()].map((one) => [one, this.list.get(one.group, one.name)]));
-          // Taken in also when more has changed meanwhile: in a lively group something always has.
-          const isMore = this.list.apply(answer);
-          this.isListOld ||= isMore;
-          // Hiding a message changes the row of its channel, and there is no other notification.
-          this.sweep.add([...rows.keys()].filter((one) => one.removed.isWatched && rows.get(one) !== this.list.get(one.group, one.name)));
-          this.applyRetention();
-          this.tell('list', this.list);
-        }
-        // Not awaited: a change that is announced meanwhile would be missed.
-        void this.store.set(LIST, this.list.kept);
-        this.forget();
-        this.settings.repair();
-      } catch {
-        // The client is closed, or the cluster has no lists yet.
-      } finally {
-        this.isListAsked = false;
-      }
-    })();
-  }
-
-  /** A page that comes back, and a machine that slept, ask at once whether the connection is alive. */
-  private watch(): void {
-    const doubt = (): void => {
-      this.nudge();
-      this.session?.doubt();
-    };
-    let last = Date.now();
-    const look = (): void => {
-      if (this.state.is === 'closed') return;
-      const isSeen = typeof document !== 'undefined' && document.visibilityState === 'visible';
-      if (Math.abs(Date.now() - last - LOOK_MS) > LEAP_MS) doubt();
-      else if (isSeen && this.session && this.session.quietMs > QUIET_MS) this.session.doubt();
-      last = Date.now();
-      this.host.after(LOOK_MS, look);
-    };
-    this.host.after(LOOK_MS, look);
-    if (typeof window === 'undefined') return;
-    const shown = (): void => {
-      if (document.visibilityState === 'visible') doubt();
-    };
-    const all: [EventTarget, string, () => void][] = [
-      [window, 'online', doubt],
-      [window, 'pageshow', doubt],
-      [document, 'visibilitychange', shown],
-    ];
-    for (const [target, name, listener] of all) {
-      target.addEventListener(name, listener);
-      this.cleanups.push(() => target.removeEventListener(name, listener));
-    }
-  }
-}
-
-/** How long to wait before a try: longer each time, and half of it by chance. */
-function pause(tries: number, most: number): number {
-  const all = Math.min(most, PAUSE_MIN_MS * 2 ** tries);
-  return all / 2 + (Math.random() * all) / 2;
 }

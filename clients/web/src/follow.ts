@@ -1,5 +1,5 @@
 // A subscription that survives reconnects and delivers each entry once and in order.
-import { codeName, ThrongError } from './errors.ts';
+import { codeName, codeNumber, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import type { Position } from './model.ts';
 import { Receiver, type Told } from './receiving.ts';
@@ -12,6 +12,8 @@ export interface Follower {
   subscribing?(): void;
   /** The subscription starts after this position: the channel's head, unless a position was given. */
   begun?(at: Position): void;
+  /** Called after each `Subscribed`. */
+  subscribed?(): void;
   /** `epoch` is the epoch of the log that the entries belong to. */
   told(told: Told, epoch: number): void;
   /** The subscription restarted at the head, because more than `skips` entries were missing. */
@@ -23,8 +25,8 @@ const AGAIN_MS = 300;
 const ACK_AFTER = 48;
 const ACK_WITHIN_MS = 2_500;
 
-/** Where a follower is that was told something. */
-function placeAfter(told: Told, epoch: number): Position | undefined {
+/** The position of a subscription after an event. */
+export function placeAfter(told: Told, epoch: number): Position | undefined {
   if ('reset' in told) return told.reset;
   if ('gone' in told) return { epoch, seq: told.gone };
   const last = 'entries' in told ? told.entries.at(-1) : undefined;
@@ -55,6 +57,8 @@ export class Follow {
     from: Position | undefined,
     private readonly skips: number,
     private readonly follower: Follower,
+    /** Called with each `Subscribed`, which restarts the channel's deliveries for other subscriptions too. */
+    private readonly confirmed: (response: Subscribed) => void,
   ) {
     this.last = from;
     this.epoch = from?.epoch ?? 0;
@@ -78,12 +82,14 @@ export class Follow {
       }
       this.number = said.channel;
       this.begunBy = said.request;
+      this.confirmed(said);
       if (!this.receiver.position) {
         this.epoch = said.epoch;
         this.follower.begun?.({ epoch: said.epoch, seq: Number(said.seq) });
       }
       this.receiver.subscribed(said, performance.now());
       this.expect(Number(said.head));
+      this.follower.subscribed?.();
       this.after();
     } catch (error) {
       if (this.isOver || session !== this.session) return;
@@ -95,9 +101,15 @@ export class Follow {
     }
   }
 
-  private async subscribe(session: Session, from: Position | undefined): Promise<Subscribed> {
-    const place = { epoch: from?.epoch ?? 0, seq: BigInt(from?.seq ?? 0) };
-    return (await session.ask('Subscribe', { group: this.group, channel: this.channel, ...place })).fields as Subscribed;
+  private subscribe(session: Session, from: Position | undefined): Promise<Subscribed> {
+    return session.ask('Subscribe', { group: this.group, channel: this.channel, ...from });
+  }
+
+  /** Another subscription of this client has restarted the channel's deliveries. An `Ended` now names its request. */
+  restarted({ request, epoch, seq }: Subscribed): void {
+    this.begunBy = request;
+    this.receiver.restarted(epoch, Number(seq));
+    this.after();
   }
 
   private again(session: Session): void {
@@ -144,7 +156,7 @@ export class Follow {
 
   private end(why: ThrongError): void {
     this.isOver = true;
-    this.follower.told({ ended: 0, message: why.message }, this.epoch);
+    this.follower.told({ ended: codeNumber(why.code), message: why.message }, this.epoch);
   }
 
   /** Hands over what there is to be told, and looks after gaps. */
@@ -153,6 +165,8 @@ export class Follow {
     const all = this.receiver.told;
     this.receiver.told = [];
     for (const told of all) {
+      // The follower may have stopped it.
+      if (this.isOver) return;
       if ('reset' in told) this.epoch = told.reset.epoch;
       this.last = placeAfter(told, this.epoch) ?? this.last;
       if ('ended' in told && /^(channel_unknown|unavailable|internal|overloaded)$/.test(codeName(told.ended)) && this.session) {
@@ -180,10 +194,7 @@ export class Follow {
         this.receiver.page(page, performance.now());
         this.after();
       };
-      session.ask('Sync', place).then(
-        ({ fields }) => take(fields as Page),
-        () => take(undefined),
-      );
+      session.ask('Sync', place).then(take, () => take(undefined));
     } else if (this.receiver.hasGap && !this.isLooking) {
       this.isLooking = true;
       this.host.after(GAP_LOOK_MS, () => {

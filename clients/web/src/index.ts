@@ -1,15 +1,42 @@
-// The browser SDK of throng.
+// The TypeScript SDK of throng.
+export type { CallOptions } from './abort.ts';
 export type { AddressOptions } from './addresses.ts';
 export type { Addresses, Edge } from './carriers.ts';
 export { Channel } from './channel.ts';
-export { Client, type Options, type State } from './client.ts';
-export { ThrongError } from './errors.ts';
+export { Chat, type LoadOptions } from './chat.ts';
+export { Client, type ClientEvents, type Options, type State } from './client.ts';
+export { type ErrorCode, ThrongError } from './errors.ts';
+export type { Follower } from './follow.ts';
+export type {
+  CursorOptions,
+  Fenced,
+  GroupChannel,
+  Member,
+  MemberOptions,
+  MemberPage,
+  Mention,
+  MentionPage,
+  Permission,
+  Rights,
+  UnreadChannel,
+  UnreadGroup,
+} from './groups.ts';
+export type { BlockVersions, HistoryOptions, HistoryPage, PageOptions } from './history.ts';
+export type { WebWorker } from './host.ts';
 export { ChannelList, type Listed } from './list.ts';
-export { type Entry, type Hole, type Kind, type Position, text } from './model.ts';
+export { type Body, type Entry, type Hole, type Kind, type Mentions, type Position, type Quote, type StoredEntry, text } from './model.ts';
 export { type Original, Originals, type Wanted } from './originals.ts';
-export type { Draft, Fate } from './outbox.ts';
-export { reactionKey, reactions } from './reactions.ts';
+export type { Draft, Fate, Outbox } from './outbox.ts';
+export type { Heading, HeadingUpdate, Profile, ProfileChange, ProfileUpdate } from './profiles.ts';
+export { type Reaction, reactionKey, reactions } from './reactions.ts';
 export type { Told } from './receiving.ts';
+export type { Signal, SignalOptions } from './signals.ts';
 export { indexedStore, memoryStore, type Outgoing, type Store } from './store.ts';
-export type { Range } from './timeline.ts';
-export type { LastMessage } from './wire/rows.ts';
+export type { Stream } from './stream.ts';
+export type { SubscribeOptions, SubscriptionEvent } from './subscription.ts';
+export type { Range, Timeline } from './timeline.ts';
+export type { LastMessage, Row } from './wire/rows.ts';
+/** The frames of the protocol, for {@link Client.ask}. */
+export type * as Wire from './wire/schema.ts';
+export type { Qualities, Signalled } from './wire/schema.ts';
+export type { MentionsInput, ModifyOptions, SendOptions, Sent } from './writes.ts';

@@ -1,5 +1,5 @@
 // The offline message cache: stored messages let the next page render at once, even without a connection.
-import type { Entry } from './model.ts';
+import type { StoredEntry } from './model.ts';
 import { Queues } from './queues.ts';
 import type { Removed } from './removed.ts';
 import type { Store } from './store.ts';
@@ -11,7 +11,7 @@ export interface KeptMessages {
   /** All messages from here to the end of the log. */
   from: number;
   to: number;
-  messages: Entry[];
+  messages: StoredEntry[];
 }
 
 /** Of so many channels messages are kept: those that were looked at last. */

@@ -1,15 +1,19 @@
 // The user's channel list (conversation list): a snapshot plus incremental updates (SPEC.md section 5.10).
 
+import { stable } from './collections.ts';
+import { text } from './model.ts';
 import { type LastMessage, type NewsRow, type Row, unpack, unpackNews } from './wire/rows.ts';
 import type { List, ListNews, ListRead, NewsIndex } from './wire/schema.ts';
 
-/** A row of the channel list. */
+/** A row of the channel list. It never changes; the list replaces it. */
 export interface Listed extends Omit<Row, 'last'> {
   group: string;
+  /** The group's title; empty if it has none. */
+  groupTitle: string;
   last: LastMessage | undefined;
-  /** The last entry that the cluster has counted for the user. */
+  /** @internal The last entry that the cluster has counted for the user. */
   counted: number;
-  /** Set while the channel is known from `ListNews` alone: no `List` has named it yet. */
+  /** @internal Set while the channel is known from `ListNews` alone: no `List` has named it yet. */
   unconfirmed?: true;
 }
 
@@ -30,47 +34,69 @@ const later = (one: Ask, other: Ask): Ask => (ASKS.indexOf(one) > ASKS.indexOf(o
 export interface Kept {
   version: Uint8Array;
   groups: Map<string, Map<string, Listed>>;
+  /** The titles of groups. Absent if `version` covers no titles, as in the lists of older releases. */
+  titles?: Map<string, string> | undefined;
 }
 
 /** The user's channel list. */
 export class ChannelList {
+  /** @internal */
   version: Uint8Array = new Uint8Array();
   /** Whether the list has been synced with the cluster since it was restored. */
   isCurrent = false;
-  /** Whether a channel was removed since this flag was last cleared. */
+  /** @internal Whether a channel was removed since this flag was last cleared. */
   hasLost = false;
   private groups = new Map<string, Map<string, Listed>>();
+  private titles: Kept['titles'];
+  /** How the request in flight relates to titles: it does without them, continues with them, or starts over to get them. */
+  private titling: 'without' | 'with' | 'restart' = 'without';
+  private rows: Listed[] = [];
+  private visible: Listed[] = [];
+  private isSorted = true;
   private heard = new Map<number, bigint>();
   private tombstones: Tombstone[] = [];
   /** Updates received since `question()`; `undefined` while no request is in flight. */
   private replay: (() => Ask)[] | undefined;
 
-  /** The list as of the last response, for persistence. */
+  /** @internal The list as of the last response, for persistence. */
   get kept(): Kept {
-    return { version: this.version, groups: this.groups };
+    return { version: this.version, groups: this.groups, titles: this.titles };
   }
 
-  /** Restores a persisted list. */
+  /** @internal Restores a persisted list. */
   restore(kept: Kept): void {
     this.version = kept.version;
     this.groups = kept.groups;
+    this.titles = kept.titles;
+    // Older releases have stored rows without titles.
+    for (const rows of this.groups.values()) for (const row of rows.values()) if (row.title === undefined) upgrade(row);
+    this.isSorted = false;
   }
 
-  /** The fields of a live `ReadList` that is about to be sent. Its answer may be older than updates that arrive first, so `apply` replays those. */
-  question(): { version: Uint8Array; live: true } {
+  /** @internal The fields of a live `ReadList` that is about to be sent. Its answer may be older than updates that arrive first, so `apply` replays those. */
+  question(titles = false): { version: Uint8Array; live: true; titles: boolean } {
     this.replay = [];
-    return { version: this.version, live: true };
+    // Unchanged rows are not sent again, so a list without titles starts over (LI-5.10-S3). Its rows stay until the answer.
+    this.titling = !titles ? 'without' : this.titles ? 'with' : 'restart';
+    return { version: this.titling === 'restart' ? new Uint8Array() : this.version, live: true, titles };
   }
 
-  /** Applies a response. Returns whether to refetch immediately. */
+  /** @internal Applies a response. Returns whether to refetch immediately. */
   apply(said: List): boolean {
     const before = this.all;
+    if (this.titling === 'restart') this.groups.clear();
+    this.titles = this.titling === 'without' ? undefined : (this.titles ?? new Map());
     if (said.others) for (const group of this.groups.keys()) if (!said.all.includes(group)) this.groups.delete(group);
     for (const told of said.groups) {
       const rows = (!told.whole && this.groups.get(told.group)) || new Map<string, Listed>();
-      for (const row of unpack(told.rows, Number(said.now_s))) rows.set(row.channel, { ...row, group: told.group, counted: row.head });
-      this.groups.set(told.group, rows);
+      const { group, title: groupTitle } = told;
+      for (const row of rows.values()) if (row.groupTitle !== groupTitle) rows.set(row.channel, { ...row, groupTitle });
+      for (const row of unpack(told.rows, Number(said.now_s))) rows.set(row.channel, { ...row, group, groupTitle, counted: row.head });
+      this.groups.set(group, rows);
+      this.titles?.set(group, groupTitle);
     }
+    for (const group of this.titles?.keys() ?? []) if (!this.groups.has(group)) this.titles?.delete(group);
+    this.isSorted = false;
     for (const row of before) {
       const now = this.get(row.group, row.channel);
       // The version did not cover an unconfirmed channel, so the answer would name it if the user were still in it.
@@ -85,11 +111,12 @@ export class ChannelList {
     return said.more || asks.includes('now') || replay.length > REPLAY_MAX;
   }
 
-  /** Applies list updates for the user with the given number. */
+  /** @internal Applies list updates for the user with the given number. */
   take(said: ListNews, user: bigint): Ask {
     if (this.replay && this.replay.length <= REPLAY_MAX) this.replay.push(() => this.take(said, user));
     const rows = this.groups.get(said.group);
     if (!rows) return 'now';
+    this.isSorted = false;
     let ask: Ask = 'no';
     for (const news of unpackNews(said.rows, Number(said.now_s))) {
       ask = later(ask, this.come(rows, said.group, news, user));
@@ -112,7 +139,8 @@ export class ChannelList {
     if (!held || held.epoch !== epoch) {
       if (news.from > 0 || this.tombstones.some((one) => one.group === group && one.channel === channel && one.epoch >= epoch)) return 'now';
       const none = { private: false, pinned: false, hidden: false, draft: false, head: 0, unread: 0, mentions: 0, read: 0, generation: 0, counted: 0 };
-      held = { ...none, group, channel, epoch, oldest: news.oldest, last: undefined, unconfirmed: true };
+      const titles = { title: '', groupTitle: this.titles?.get(group) ?? '' };
+      held = { ...none, ...titles, group, channel, epoch, oldest: news.oldest, last: undefined, unconfirmed: true };
     }
     const [ask, row] = taken(held, news, user);
     rows.set(channel, row);
@@ -125,33 +153,55 @@ export class ChannelList {
     if (this.tombstones.push({ group, channel, epoch }) > TOMBSTONES_MAX) this.tombstones.shift();
   }
 
-  /** Applies a read position from another device. */
+  /** @internal Applies a read position from another device. */
   hasRead({ group, channel, epoch, seq, generation }: ListRead): void {
     const row = this.groups.get(group)?.get(channel);
     if (!row || epoch !== row.epoch || Number(seq) < row.head) return;
     const isLater = generation > row.generation || (generation === row.generation && Number(seq) > row.read);
-    if (isLater) Object.assign(row, { read: Number(seq), generation, unread: 0, mentions: 0 });
+    if (!isLater) return;
+    this.groups.get(group)?.set(channel, { ...row, read: Number(seq), generation, unread: 0, mentions: 0 });
+    this.isSorted = false;
   }
 
-  /** The positions up to which updates were applied, for `MarkAllRead`. */
+  /** @internal The positions up to which updates were applied, for `MarkAllRead`. */
   get news(): NewsIndex[] {
     return [...this.heard].map(([shard, index]) => ({ shard, index }));
   }
 
+  /** The row of a channel, also of a hidden one. */
   get(group: string, channel: string): Listed | undefined {
     return this.groups.get(group)?.get(channel);
   }
 
-  /** All channels, unordered. */
+  /** All channels, unordered. The array keeps its identity until they change. */
   get all(): Listed[] {
-    return [...this.groups.values()].flatMap((rows) => [...rows.values()]);
+    this.sort();
+    return this.rows;
   }
 
-  /** The channels in display order: pinned first, then by newest message. */
+  /** The channels that are not hidden, in display order: pinned first, then by newest message. The array keeps its identity until they change. */
   get shown(): Listed[] {
-    const rank = (row: Listed): number => (row.pinned ? 1e12 : 0) + (row.last?.atS ?? 0);
-    return this.all.filter((row) => !row.hidden).sort((one, other) => rank(other) - rank(one) || (one.channel < other.channel ? -1 : 1));
+    this.sort();
+    return this.visible;
   }
+
+  private sort(): void {
+    if (this.isSorted) return;
+    this.isSorted = true;
+    const rank = (row: Listed): number => (row.pinned ? 1e12 : 0) + (row.last?.atS ?? 0);
+    const rows = [...this.groups.values()].flatMap((group) => [...group.values()]);
+    const visible = rows.filter((row) => !row.hidden).sort((one, other) => rank(other) - rank(one) || (one.channel < other.channel ? -1 : 1));
+    this.rows = stable(this.rows, rows);
+    this.visible = stable(this.visible, visible);
+  }
+}
+
+/** Adds the fields that a row stored by an older release lacks. */
+function upgrade(row: Listed): void {
+  row.title = row.groupTitle = '';
+  if (!row.last) return;
+  row.last.time = new Date(row.last.atS * 1_000);
+  if (row.last.content) row.last.content.text = text(row.last.content.body);
 }
 
 function taken(held: Listed, news: NewsRow, user: bigint): [Ask, Listed] {

@@ -1,4 +1,6 @@
 // The client's domain types: positions, entries and messages, with plain numbers instead of bigints where they fit.
+import { type Reaction, reactionsOf } from './reactions.ts';
+import { bytes } from './wire/flat.ts';
 import type { Qualities, Entry as WireEntry } from './wire/schema.ts';
 
 /** A position in a channel's log. */
@@ -7,6 +9,30 @@ export interface Position {
   epoch: number;
   /** The sequence number; 0 is before the first entry. */
   seq: number;
+}
+
+/** A channel's address. */
+export interface Place {
+  group: string;
+  channel: string;
+}
+
+/** The content of a message or a signal. A string is sent as UTF-8. */
+export type Body = string | Uint8Array;
+
+/** The mentions of a message. */
+export interface Mentions {
+  /** Whether it mentions every member. */
+  all: boolean;
+  roles: string[];
+  userGroups: string[];
+  users: string[];
+}
+
+/** A reference to a quoted message. */
+export interface Quote extends Position {
+  /** Set if the message is in another channel of the group. */
+  channel?: string;
 }
 
 /** The reason why a message has no content. */
@@ -19,8 +45,30 @@ export type Kind = 'message' | 'modification' | 'recall' | 'deletion' | 'expansi
 
 const KINDS: Kind[] = ['unknown', 'message', 'modification', 'recall', 'deletion', 'expansion', 'quoted'];
 
-/** An entry of a log: a message, or a change to one. */
-export interface Entry {
+/** An entry of a log: a message, or a change to one. It never changes; a view replaces a changed message with a new object. */
+export interface Entry extends StoredEntry {
+  position: Position;
+  /** The server's timestamp. */
+  time: Date;
+  /** The sender's idempotency key: {@link SendOptions.id}. */
+  id: bigint;
+  /** The body, decoded as UTF-8. */
+  text: string;
+  /** The app-defined type of the body; empty if there is none. */
+  contentType: string;
+  quote: Quote | undefined;
+  mentions: Mentions;
+  /** The only users, beside the sender, who can read it; empty for everybody. */
+  targets: string[];
+  /** Whether it does not count as unread. */
+  uncounted: boolean;
+  lowPriority: boolean;
+  /** The reactions in `expansion`. */
+  reactions: Reaction[];
+}
+
+/** The fields of an {@link Entry} that a store holds. The others are derived from them. */
+export interface StoredEntry {
   seq: number;
   /** The server's timestamp, in Unix milliseconds. */
   at: number;
@@ -28,26 +76,81 @@ export interface Entry {
   sender: string;
   /** The sender's number; 0 for the app itself. */
   senderNumber: bigint;
-  /** The sender's idempotency key. */
+  /** The same as `id`. */
   key: bigint;
   body: Uint8Array;
   /** For a change, the seq of the changed message; 0 for a message. */
   target: number;
   /** The seq of the message's last change; for a change, that of the previous one. */
   version: number;
+  /** Why the message is gone or unreadable; `'none'` if it is not. */
   hole: Hole;
   /** Key-value extensions that members have set, such as reactions. */
   expansion: Map<string, string>;
   /** For a change to the extensions, the keys that no longer exist. */
   removed: string[];
-  /** Whether the extensions are too large to be included. */
+  /** Whether the extensions are too large to be included, so that `expansion` is incomplete. {@link Client.expansion} reads them. */
   expansionElsewhere: boolean;
-  /** Message options; `null` for a plain message. */
+  /** The message options as on the wire; `null` for a plain message. */
   qualities: Qualities | null;
 }
 
-/** Converts an entry from its wire form. */
-export function entry(wire: WireEntry): Entry {
+export const NO_QUALITIES: Qualities = {
+  content_type: '',
+  quote: null,
+  mention_all: false,
+  mentioned_roles: [],
+  mentioned_user_groups: [],
+  mentioned_users: [],
+  uncounted: false,
+  targets: [],
+  priority: 0,
+};
+
+/** Adds the derived fields to an entry of the log `epoch`. */
+export function derive(stored: StoredEntry, epoch: number): Entry {
+  const options = stored.qualities ?? NO_QUALITIES;
+  const { quote } = options;
+  return {
+    ...stored,
+    position: { epoch, seq: stored.seq },
+    time: new Date(stored.at),
+    id: stored.key,
+    text: text(stored.body),
+    contentType: options.content_type,
+    quote: quote ? { epoch: quote.epoch, seq: Number(quote.seq), ...(quote.channel && { channel: quote.channel }) } : undefined,
+    mentions: { all: options.mention_all, roles: options.mentioned_roles, userGroups: options.mentioned_user_groups, users: options.mentioned_users },
+    targets: options.targets,
+    uncounted: options.uncounted,
+    lowPriority: options.priority > 0,
+    reactions: reactionsOf(stored.expansion),
+  };
+}
+
+/** The inverse of `derive`. */
+export function storedOf({
+  position,
+  time,
+  id,
+  text,
+  contentType,
+  quote,
+  mentions,
+  targets,
+  uncounted,
+  lowPriority,
+  reactions,
+  ...stored
+}: Entry): StoredEntry {
+  return stored;
+}
+
+/** Converts the entries of a page or a delivery. */
+export const entriesOf = ({ epoch, entries }: { epoch: number; entries: WireEntry[] }): Entry[] => entries.map((wire) => derive(fromWire(wire), epoch));
+
+export const bodyOf = (body: Body): Uint8Array => (typeof body === 'string' ? bytes(body) : body);
+
+function fromWire(wire: WireEntry): StoredEntry {
   return {
     seq: Number(wire.seq),
     at: Number(wire.ts >> 16n),

@@ -1,28 +1,26 @@
 // The persistent send queue. A message is saved before it is sent and until it is acknowledged, so closing the page loses none.
 import type { Client } from './client.ts';
-import { ThrongError } from './errors.ts';
-import type { Position } from './model.ts';
+import { type ErrorCode, ThrongError } from './errors.ts';
+import type { Body, Place, Position } from './model.ts';
 import { Queues } from './queues.ts';
 import type { Outgoing, Store } from './store.ts';
-import type { Ack, Page } from './wire/schema.ts';
+import { outgoing, type SendOptions, type Sent, sendFields } from './writes.ts';
 
 /** How long a message waits for its answer before another tab may try. */
 const ANSWER_WITHIN_MS = 10_000;
 const PAGE_MAX = 300;
 
-/** The outcome of a send. */
-export type Fate = { stored: Position } | { refused: string; isTooOld: boolean };
+/** The outcome of {@link Channel.send}. */
+export type Fate =
+  /** `repeat` is set if an earlier attempt had already stored the message. */
+  | { stored: Position; repeat: boolean }
+  /** `refused` is for people and `code` for programs. `isTooOld` means that an earlier attempt may have been stored. */
+  | { refused: string; code: ErrorCode; isTooOld: boolean };
 
-/** Message options. */
-export interface Draft {
-  contentType?: string;
-  /** The quoted message; in the same channel unless `channel` names another one of the group. */
-  quote?: Position & { channel?: string };
-  /** Mentioned users. */
-  mentions?: string[];
-}
+/** Another name for {@link SendOptions}. */
+export type Draft = SendOptions;
 
-const placeOf = ({ group, channel }: { group: string; channel: string }): string => `${group}\n${channel}`;
+const placeOf = ({ group, channel }: Place): string => `${group}\n${channel}`;
 
 /** Does something while no other tab does. */
 async function alone(name: string, work: () => Promise<void>, withoutLocks = work): Promise<void> {
@@ -35,7 +33,7 @@ const appends = new Queues<Store>();
 
 /** The pending messages of all channels. */
 export class Outbox {
-  /** The pending messages to display, oldest first. */
+  /** The pending messages to display, oldest first. The array keeps its identity until they change. */
   all: Outgoing[] = [];
   /** Channels in which messages are sent, and whether to look for more once that is done. */
   private sending = new Map<string, boolean>();
@@ -44,6 +42,7 @@ export class Outbox {
   /** The messages of this tick, which are appended to the store together. */
   private batch: { messages: Outgoing[]; stored: Promise<void> } | undefined;
 
+  /** @internal */
   constructor(
     private readonly client: Client,
     private readonly store: Store,
@@ -59,7 +58,7 @@ export class Outbox {
     };
   }
 
-  /** Resumes the sends of an earlier page. */
+  /** @internal Resumes the sends of an earlier page. */
   async begin(): Promise<void> {
     const left = await this.store.outgoing();
     const known = new Set(this.all.map((one) => one.key));
@@ -68,14 +67,23 @@ export class Outbox {
     for (const one of left) void this.send(one);
   }
 
-  /** Queues a message. */
-  async add(group: string, channel: string, body: Uint8Array, draft: Draft): Promise<Fate> {
-    const key = crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
-    const { contentType = '', quote, mentions = [] } = draft;
-    const message: Outgoing = { group, channel, order: Date.now(), key, firstAttemptMs: 0, body, contentType, mentions };
-    if (quote) message.quote = quote;
-    const fate = new Promise<Fate>((resolve) => this.waiters.set(key, resolve));
-    this.all.push(message);
+  /** @internal Queues a message, and drops it if it is refused. */
+  async addOrDrop(place: Place, body: Body, options: SendOptions): Promise<Sent> {
+    const message = outgoing(place, body, options);
+    const fate = await this.enqueue(message);
+    if ('stored' in fate) return { position: fate.stored, repeat: fate.repeat };
+    await this.discard(message.key);
+    throw new ThrongError(fate.code, fate.refused);
+  }
+
+  /** @internal Queues a message, and keeps it if it is refused. */
+  async add(group: string, channel: string, body: Body, options: SendOptions): Promise<Fate> {
+    return this.enqueue(outgoing({ group, channel }, body, options));
+  }
+
+  private async enqueue(message: Outgoing): Promise<Fate> {
+    const fate = new Promise<Fate>((resolve) => this.waiters.set(message.key, resolve));
+    this.all = [...this.all, message];
     // Before the listeners, which may send as well.
     const stored = this.append(message);
     this.changed();
@@ -91,10 +99,10 @@ export class Outbox {
       const messages: Outgoing[] = [];
       const write = async (): Promise<void> => {
         let last = (await this.store.outgoing()).reduce((most, one) => Math.max(most, one.order), 0);
-        // Not one that was discarded meanwhile.
+        // Not one that was discarded meanwhile. One with its own id may have left `all` through the delivery of an earlier send.
         const wanted = new Set(this.all);
         for (const one of messages) one.order = last = Math.max(one.order, last + 1);
-        await Promise.all(messages.filter((one) => wanted.has(one)).map((one) => this.store.put(one)));
+        await Promise.all(messages.filter((one) => wanted.has(one) || one.id !== undefined).map((one) => this.store.put(one)));
       };
       queueMicrotask(() => {
         this.batch = undefined;
@@ -112,7 +120,7 @@ export class Outbox {
     if (!old) return;
     if (old.isTooOld && (await this.isStored(old))) return this.discard(key);
     // What was refused has changed nothing, and its key may be too old.
-    const { refused: _, isTooOld: __, ...rest } = old;
+    const { refused, code, isTooOld, ...rest } = old;
     const message = { ...rest, key: key + 1n, firstAttemptMs: 0 };
     this.all = this.all.map((one) => (one.key === key ? message : one));
     await this.store.put(message);
@@ -122,11 +130,11 @@ export class Outbox {
   }
 
   /** Looks for a message in the channel, from its first attempt on. */
-  private async isStored({ group, channel, key, firstAttemptMs }: Outgoing): Promise<boolean> {
+  private async isStored({ group, channel, key, id = key, firstAttemptMs }: Outgoing): Promise<boolean> {
     let from = { epoch: 0, seq: 0n, ts: BigInt(Math.round(firstAttemptMs)) << 16n };
     for (;;) {
-      const page = await this.client.ask<Page>('Sync', { group, channel, ...from, limit: PAGE_MAX });
-      if (page.entries.some((one) => one.client_message_id === key && one.sender_number === this.client.userNumber)) return true;
+      const page = await this.client.ask('Sync', { group, channel, ...from, limit: PAGE_MAX });
+      if (page.entries.some((one) => one.client_message_id === id && one.sender_number === this.client.userNumber)) return true;
       const last = page.entries.at(-1);
       if (!last) return false;
       from = { epoch: page.epoch, seq: last.seq, ts: 0n };
@@ -140,16 +148,17 @@ export class Outbox {
     this.changed();
   }
 
-  /** Stops displaying pending messages that have been delivered to the timeline. */
-  delivered(keys: bigint[]): void {
-    const left = this.all.filter((one) => !keys.includes(one.key));
+  /** @internal Stops displaying pending messages that have been delivered to the timeline. */
+  delivered(place: Place, ids: bigint[]): void {
+    const left = this.all.filter((one) => !ids.includes(one.id ?? one.key) || placeOf(one) !== placeOf(place));
     if (left.length === this.all.length) return;
-    // Also one that was thought to be refused.
-    for (const one of this.all) if (!left.includes(one)) void this.store.remove(one.key);
+    // Also one that was thought to be refused. One whose caller still waits stays until its ack, which the caller needs.
+    for (const one of this.all) if (!left.includes(one) && !this.waiters.has(one.key)) void this.store.remove(one.key);
     this.all = left;
     this.changed();
   }
 
+  /** @internal */
   close(): void {
     this.tabs?.close();
     // A message that is still being stored must not be posted to a closed channel, which throws.
@@ -196,14 +205,14 @@ export class Outbox {
         message.firstAttemptMs = this.client.now;
         await this.store.put(message);
       }
-      const ack = await this.client.ask<Ack>('Send', sent(message), ANSWER_WITHIN_MS);
+      const ack = await this.client.ask('Send', sendFields(message), ANSWER_WITHIN_MS);
       await this.store.remove(message.key);
-      fate = { stored: { epoch: ack.epoch, seq: Number(ack.seq) } };
+      fate = { stored: { epoch: ack.epoch, seq: Number(ack.seq) }, repeat: ack.repeat };
     } catch (error) {
       const why = error as ThrongError;
       if (why.code === 'closed') throw why;
       if (why.isTemporary) return false;
-      fate = { refused: why.message, isTooOld: why.code === 'retry_too_old' };
+      fate = { refused: why.message, code: why.code, isTooOld: why.code === 'retry_too_old' };
       await this.store.put({ ...message, ...fate });
     }
     this.tabs?.postMessage({ key: message.key, fate });
@@ -212,22 +221,14 @@ export class Outbox {
   }
 
   private met(key: bigint, fate: Fate): void {
-    const message = this.all.find((one) => one.key === key);
-    if (message && 'refused' in fate) message.refused = fate.refused;
-    // In a channel that nobody looks at it will not be delivered.
-    if (message && 'stored' in fate && !this.client.channel(message.group, message.channel).isOpen) this.all = this.all.filter((one) => one !== message);
+    this.all = this.all.flatMap((one) => {
+      if (one.key !== key) return [one];
+      if ('refused' in fate) return [{ ...one, ...fate }];
+      // No delivery follows in a channel that is not open, or for an id that an earlier send has used.
+      return this.client.channel(one.group, one.channel).isOpen && !(fate.repeat && one.id !== undefined) ? [one] : [];
+    });
     this.waiters.get(key)?.(fate);
     this.waiters.delete(key);
     this.changed();
   }
-}
-
-const NO_QUALITIES = { mention_all: false, mentioned_roles: [], mentioned_user_groups: [], uncounted: false, targets: [], priority: 0 };
-
-/** The fields of a `Send`, the same at each attempt. */
-function sent({ group, channel, key, firstAttemptMs, body, contentType, quote, mentions }: Outgoing) {
-  const of = quote && { channel: quote.channel ?? '', number: 0n, epoch: quote.epoch, seq: BigInt(quote.seq) };
-  const isOrdinary = !contentType && !quote && mentions.length === 0;
-  const qualities = isOrdinary ? null : { ...NO_QUALITIES, content_type: contentType, quote: of ?? null, mentioned_users: mentions };
-  return { group, channel, client_message_id: key, first_attempt_ms: BigInt(Math.round(firstAttemptMs)), body, qualities, keys: [], values: [] };
 }

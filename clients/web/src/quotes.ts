@@ -1,6 +1,6 @@
 // Resolves a channel's quotes, from the timeline if the message is loaded and by a separate fetch otherwise (SPEC.md section 5.5).
 import { ThrongError } from './errors.ts';
-import { type Entry, entry } from './model.ts';
+import type { Entry } from './model.ts';
 import { type Original, Originals, type Wanted } from './originals.ts';
 import type { Timeline } from './timeline.ts';
 
@@ -8,7 +8,7 @@ import type { Timeline } from './timeline.ts';
 const OWN = 0n;
 
 /** Reads messages by their places. */
-type Read = (of: Wanted) => Promise<{ entries: Parameters<typeof entry>[0][] }>;
+type Read = (of: Wanted) => Promise<Entry[]>;
 
 /** The originals of one channel's quotes. */
 export class Quotes {
@@ -61,7 +61,7 @@ export class Quotes {
     this.isReading = true;
     try {
       for (let [of] = this.originals.wanted; of; [of] = this.originals.wanted) {
-        this.originals.read(of, (await this.ask(of)).map(entry));
+        this.originals.read(of, await this.ask(of));
         this.prune();
         this.changed();
       }
@@ -72,9 +72,9 @@ export class Quotes {
     }
   }
 
-  private async ask(of: Wanted): Promise<Parameters<typeof entry>[0][]> {
+  private async ask(of: Wanted): Promise<Entry[]> {
     try {
-      return (await this.read(of)).entries;
+      return await this.read(of);
     } catch (error) {
       // What is refused for good is not there for the user.
       if (error instanceof ThrongError && !error.isTemporary && error.code !== 'closed') return [];

@@ -3,33 +3,51 @@ import { bytes } from './wire/flat.ts';
 
 const KEY_BYTES_MAX = 32;
 const DIGEST_CHARS = 10;
+/** A longer reaction would leave less than six characters of a key for the member. */
+const REACTION_BYTES_MAX = 24;
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
-/** Some characters that tell names apart (FNV-1a, 64 bits). */
-function digest(name: string, chars: number): string {
+/** One reaction to a message. */
+export interface Reaction {
+  reaction: string;
+  count: number;
+  /** The users that its keys name. A name that is too long for a key appears as `~` and a hash; {@link reactions} recognises the user's own. */
+  users: string[];
+}
+
+/** A short hash of some texts (FNV-1a, 64 bits). */
+function digest(texts: string[], chars: number): string {
   let hash = 0xcbf29ce484222325n;
-  for (const byte of [...bytes(name), 0]) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
+  for (const byte of texts.flatMap((one) => [...bytes(one), 0])) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
   return Array.from({ length: chars }, (_, place) => ALPHABET[Number((hash >> BigInt(place * 6)) & 63n)]).join('');
 }
 
-/** The extension key of a member's reaction. The reaction must be short, such as an emoji. */
+/** The value of a reaction's key: empty, unless the reaction is too long for a key or contains its separator. */
+export const reactionValue = (reaction: string): string => (bytes(reaction).length > REACTION_BYTES_MAX || reaction.includes('/') ? reaction : '');
+
+/** The extension key of a member's reaction. */
 export function reactionKey(reaction: string, member: string): string {
+  if (reactionValue(reaction)) return `/~${digest([reaction, member], DIGEST_CHARS)}`;
   const plain = `${reaction}/${member}`;
   if (bytes(plain).length <= KEY_BYTES_MAX && !member.startsWith('~')) return plain;
-  return `${reaction}/~${digest(member, Math.min(DIGEST_CHARS, KEY_BYTES_MAX - bytes(reaction).length - 2))}`;
+  return `${reaction}/~${digest([member], Math.min(DIGEST_CHARS, KEY_BYTES_MAX - bytes(reaction).length - 2))}`;
+}
+
+/** The reactions among a message's keys. */
+export function reactionsOf(expansion: Map<string, string>): Reaction[] {
+  const found = new Map<string, string[]>();
+  for (const [key, value] of expansion) {
+    const end = key.indexOf('/');
+    const reaction = key.startsWith('/~') ? value : key.slice(0, Math.max(0, end));
+    if (!reaction) continue;
+    const users = found.get(reaction) ?? [];
+    users.push(key.slice(end + 1));
+    found.set(reaction, users);
+  }
+  return [...found].map(([reaction, users]) => ({ reaction, count: users.length, users }));
 }
 
 /** Counts each reaction, and reports whether the given member has set it. */
 export function reactions(expansion: Map<string, string>, member: string): { reaction: string; count: number; isOwn: boolean }[] {
-  const found = new Map<string, { reaction: string; count: number; isOwn: boolean }>();
-  for (const key of expansion.keys()) {
-    const end = key.indexOf('/');
-    if (end < 1) continue;
-    const reaction = key.slice(0, end);
-    const known = found.get(reaction) ?? { reaction, count: 0, isOwn: false };
-    known.count += 1;
-    known.isOwn ||= key === reactionKey(reaction, member);
-    found.set(reaction, known);
-  }
-  return [...found.values()];
+  return reactionsOf(expansion).map(({ reaction, count }) => ({ reaction, count, isOwn: expansion.has(reactionKey(reaction, member)) }));
 }

@@ -1,5 +1,7 @@
 // The read position of one channel. It only advances within a generation; another device starts the next one by moving it back (SPEC.md section 5.9).
+import type { CallOptions } from './abort.ts';
 import type { Client } from './client.ts';
+import type { Place, Position } from './model.ts';
 import type { ReadUpTo } from './wire/schema.ts';
 
 const REPORT_EVERY_MS = 5_000;
@@ -15,19 +17,39 @@ export class ReadPosition {
 
   constructor(
     private readonly client: Client,
-    private readonly place: { group: string; channel: string },
+    private readonly place: Place,
   ) {}
 
   /** The user has seen everything up to an entry. */
   advance(epoch: number, seq: number): void {
-    // Positions in another log do not apply to this one, and a recreated channel counts generations from 0.
-    if (epoch !== this.epoch) [this.epoch, this.generation, this.seq, this.reported] = [epoch, undefined, 0, 0];
-    const { list } = this.client;
-    const row = list.isCurrent ? list.get(this.place.group, this.place.channel) : undefined;
-    if (row?.epoch === epoch) this.enter(row.generation);
+    this.catchUp(epoch);
     if (seq <= this.seq) return;
     this.seq = seq;
     void this.throttle();
+  }
+
+  /** Sets the position at the user's request, forward or `back`. It overrides a mark of another device that this one has not seen. */
+  async mark({ epoch, seq }: Position, back: boolean, options?: CallOptions): Promise<Position> {
+    let generation = 0;
+    const fields = () => {
+      this.catchUp(epoch);
+      // A report that is still pending would undo the mark.
+      if (back) this.seq = this.reported = 0;
+      generation = this.generation ?? 0;
+      return { ...this.place, epoch, seq, generation, back };
+    };
+    const send = async (): Promise<ReadUpTo> => {
+      const stored = await this.client.askInOrder(`${this.place.group}\n${this.place.channel}\nread`, 'MarkRead', fields, options);
+      if (epoch === this.epoch) this.enter(stored.generation);
+      return stored;
+    };
+    let stored = await send();
+    // The cluster ignores a request of an earlier generation, and responds with the current one.
+    if (stored.generation > generation && (back ? Number(stored.seq) !== seq : stored.seq < seq)) stored = await send();
+    this.client.listing.hasRead({ ...this.place, ...stored });
+    // Only the cluster can count from a position before the head.
+    this.client.listing.refresh();
+    return { epoch: stored.epoch, seq: Number(stored.seq) };
   }
 
   /** Sends the position unless the cluster has it, and retries until it is answered. */
@@ -35,16 +57,25 @@ export class ReadPosition {
     const { epoch, seq, generation } = this;
     if (seq <= this.reported) return;
     const read = { ...this.place, epoch, seq: BigInt(seq), generation: generation ?? 0, back: false };
-    const stored = await this.client.ask<ReadUpTo>('MarkRead', read, Number.POSITIVE_INFINITY).catch(() => undefined);
+    const stored = await this.client.ask('MarkRead', read, Number.POSITIVE_INFINITY).catch(() => undefined);
     if (epoch !== this.epoch) return;
     if (stored) {
       this.enter(stored.generation);
-      this.client.hasRead({ ...this.place, epoch: stored.epoch, seq: stored.seq, generation: stored.generation });
+      this.client.listing.hasRead({ ...this.place, ...stored });
     }
     // A report made before any generation was known has guessed 0, and is repeated if that was wrong.
     if (generation === undefined && stored && stored.generation > 0) return this.report();
     // A position that was refused for good is not sent again either.
     if ((generation ?? 0) === (this.generation ?? 0)) this.reported = Math.max(this.reported, seq);
+  }
+
+  /** Moves to a log, and to the generation that the list has for it. */
+  private catchUp(epoch: number): void {
+    // Positions in another log do not apply to this one, and a recreated channel counts generations from 0.
+    if (epoch !== this.epoch) [this.epoch, this.generation, this.seq, this.reported] = [epoch, undefined, 0, 0];
+    const { list } = this.client;
+    const row = list.isCurrent ? list.get(this.place.group, this.place.channel) : undefined;
+    if (row?.epoch === epoch) this.enter(row.generation);
   }
 
   /** A later generation voids the positions of earlier ones, reported or not. */

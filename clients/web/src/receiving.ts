@@ -1,5 +1,5 @@
 // The reorder buffer of a subscription: delivers each entry once and in order despite duplicates, reordering and loss (SPEC.md section 6.2).
-import { type Entry, entry, type Position } from './model.ts';
+import { type Entry, entriesOf, type Position } from './model.ts';
 import type { Deliver, Ended, Page, Subscribed } from './wire/schema.ts';
 
 /** An event of a subscription, delivered in order. */
@@ -55,6 +55,11 @@ export class Receiver {
     this.watch();
   }
 
+  /** Deliveries have restarted after a position: entries up to it must be fetched. */
+  restarted(epoch: number, seq: number): void {
+    if (epoch === this.position?.epoch && !this.end) this.mustReach = Math.max(this.mustReach, seq);
+  }
+
   deliver(said: Deliver, now: number): void {
     this.now = now;
     if (!this.isActive) {
@@ -108,8 +113,7 @@ export class Receiver {
     this.oldest = Math.max(this.oldest, Number(said.oldest));
     if (isPage) this.passGone(this.oldest);
     let prev = Number(said.prev);
-    for (const wire of said.entries) {
-      const one = entry(wire);
+    for (const one of entriesOf(said)) {
       if (this.end && one.seq > this.end.seq) break;
       if (one.seq > this.seq) {
         if (prev <= this.seq) this.tell(one);

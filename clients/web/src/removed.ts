@@ -1,6 +1,9 @@
 // Messages of one channel that must not be shown or stored: hidden by the user, or removed by retention (SPEC.md sections 5.7 and 5.8).
+import type { CallOptions } from './abort.ts';
 import type { Client } from './client.ts';
-import type { Hidden } from './wire/schema.ts';
+import { ascending, batches } from './collections.ts';
+import { SEQS_MAX } from './history.ts';
+import type { Place, Position } from './model.ts';
 
 /** How long received entries wait for the hidden set. Its shard may be down while the channel's shard works. */
 const HOLD_MAX_MS = 1_500;
@@ -25,7 +28,7 @@ export class Removed {
 
   constructor(
     private readonly client: Client,
-    private readonly place: { group: string; channel: string },
+    private readonly place: Place,
     private readonly changed: () => void,
   ) {}
 
@@ -44,6 +47,33 @@ export class Removed {
     this.oldest = Math.max(this.oldest, oldest);
     for (const seq of hidden) this.hidden.add(seq);
     if (isNew) this.changed();
+  }
+
+  /** Hides messages in the cluster, and here. */
+  async hide(epoch: number, seqs: readonly number[], options?: CallOptions): Promise<void> {
+    for (const batch of batches(ascending(seqs), SEQS_MAX)) {
+      await this.client.ask('Hide', { ...this.place, epoch, seqs: batch }, options);
+      this.add(epoch, 1, batch);
+    }
+  }
+
+  /** Reads and records the cluster's hidden set. */
+  async fetch(options?: CallOptions | number): Promise<Position[]> {
+    let all: Position[] = [];
+    for (let more = true; more; ) {
+      const last = all.at(-1);
+      const page = await this.client.ask('ReadHidden', { ...this.place, after: last?.seq }, options);
+      const { epoch } = page;
+      const seqs = page.seqs.map(Number);
+      this.add(epoch, 1, seqs);
+      // A log that was rebuilt between two pages is read from its start (HI-5.8-M7).
+      if (last && last.epoch !== epoch) all = [];
+      else {
+        all.push(...seqs.map((seq) => ({ epoch, seq })));
+        more = page.more && seqs.length > 0;
+      }
+    }
+    return all;
   }
 
   /** Reads the hidden set again. */
@@ -96,21 +126,11 @@ export class Removed {
     while (this.isStale) {
       this.isStale = false;
       // Refused if the user may not read the channel, or the cluster has no session shards: nothing is hidden then.
-      await this.readPages().catch(() => {});
+      await this.fetch(Number.POSITIVE_INFINITY).catch(() => {});
       this.isRead ||= !this.isStale;
       this.release();
     }
     this.reading = undefined;
-  }
-
-  private async readPages(): Promise<void> {
-    for (let [after, epoch, more] = [0n, 0, true]; more; ) {
-      const page = await this.client.ask<Hidden>('ReadHidden', { ...this.place, after }, Number.POSITIVE_INFINITY);
-      this.add(page.epoch, 1, page.seqs.map(Number));
-      // A log that was rebuilt between two pages is read from its start (HI-5.8-M7).
-      const isRebuilt = after > 0n && page.epoch !== epoch;
-      [after, epoch, more] = isRebuilt ? [0n, 0, true] : [page.seqs.at(-1) ?? 0n, page.epoch, page.more && page.seqs.length > 0];
-    }
   }
 
   private release(): void {

@@ -2,8 +2,9 @@
 import type { Addresses, Carrier } from './carriers.ts';
 import { codeName, codeNumber, refusal, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
+import { kinds } from './wire/flat.ts';
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX, type Message, Refused } from './wire/frames.ts';
-import type { Intent, Messages, Welcome, Error as WireError } from './wire/schema.ts';
+import type { Fields, Intent, Messages, Responses, Welcome, Error as WireError } from './wire/schema.ts';
 
 /** What a session tells its client. */
 export interface Events {
@@ -45,7 +46,9 @@ export const FRAME_TRANSFER_MS = FRAME_BYTES_MAX / BYTES_PER_MS_MIN;
 /** A shorter transfer fits into the ordinary timeouts. */
 const LONG_TRANSFER_MS = 1_000;
 /** Requests whose response, or a delivery ahead of it, may be a frame of any size. */
-const LARGE_RESPONSES = /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|Subscribe)$/;
+const LARGE_RESPONSES = /^(History|Sync|Changes|ReadMessages|ReadExpansion|ReadList|Subscribe|ReadMembers|FindMembers|ReadProfiles|ReadGroupProfile)$/;
+/** Every edge serves the requests up to this frame type. It lists later ones in `Capabilities`. */
+const BASE_KIND_MAX = 66;
 
 interface Waiting {
   /** How long it and its response may block the connection on a slow link. */
@@ -53,7 +56,7 @@ interface Waiting {
   /** Whether the connection has shown life since it was sent. */
   isInTransit: boolean;
   frame(request: bigint): Uint8Array;
-  resolve(answer: Message): void;
+  resolve(answer: unknown): void;
   reject(why: ThrongError): void;
 }
 
@@ -76,6 +79,7 @@ export class Session {
   private said: WireError | undefined;
   /** By how much the edge's clock is ahead of this one, milliseconds. */
   private ahead = 0;
+  private capabilities: number[] = [];
   welcome!: Welcome;
 
   private constructor(
@@ -87,7 +91,7 @@ export class Session {
   static async open(host: Host, addresses: Addresses, opening: Opening, events: Events): Promise<Session> {
     const session = new Session(host, events);
     const { client, ...proof } = opening;
-    const first = [encodeFrame('Hello', { versions: [1], client }), encodeFrame('Authenticate', proof)];
+    const first = [encodeFrame('Hello', { versions: [1], client }), encodeFrame('Authenticate', { ...proof, capabilities: true })];
     const welcomed = new Promise<Welcome>((resolve, reject) => {
       session.greet = { resolve, reject };
     });
@@ -124,10 +128,17 @@ export class Session {
     return Date.now() + this.ahead;
   }
 
+  /** Whether the edge knows a request. An older one would skip the frame and never answer. */
+  supports(name: keyof Responses): boolean {
+    const kind = kinds.get(name) ?? 0;
+    return kind <= BASE_KIND_MAX || this.capabilities.includes(kind);
+  }
+
   /** Sends a request and waits for its answer. */
-  ask<Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>): Promise<Message> {
+  ask<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
     return new Promise((resolve, reject) => {
       if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection was closed', true));
+      if (!this.supports(name)) return reject(new ThrongError('not_supported', `${name} is not supported: the edge is older than this SDK; upgrade it`));
       const transferMs = LARGE_RESPONSES.test(name) ? FRAME_TRANSFER_MS : 0;
       this.queue.push({ transferMs, isInTransit: false, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
       this.fill();
@@ -135,7 +146,7 @@ export class Session {
   }
 
   /** Sends something that has no answer. */
-  send<Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>): void {
+  send<Name extends keyof Messages>(name: Name, fields: Fields<Messages[Name]>): void {
     this.carrier.send(encodeFrame(name, fields));
   }
 
@@ -245,6 +256,10 @@ export class Session {
       this.ahead = Number(fields.server_time_ms) - Date.now();
       return this.greet?.resolve(fields);
     }
+    if (name === 'Capabilities') {
+      this.capabilities = fields.requests;
+      return;
+    }
     if (name === 'Ping') return this.send('Pong', { nonce: fields.nonce });
     if (name === 'Pong' || name === 'HelloOk') return;
     if (name === 'Error' && fields.request === 0n) {
@@ -256,7 +271,7 @@ export class Session {
     if (!waiting) return name === 'Ended' || request === 0n ? this.events.heard(message) : undefined;
     this.waiting.delete(request);
     if (name === 'Error') waiting.reject(Object.assign(refusal(fields), { retryAfterMs: fields.retry_after_ms }));
-    else waiting.resolve(message);
+    else waiting.resolve(fields);
     this.fill();
   }
 

@@ -3,10 +3,14 @@
 // An edge executes concurrent requests in any order, so each value has one write in flight, and every attempt sends the latest call.
 // A request on an abandoned connection can still arrive after a later one. The protocol cannot fence it, so it is detected and undone.
 // Detection is by value: another device that sets the same value within `LATE_WITHIN_MS` is undone as well, once.
+import { abortable, type CallOptions } from './abort.ts';
 import type { Client } from './client.ts';
+import { ANSWER_WITHIN_MS } from './connection.ts';
 import type { ThrongError } from './errors.ts';
+import type { Place, Position } from './model.ts';
 import { Queues } from './queues.ts';
-import type { KeepChannel } from './wire/schema.ts';
+import { bytes } from './wire/flat.ts';
+import type { Fields, KeepChannel } from './wire/schema.ts';
 
 /** How long an unanswered write may still take effect: twice the idle timeout of its connection. */
 const LATE_WITHIN_MS = 120_000;
@@ -14,12 +18,18 @@ const LATE_WITHIN_MS = 120_000;
 /** Temporary errors of admission control: the request was not executed. After the others, such as a timeout at the leader, it still may be. */
 const NOT_EXECUTED = new Set(['too_many_requests', 'overloaded', 'draining']);
 
+const DRAFT_BYTES_MAX = 4_096;
+/** The values of `KeepChannel.change`. */
+const [PIN, UNPIN, HIDE, DRAFT] = [1, 2, 3, 4];
+
+const keyOf = ({ group, channel }: Place, name: string): string => `${group}\n${channel}\n${name}`;
+
 type Value = string | boolean;
 
 /** One call. */
-export interface Write {
+interface Write {
   value: Value;
-  fields: Partial<KeepChannel>;
+  fields: Fields<KeepChannel>;
   /** Reads the value that the cluster has now. */
   read(): Promise<Value | undefined>;
 }
@@ -39,31 +49,52 @@ export class Settings {
   private readonly all = new Map<string, Setting>();
   private readonly queues = new Queues<string>();
 
-  constructor(
-    private readonly client: Client,
-    private readonly withinMs: number,
-    private readonly written: (write: Write) => void,
-  ) {}
+  constructor(private readonly client: Client) {}
+
+  pin(place: Place, pinned: boolean, options?: CallOptions): Promise<void> {
+    return this.setFlag(place, 'pinned', pinned, { change: pinned ? PIN : UNPIN }, options);
+  }
+
+  /** Hides a channel up to a position; seq 0 unhides it. */
+  hide(place: Place, upTo: Position, options?: CallOptions): Promise<void> {
+    return this.setFlag(place, 'hidden', upTo.seq > 0, { change: HIDE, ...upTo }, options);
+  }
+
+  keepDraft(place: Place, text: string, options?: CallOptions): Promise<void> {
+    // Streaming drops a character that the limit has cut.
+    const value = new TextDecoder().decode(bytes(text).subarray(0, DRAFT_BYTES_MAX), { stream: true });
+    const write = { value, fields: { ...place, change: DRAFT, draft: bytes(value) }, read: () => this.readDraft(place) };
+    return abortable(options?.signal, () => this.set(keyOf(place, 'draft'), write));
+  }
+
+  /** The draft of the latest call while that is not confirmed, and otherwise the cluster's. */
+  async draft(place: Place, options?: CallOptions): Promise<string> {
+    const setting = this.all.get(keyOf(place, 'draft'));
+    return setting?.calls ? (setting.latest.value as string) : this.readDraft(place, options);
+  }
+
+  private async readDraft(place: Place, options?: CallOptions): Promise<string> {
+    return new TextDecoder().decode((await this.client.ask('ReadDraft', place, options)).draft);
+  }
+
+  private setFlag(place: Place, flag: 'pinned' | 'hidden', value: boolean, fields: Fields<KeepChannel>, options?: CallOptions): Promise<void> {
+    const write = { value, fields: { ...place, ...fields }, read: async () => this.client.list.get(place.group, place.channel)?.[flag] };
+    return abortable(options?.signal, () => this.set(keyOf(place, flag), write));
+  }
 
   /** Resolves when the cluster has this value, or that of a later call. */
-  async set(key: string, write: Write): Promise<void> {
+  private async set(key: string, write: Write): Promise<void> {
     const setting = this.all.get(key) ?? { latest: write, calls: 0, unanswered: new Map() };
     this.all.set(key, setting);
     setting.latest = write;
     setting.calls += 1;
-    const until = performance.now() + this.withinMs;
+    const until = performance.now() + ANSWER_WITHIN_MS;
     try {
       await this.queues.run(key, () => this.flush(setting, until));
     } finally {
       setting.calls -= 1;
       this.expire(key, setting);
     }
-  }
-
-  /** The value of the latest call, while that is not confirmed. */
-  pending(key: string): Value | undefined {
-    const setting = this.all.get(key);
-    return setting?.calls ? setting.latest.value : undefined;
   }
 
   /** Rewrites values that a late request has overwritten. Called when the list is up to date, since every write changes the list. */
@@ -84,7 +115,7 @@ export class Settings {
 
   private async flush(setting: Setting, until: number): Promise<void> {
     if (setting.confirmed === setting.latest) return;
-    await this.client.retry(async (session) => {
+    await this.client.connection.retry(async (session) => {
       const write = setting.latest;
       try {
         await session.ask('KeepChannel', write.fields);
@@ -96,7 +127,8 @@ export class Settings {
         throw error;
       }
       setting.confirmed = write;
-      this.written(write);
+      // The list shows pins and hidden channels at once.
+      if (typeof write.value === 'boolean') this.client.listing.refresh();
     }, until - performance.now());
   }
 

@@ -1,4 +1,6 @@
 // Local persistence of pending messages and loaded data, shared by the tabs of one user.
+import type { ErrorCode } from './errors.ts';
+import type { Mentions } from './model.ts';
 
 /** A pending message: not yet acknowledged by the cluster. */
 export interface Outgoing {
@@ -6,15 +8,25 @@ export interface Outgoing {
   channel: string;
   /** The position in the channel's send order. */
   order: number;
+  /** Identifies the message in the outbox. It is also the idempotency key, unless the application has set `id`. */
   key: bigint;
+  id?: bigint;
   /** The time of the first attempt; 0 if there was none. */
   firstAttemptMs: number;
   body: Uint8Array;
   contentType: string;
   quote?: { channel?: string; epoch: number; seq: number };
+  /** The mentioned users. */
   mentions: string[];
+  groupMentions?: Omit<Mentions, 'users'>;
+  targets?: string[];
+  uncounted?: boolean;
+  lowPriority?: boolean;
+  expansion?: Record<string, string>;
   /** The reason for a refusal. A refused message is not resent until the user retries it. */
   refused?: string;
+  /** The code of the refusal. */
+  code?: ErrorCode;
   /** The message is too old to retry safely: an earlier attempt may have been stored without an ack. */
   isTooOld?: boolean;
 }

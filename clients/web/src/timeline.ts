@@ -1,6 +1,8 @@
 // The client's copy of a channel: current messages, unloaded ranges and possibly stale ranges (SPEC.md sections 5.2 and 5.3).
+import { stable } from './collections.ts';
+import type { VersionedExpansion } from './history.ts';
 import type { KeptMessages } from './kept.ts';
-import { type Entry, entry } from './model.ts';
+import { derive, type Entry, entriesOf, NO_QUALITIES, type StoredEntry, storedOf } from './model.ts';
 import type { Deliver, Page, Qualities, Versions } from './wire/schema.ts';
 
 /** An inclusive range of sequence numbers. */
@@ -27,52 +29,53 @@ export class Timeline {
   private stretches: Stretch[] = [];
   private held = new Map<number, Entry>();
   private waiting = new Map<number, Map<number, Entry>>();
-  private sorted: Entry[] | undefined;
+  private sorted: Entry[] = [];
+  private isSorted = true;
 
-  /** Messages for which `isRemoved` holds are never held; their positions count as loaded. */
+  /** @internal Messages for which `isRemoved` holds are never held; their positions count as loaded. */
   constructor(private readonly isRemoved: (epoch: number, seq: number) => boolean = () => false) {}
 
-  /** Drops held messages that have been removed since; returns whether there were any. */
+  /** @internal Drops held messages that have been removed since; returns whether there were any. */
   prune(): boolean {
     const before = this.held.size;
     for (const all of [this.held, this.waiting]) for (const seq of all.keys()) if (this.isRemoved(this.epoch, seq)) all.delete(seq);
-    this.sorted = undefined;
+    this.isSorted = false;
     return this.held.size < before;
   }
 
-  /** Applies a delivery. */
+  /** @internal Applies a delivery. */
   deliver(said: Pick<Deliver, 'epoch' | 'prev' | 'entries' | 'oldest'>): void {
     this.enter(said.epoch);
-    const all = this.take(said.entries.map(entry));
+    const all = this.take(entriesOf(said));
     const last = all.at(-1)?.seq ?? 0;
     this.hold({ from: Number(said.prev) + 1, to: last, since: last });
     this.keepFrom(Number(said.oldest));
   }
 
-  /** Applies consecutive entries from a subscription. */
+  /** @internal Applies consecutive entries from a subscription. */
   follow(epoch: number, prev: number, entries: Entry[]): void {
     this.enter(epoch);
     const last = this.take(entries).at(-1)?.seq ?? prev;
     if (last > prev) this.hold({ from: prev + 1, to: last, since: last });
   }
 
-  /** Applies a page of history. */
+  /** @internal Applies a page of history. */
   page(said: Page): void {
     this.enter(said.epoch);
-    const last = this.take(said.entries.map(entry)).at(-1);
+    const last = this.take(entriesOf(said)).at(-1);
     if (last) this.hold({ from: Number(said.prev) + 1, to: last.seq, since: Number(said.head) });
     this.keepFrom(Number(said.oldest));
   }
 
-  /** Applies all changes to a range after its `since`. */
+  /** @internal Applies all changes to a range after its `since`. */
   changes(of: Stretch, said: Pick<Page, 'epoch' | 'entries' | 'head' | 'oldest'>): void {
     if (said.epoch !== this.epoch) return;
-    this.take(said.entries.map(entry));
+    this.take(entriesOf(said));
     this.hold({ ...of, since: Number(said.head) });
     this.keepFrom(Number(said.oldest));
   }
 
-  /** Applies block versions, which show where a range has changed after its `since`. */
+  /** @internal Applies block versions, which show where a range has changed after its `since`. */
   versions(of: Stretch, said: Versions): void {
     if (said.epoch !== this.epoch) return;
     const changed = new Map(said.blocks.map((block, place) => [Number(block), Number(said.versions[place])]));
@@ -89,9 +92,22 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
-  /** The loaded messages, oldest first. */
+  /** @internal Completes the extensions of a message. Returns `false` if they are older than the message, and must be read again. */
+  complete(seq: number, { expansion, version }: VersionedExpansion): boolean {
+    const held = this.held.get(seq);
+    if (!held?.expansionElsewhere) return true;
+    if (version < held.version) return false;
+    this.held.set(seq, derive({ ...held, expansion, expansionElsewhere: false }, this.epoch));
+    this.isSorted = false;
+    return true;
+  }
+
+  /** The loaded messages, oldest first. The array keeps its identity until they change. */
   get messages(): Entry[] {
-    this.sorted ??= [...this.held.values()].sort((one, other) => one.seq - other.seq);
+    if (this.isSorted) return this.sorted;
+    const now = [...this.held.values()].sort((one, other) => one.seq - other.seq);
+    this.sorted = stable(this.sorted, now);
+    this.isSorted = true;
     return this.sorted;
   }
 
@@ -117,7 +133,7 @@ export class Timeline {
     return gaps;
   }
 
-  /** The possibly stale ranges of a log that ends at `head`. */
+  /** @internal The possibly stale ranges of a log that ends at `head`. */
   stale(head: number): Stretch[] {
     const stale: Stretch[] = [];
     for (const one of this.stretches) {
@@ -130,7 +146,7 @@ export class Timeline {
     return stale;
   }
 
-  /** The newest messages of a log that ends at `head`, for persistence; `undefined` while they have a gap. */
+  /** @internal The newest messages of a log that ends at `head`, for persistence; `undefined` while they have a gap. */
   kept(head: number): KeptMessages | undefined {
     const last = this.stretches.at(-1);
     if (!last || last.to < head || this.known(last) < head) return undefined;
@@ -144,24 +160,24 @@ export class Timeline {
     const messages = all.slice(from);
     const [first] = messages;
     if (!first || messages.some((one) => this.waiting.get(one.seq)?.size)) return undefined;
-    return { epoch: this.epoch, oldest: this.oldest, from: from === 0 ? last.from : first.seq, to: last.to, messages };
+    return { epoch: this.epoch, oldest: this.oldest, from: from === 0 ? last.from : first.seq, to: last.to, messages: messages.map(storedOf) };
   }
 
-  /** Restores persisted messages. */
+  /** @internal Restores persisted messages. */
   restore({ epoch, oldest, from, to, messages }: KeptMessages): void {
     this.enter(epoch);
     this.keepFrom(oldest);
-    this.take(messages);
+    this.take(messages.map((one) => derive(one, epoch)));
     this.hold({ from, to, since: to });
   }
 
-  /** Applies retention: drops the entries before `oldest`. */
+  /** @internal Applies retention: drops the entries before `oldest`. */
   keepFrom(oldest: number): void {
     if (oldest <= this.oldest) return;
     this.oldest = oldest;
     this.stretches = this.stretches.filter((one) => one.to >= oldest).map((one) => ({ ...one, from: Math.max(one.from, oldest) }));
     for (const all of [this.held, this.waiting]) for (const seq of all.keys()) if (seq < oldest) all.delete(seq);
-    this.sorted = undefined;
+    this.isSorted = false;
   }
 
   private enter(epoch: number): void {
@@ -171,7 +187,7 @@ export class Timeline {
     this.stretches = [];
     this.held.clear();
     this.waiting.clear();
-    this.sorted = undefined;
+    this.isSorted = false;
   }
 
   /** Up to where the changes of a stretch are known: those in entries that are held without a gap are. */
@@ -209,7 +225,7 @@ export class Timeline {
   }
 
   private take(entries: Entry[]): Entry[] {
-    this.sorted = undefined;
+    this.isSorted = false;
     for (const one of entries) {
       if (one.target > 0 && one.hole === 'retention') this.keepFrom(one.target + 1);
       if (this.isRemoved(this.epoch, one.target || one.seq)) continue;
@@ -220,7 +236,7 @@ export class Timeline {
       } else if (one.kind === 'message') {
         const held = this.held.get(one.seq);
         const isNewer = !held || held.version < one.version || (held.version === one.version && held.expansionElsewhere && !one.expansionElsewhere);
-        if (isNewer && !(held && isGone(held) && !isGone(one))) this.held.set(one.seq, { ...one, expansion: new Map(one.expansion) });
+        if (isNewer && !(held && isGone(held) && !isGone(one))) this.held.set(one.seq, one);
         this.catchUp(one.seq);
       }
     }
@@ -229,7 +245,7 @@ export class Timeline {
 
   /** Makes the changes to a message whose turn it is. */
   private catchUp(target: number): void {
-    const held = this.held.get(target);
+    let held = this.held.get(target);
     const waiting = this.waiting.get(target);
     if (!held || !waiting) return;
     for (const seq of [...waiting.keys()].sort((one, other) => one - other)) {
@@ -237,8 +253,8 @@ export class Timeline {
       if (held.version < change.version) return;
       waiting.delete(seq);
       if (held.version < seq) {
-        make(held, change);
-        held.version = seq;
+        held = derive(changed(held, change), this.epoch);
+        this.held.set(target, held);
       }
     }
   }
@@ -246,15 +262,17 @@ export class Timeline {
 
 const isGone = (one: Entry): boolean => one.hole !== 'none' && one.hole !== 'no_permission';
 
-/** Makes a change to a message (SPEC.md section 5.2). */
-function make(held: Entry, change: Entry): void {
+/** Applies a change to a copy of a message (SPEC.md section 5.2). */
+function changed(message: StoredEntry, change: Entry): StoredEntry {
+  const held = { ...message, version: change.seq, expansion: new Map(message.expansion) };
   if (change.hole !== 'none') {
     held.hole = change.hole;
     held.body = new Uint8Array();
     held.expansion.clear();
+    held.expansionElsewhere = false;
     held.qualities = only(held.qualities, (name) => name === 'uncounted' || name === 'targets');
   }
-  if (held.hole !== 'none') return;
+  if (held.hole !== 'none') return held;
   if (change.kind === 'modification') {
     held.body = change.body;
     const mentions = only(change.qualities, (name) => name.startsWith('mention'));
@@ -265,19 +283,8 @@ function make(held: Entry, change: Entry): void {
   }
   for (const [key, value] of change.expansion) held.expansion.set(key, value);
   for (const key of change.removed) held.expansion.delete(key);
+  return held;
 }
-
-const NO_QUALITIES: Qualities = {
-  content_type: '',
-  quote: null,
-  mention_all: false,
-  mentioned_roles: [],
-  mentioned_user_groups: [],
-  mentioned_users: [],
-  uncounted: false,
-  targets: [],
-  priority: 0,
-};
 
 /** Some qualities; `null` where these say nothing. */
 function only(said: Qualities | null, wanted: (name: string) => boolean): Qualities | null {

@@ -273,7 +273,7 @@ for (const [isThere, becomes] of [
     });
     const client = connect();
     const fate = await client.channel('readers', 'books').send('hello');
-    assert.deepEqual(fate, { refused: 'too old', isTooOld: true });
+    assert.deepEqual(fate, { refused: 'too old', code: 'retry_too_old', isTooOld: true });
     await client.outbox.again(sent[0] as bigint);
     await until(
       (listener) => client.on('outgoing', listener),
@@ -304,7 +304,7 @@ test('a client says why it is not served, and takes a fresh token by itself', as
     (listener) => old.on('state', listener),
     () => old.state.is === 'closed',
   );
-  assert.deepEqual(old.state, { is: 'closed', why: 'this edge speaks version 2 alone: take a newer client' });
+  assert.deepEqual(old.state, { is: 'closed', code: 'version_unsupported', why: 'this edge speaks version 2 alone: take a newer client' });
 });
 
 test('bytes that are no text are shown as marks', () => {

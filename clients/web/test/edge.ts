@@ -1,10 +1,11 @@
 // Edges that say what a test wants: WebSockets in memory.
 import { afterEach } from 'node:test';
 import { Client, memoryStore, type Options, type Store } from '../src/index.ts';
-import { decodeFrame, encodeFrame, type Message } from '../src/wire/frames.ts';
-import type { Entry, Messages } from '../src/wire/schema.ts';
+import { encodeFrame, type Message } from '../src/wire/frames.ts';
+import type { Entry, Fields, Messages } from '../src/wire/schema.ts';
+import { decodeAny } from './requests.ts';
 
-type Say = <Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>) => void;
+type Say = <Name extends keyof Messages>(name: Name, fields: Fields<Messages[Name]>) => void;
 
 /** Whoever is `ann` has this number. */
 export const ANN = 7n;
@@ -31,7 +32,7 @@ export function edge(answer: (asked: Message, say: Say, url: string) => unknown)
         const data = encodeFrame(name, fields).slice().buffer;
         setImmediate(() => this.onmessage({ data }));
       };
-      const asked = decodeFrame(frame);
+      const asked = decodeAny(frame);
       if (!asked || asked.name === 'Hello') return;
       const isRefused = answer(asked, say, this.url) === true;
       if (isRefused) setImmediate(() => this.onclose({ code: 1_000, reason: '' }));

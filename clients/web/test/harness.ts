@@ -1,9 +1,9 @@
 // The SDK for sdk.test.ts, which drives it from outside. It runs in a browser in place of the page.
 import { addresses, token } from '../page/src/site.ts';
-import { type Addresses, type Channel, Client, type Entry, indexedStore, type State, text } from '../src/index.ts';
+import { type Addresses, type Channel, Client, indexedStore, type State, type StoredEntry, text } from '../src/index.ts';
 import type { KeptMessages } from '../src/kept.ts';
 
-const textsOf = (messages: Entry[]): string[] => messages.filter((one) => one.hole === 'none').map((one) => text(one.body));
+const textsOf = (messages: StoredEntry[]): string[] => messages.filter((one) => one.hole === 'none').map((one) => text(one.body));
 
 export interface Setup {
   user: string;

@@ -205,14 +205,14 @@ async function lastCallWins(): Promise<void> {
     const calls: Promise<void>[] = [];
     for (let at = 0; at <= 20; at += 1) {
       const isSet = at % 2 === 0;
-      calls.push(channel.keepDraft(`draft ${at}`), client.pin(channel.group, 'a', isSet), client.hideChannel(channel.group, 'a', isSet));
+      calls.push(channel.keepDraft(`draft ${at}`), client.pin(channel.group, 'a', isSet), client[isSet ? 'hideChannel' : 'unhideChannel'](channel.group, 'a'));
       await new Promise((resolve) => queueMicrotask(() => resolve(0)));
     }
     await Promise.all(calls);
   });
   assert.equal(await other.evaluate(() => sdk.channel.draft()), 'draft 20');
   await until(other, () => sdk.client.list.all.some((row) => row.pinned && row.hidden));
-  await page.evaluate(() => sdk.client.hideChannel(sdk.channel.group, 'a', false));
+  await page.evaluate(() => sdk.client.unhideChannel(sdk.channel.group, 'a'));
   await until(other, () => sdk.client.list.all.some((row) => row.pinned && !row.hidden));
 }
 
@@ -254,7 +254,7 @@ async function dropsHidden(): Promise<void> {
   const other = await device(setup);
   await other.evaluate(() => sdk.channel.open());
   await until(other, () => sdk.quotes()[0] === 'elsewhere');
-  await other.evaluate(() => Promise.all([sdk.channel.hide(1), sdk.client.channel(sdk.channel.group, 'b').hide(1)]));
+  await other.evaluate(() => Promise.all([sdk.channel.hide([1]), sdk.client.channel(sdk.channel.group, 'b').hide([1])]));
   assert.deepEqual(await other.evaluate(() => [sdk.texts(), sdk.quotes()]), [['two', 'three', 'see there'], [null]]);
   await until(page, () => sdk.texts().join() === 'two,three,see there' && sdk.quotes()[0] === null);
   await until(page, async () => (await sdk.stored('a')).join() === 'two,three,see there' && (await sdk.stored('b')).length === 0);
@@ -262,7 +262,7 @@ async function dropsHidden(): Promise<void> {
   // While the device is away: a message that it has, and one that it has never seen.
   await page.reload();
   for (const text of ['unseen', 'last']) await api('POST', `${setup.group}/channels/a/messages`, { text });
-  await other.evaluate(() => sdk.channel.hide(2, 5));
+  await other.evaluate(() => sdk.channel.hide([2, 5]));
   await start(page, setup);
   await until(page, async () => (await sdk.stored('a')).join() === 'three,see there');
   for (const one of [page, await device(setup)]) {

@@ -4,12 +4,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ChannelList } from '../src/list.ts';
-import { entry } from '../src/model.ts';
+import { entriesOf } from '../src/model.ts';
 import { Originals, type Wanted } from '../src/originals.ts';
 import { Receiver, type Told } from '../src/receiving.ts';
 import { Timeline } from '../src/timeline.ts';
 import { names } from '../src/wire/flat.ts';
-import { decodeFrame, encodeFrame, FrameReader, type Message, Refused } from '../src/wire/frames.ts';
+import { encodeFrame, FrameReader, type Message, Refused } from '../src/wire/frames.ts';
+import { decodeAny } from './requests.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: vectors are JSON
 type Json = any;
@@ -31,7 +32,7 @@ function frame(data: Uint8Array): Message | undefined {
   const reader = new FrameReader();
   const [first] = reader.push(data);
   if (!first) throw new Refused('malformed_frame', 'the stream ends within a frame');
-  return decodeFrame(first);
+  return decodeAny(first);
 }
 
 function judged(part: string, judge: (vector: Json) => void): void {
@@ -132,8 +133,8 @@ judged('originals', ({ steps }) => {
     if (name === 'Page') {
       const { channel, epoch } = step.of;
       const of: Wanted = { channel, epoch, number: BigInt(step.of.number), seqs: step.of.seqs.map(Number), versions: step.of.versions.map(Number) };
-      originals.read(of, fields.entries.map(entry));
-    } else if (name === 'Deliver') originals.follow(fields.channel, fields.entries.map(entry));
+      originals.read(of, entriesOf(fields));
+    } else if (name === 'Deliver') originals.follow(fields.channel, entriesOf(fields));
     const wanted = originals.wanted.map((one) => ({ ...plain(one), seqs: one.seqs.map(String), versions: one.versions.map(String) }));
     const holes = ['none', 'recalled', 'deleted', 'retention', 'no_permission', 'targeted'];
     const known = originals.known.map((one) => ({

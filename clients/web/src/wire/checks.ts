@@ -4,6 +4,8 @@ import { unpack, unpackNews } from './rows.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: fields are looked at by their names
 export type Fields = Record<string, any>;
+/** Per frame type, a function that returns `true` or a reason if a message violates its limits. */
+export type Rules = Record<string, (fields: Fields) => boolean | string | undefined>;
 type Wrong = [code: string, text: string] | undefined;
 
 const NAME_BYTES_MAX = 64;
@@ -11,13 +13,17 @@ const BODY_BYTES_MAX = 131_072;
 const TEXT_BYTES_MAX = 1_024;
 const KEY_BYTES_MAX = 32;
 const CURSOR_BYTES_MAX = 16_384;
+const MEMBERS_CURSOR_BYTES_MAX = 512;
+const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 
 const NOT_REQUESTS =
-  'Done Ack Subscribed Page Error Fenced Ended Expansion Mentioned Versions Hidden Channels Rights Groups ReadUpTo Unread Totals List KeptDraft'.split(' ');
+  'Done Ack Subscribed Page Error Fenced Ended Expansion Mentioned Versions Hidden Channels Rights Groups ReadUpTo Unread Totals List KeptDraft Members Profiles GroupProfile'.split(
+    ' ',
+  );
 const NAMES = ['group', 'channel', 'channel_name', 'user', 'sender', 'device'];
 /** Where a channel may be left out. */
-const NO_CHANNEL = ['Signal', 'Signalled', 'Quote', 'Intent'];
+const NO_CHANNEL = ['Signal', 'Signalled', 'Quote', 'Intent', 'ReadMembers', 'SetGroupProfile'];
 const TEXTS: Record<string, number> = {
   token: 4_096,
   client: TEXT_BYTES_MAX,
@@ -28,11 +34,17 @@ const TEXTS: Record<string, number> = {
   next: CURSOR_BYTES_MAX,
   content_type: 64,
   after: KEY_BYTES_MAX,
+  cursor: MEMBERS_CURSOR_BYTES_MAX,
+  display_name: LINE_BYTES_MAX,
+  avatar_url: TEXT_BYTES_MAX,
+  data: TEXT_BYTES_MAX,
+  title: LINE_BYTES_MAX,
+  topic: TEXT_BYTES_MAX,
 };
 
 const size = (text: string): number => bytes(text).length;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: those are what no name has
-const hasControl = (text: string): boolean => /[\u0000-\u001f\u007f-\u009f]/.test(text);
+export const hasControl = (text: string): boolean => /[\u0000-\u001f\u007f-\u009f]/.test(text);
 const isWord = (text: string, most: number): boolean => text !== '' && size(text) <= most && !hasControl(text);
 
 /** Whether a text can be the name of a group, a channel or a user. */
@@ -52,9 +64,9 @@ export function compare(one: Uint8Array, other: Uint8Array): number {
 const invalid = (text: string): Wrong => ['invalid_field', text];
 
 /** What is wrong with a message; `undefined` for nothing. */
-export function check(name: string, fields: Fields): Wrong {
+export function check(name: string, fields: Fields, rules: Rules): Wrong {
   if (fields['request'] === 0n && !NOT_REQUESTS.includes(name)) return invalid('request 0');
-  return common(name, fields) ?? special(name, fields);
+  return common(name, fields) ?? special(name, fields, rules);
 }
 
 /** What holds for fields of a name, wherever they are. */
@@ -106,47 +118,23 @@ function qualities(said: Fields | null | undefined): Wrong {
 }
 
 /** Limits of single messages. */
-function special(name: string, fields: Fields): Wrong {
-  const rule = RULES[name];
-  const says = rule?.(fields);
+function special(name: string, fields: Fields, rules: Rules): Wrong {
+  const says = rules[name]?.(fields);
   return says === undefined || says === false ? undefined : invalid(typeof says === 'string' ? says : name);
 }
 
-const hasTsAndPlace = (place: Fields): boolean => place['ts'] !== 0n && Boolean(place['epoch'] || place['seq'] || place['anchor']);
-const seqsWrong = ({ seqs, epoch }: Fields, least: number): boolean =>
+export const seqsWrong = ({ seqs, epoch }: Fields, least: number): boolean =>
   seqs.length < least || seqs.length > SEQS_MAX || seqs[0] === 0n || !ascends(seqs) || (least > 0 && epoch === 0);
 const sorted = (names: string[], most: number): boolean => names.length <= most && names.every(isName) && ascends(names.map(bytes));
-const isTwice = (all: string[]): boolean => new Set(all).size !== all.length;
-const noPlace = (epoch: unknown, seq: unknown): boolean => epoch === 0 || seq === 0n;
+export const areNames = (names: string[], most: number): boolean => names.length <= most && names.every(isName);
 
-const RULES: Record<string, (fields: Fields) => boolean | string | undefined> = {
-  Hello: ({ versions }) => versions.length < 1 || versions.length > 16,
-  Authenticate: ({ opens }) => opens.length > 16,
-  Resume: ({ places }) => places.length < 1 || places.length > 500 || places.some(hasTsAndPlace),
-  Subscribe: hasTsAndPlace,
-  Sync: hasTsAndPlace,
-  History: (fields) => hasTsAndPlace(fields) || typeof fields['direction'] === 'number',
+/** The rules of the frames that an edge sends. Those of requests are the edge's to enforce. */
+export const EDGE_RULES: Rules = {
   Subscribed: ({ start }) => typeof start === 'number',
   Fenced: ({ pending }) => pending.length > 100,
-  ReadMentions: ({ limit }) => limit > 50,
   Mentioned: ({ mentions }) => mentions.length > 50,
-  ReadExpansion: ({ epoch, seq }) => noPlace(epoch, seq),
-  Changes: ({ epoch, from, to }) => noPlace(epoch, from) || to < from || to - from >= 300n,
-  ReadVersions: ({ epoch, from, to }) => noPlace(epoch, from) || to < from,
   Versions: ({ blocks, versions }) => blocks.length !== versions.length || blocks.length > 1_000 || !ascends(blocks),
-  Signal: ({ users, priority }) => users.length > 300 || priority > 1,
-  Send: ({ keys }) => keys.length > 20 || isTwice(keys),
-  Change: (fields) => {
-    const { kind, epoch, target, keys, removed, qualities: said } = fields;
-    const all = [...keys, ...removed];
-    const counts = kind !== 5 || (all.length >= 1 && all.length <= 20);
-    const others = kind === 2 && said && (said.content_type || said.quote || said.uncounted || said.targets.length > 0 || said.priority);
-    return noPlace(epoch, target) || kind < 2 || kind > 5 || !counts || isTwice(all) || Boolean(others);
-  },
-  ReadMessages: (fields) => seqsWrong(fields, 1),
-  Hide: (fields) => seqsWrong(fields, 1),
   Hidden: (fields) => seqsWrong(fields, 0),
-  MarkRead: ({ epoch }) => epoch === 0,
   ListRead: ({ epoch }) => epoch === 0,
   Channels: ({ channels }) =>
     !sorted(
@@ -165,9 +153,13 @@ const RULES: Record<string, (fields: Fields) => boolean | string | undefined> = 
     ),
   Groups: ({ groups }) => !sorted(groups, 100),
   Rights: ({ permissions, roles }) => permissions.length > 32 || roles.length > 32 || permissions.some((one: string) => size(one) > 64),
-  KeepChannel: ({ change }) => change < 1 || change > 4,
   List: ({ groups, now_s }) => groups.map((told: Fields) => reason(() => unpack(told['rows'], Number(now_s)))).find(Boolean),
   ListNews: ({ rows, now_s }) => reason(() => unpackNews(rows, Number(now_s))),
+  Capabilities: ({ requests }) => requests.length > 256,
+  Members: ({ members, next }) => members.length > 100 || size(next) > MEMBERS_CURSOR_BYTES_MAX || members.some((one: Fields) => one['roles'].length > 32),
+  Profiles: ({ profiles }) => profiles.length > 64,
+  GroupProfile: ({ channels }) => channels.length > 100,
+  ProfilesChanged: ({ users, groups }) => users.length > 100 || !areNames(groups, 100),
   Deliver: ({ entries, prev }) => entries.length === 0 || !ascends(entries.map((one: Fields) => one['seq'])) || entries[0].seq <= prev,
   Page: ({ entries }) => !ascends(entries.map((one: Fields) => one['seq'])),
 };

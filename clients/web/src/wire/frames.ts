@@ -1,7 +1,7 @@
 // Framing: payload length, frame type, payload.
-import { check, type Fields } from './checks.ts';
+import { check, EDGE_RULES, type Fields } from './checks.ts';
 import { decode, encode, kinds, Malformed, names } from './flat.ts';
-import type { Messages } from './schema.ts';
+import type { Fields as Input, Messages } from './schema.ts';
 
 export const FRAME_BYTES_MAX = 196_608;
 
@@ -20,7 +20,7 @@ export class Refused extends Error {
 export type Message = { [Name in keyof Messages]: { name: Name; fields: Messages[Name] } }[keyof Messages];
 
 /** A whole frame. Fields that are left out have their defaults. */
-export function encodeFrame<Name extends keyof Messages>(name: Name, fields: Partial<Messages[Name]>): Uint8Array {
+export function encodeFrame<Name extends keyof Messages>(name: Name, fields: Input<Messages[Name]>): Uint8Array {
   const payload = encode(name, fields);
   if (payload.length > FRAME_BYTES_MAX) throw new Refused('frame_too_large', `${payload.length} bytes exceed the frame size limit`);
   const header = [];
@@ -75,7 +75,7 @@ function frameLength(data: Uint8Array, at: number): number | undefined {
 }
 
 /** The message of a whole frame; `undefined` for one that is skipped. */
-export function decodeFrame(frame: Uint8Array): Message | undefined {
+export function decodeFrame(frame: Uint8Array, rules = EDGE_RULES): Message | undefined {
   const header = frame.findIndex((byte) => byte < 0x80) + 2;
   const kind = frame[header - 1] as number;
   const name = names.get(kind) as keyof Messages | undefined;
@@ -89,7 +89,7 @@ export function decodeFrame(frame: Uint8Array): Message | undefined {
   } catch (error) {
     throw error instanceof Malformed ? new Refused('malformed_frame', `${name}: ${error.message}`) : error;
   }
-  const wrong = check(name, fields);
+  const wrong = check(name, fields, rules);
   if (wrong) throw new Refused(wrong[0], `${name}: ${wrong[1]}`, (fields['request'] as bigint | undefined) ?? 0n);
   // A class that is unknown is fatal (ER-8.1-M2).
   if (typeof fields['class'] === 'number') fields['class'] = 'Fatal';

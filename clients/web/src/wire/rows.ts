@@ -4,30 +4,41 @@ const ROWS_MAX = 10_000;
 const ITEMS_MAX = 1_000;
 const NAME_BYTES_MAX = 64;
 const BODY_BYTES_MAX = 200;
+const TITLE_BYTES_MAX = 256;
+const lenient = new TextDecoder();
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** The last message of a channel. */
 export interface LastMessage {
   seq: number;
-  /** The server's timestamp, in Unix seconds. */
+  /** The server's timestamp, to the second. */
+  time: Date;
+  /** The same in Unix seconds. */
   atS: number;
   /** Whether the message was recalled or deleted. */
   gone: boolean;
-  /** The content, if the row includes it. */
-  content?: { sender: string; contentType: string; body: Uint8Array };
+  /** The content, if the row includes it. `text` is the body, decoded as UTF-8. */
+  content?: { sender: string; contentType: string; body: Uint8Array; text: string };
 }
 
 /** A row of a list response. */
 export interface Row {
   channel: string;
+  /** The channel's title; empty if it has none. */
+  title: string;
   private: boolean;
   pinned: boolean;
   hidden: boolean;
+  /** Whether the user has saved a draft. */
   draft: boolean;
+  /** The epoch of the sequence numbers in this row. */
   epoch: number;
+  /** The last entry of the log. */
   head: number;
+  /** The oldest entry that retention has kept. */
   oldest: number;
   unread: number;
+  /** The number of unread messages that mention the user. */
   mentions: number;
   /** The user's read position; 0 for none. */
   read: number;
@@ -83,8 +94,8 @@ class Packed {
     return this.data.slice(this.at - length, this.at);
   }
 
-  text(): string {
-    return utf8.decode(this.slice(NAME_BYTES_MAX));
+  text(most = NAME_BYTES_MAX): string {
+    return utf8.decode(this.slice(most));
   }
 
   /** A name, which leaves out what it begins with like the one before it. */
@@ -101,8 +112,12 @@ class Packed {
   }
 
   last(head: number, nowS: number, gone: boolean, hasContent: boolean): LastMessage {
-    const last: LastMessage = { seq: head - this.number(), atS: nowS - this.number(), gone };
-    if (hasContent) last.content = { sender: this.text(), contentType: this.text(), body: this.slice(BODY_BYTES_MAX) };
+    const [seq, atS] = [head - this.number(), nowS - this.number()];
+    const last: LastMessage = { seq, time: new Date(atS * 1_000), atS, gone };
+    if (hasContent) {
+      const [sender, contentType, body] = [this.text(), this.text(), this.slice(BODY_BYTES_MAX)];
+      last.content = { sender, contentType, body, text: lenient.decode(body) };
+    }
     if (last.seq < 0) throw new Error('a position precedes the log');
     return last;
   }
@@ -138,9 +153,10 @@ export function unpack(data: Uint8Array, nowS: number): Row[] {
     ];
     const read = behind > 0 ? head - behind + 1 : 0;
     const last = is(4) ? packed.last(head, nowS, is(5), is(6)) : undefined;
+    const title = is(7) ? packed.text(TITLE_BYTES_MAX) : '';
     if (read < 0) throw new Error('a position precedes the log');
     const kept = { private: is(0), pinned: is(1), hidden: is(2), draft: is(3) };
-    return [name, { channel: utf8.decode(name), ...kept, epoch, head, oldest, unread, mentions, read, generation, last }];
+    return [name, { channel: utf8.decode(name), title, ...kept, epoch, head, oldest, unread, mentions, read, generation, last }];
   });
 }
 

@@ -25,6 +25,7 @@ export interface Authenticate {
   token: string;
   device: string;
   opens: Intent[];
+  capabilities: boolean;
 }
 
 export interface Welcome {
@@ -527,12 +528,14 @@ export interface ReadList {
   request: bigint;
   version: Uint8Array;
   live: boolean;
+  titles: boolean;
 }
 
 export interface ListGroup {
   group: string;
   whole: boolean;
   rows: Uint8Array;
+  title: string;
 }
 
 export interface List {
@@ -593,6 +596,98 @@ export interface ListRead {
   epoch: number;
   seq: bigint;
   generation: number;
+}
+
+export interface Capabilities {
+  requests: number[];
+}
+
+export interface ReadMembers {
+  request: bigint;
+  group: string;
+  channel: string;
+  cursor: string;
+  limit: number;
+}
+
+export interface Member {
+  user: string;
+  number: bigint;
+  roles: string[];
+}
+
+export interface Members {
+  request: bigint;
+  members: Member[];
+  next: string;
+  count: bigint;
+}
+
+export interface FindMembers {
+  request: bigint;
+  group: string;
+  users: string[];
+}
+
+export interface ReadProfiles {
+  request: bigint;
+  users: string[];
+  watch: boolean;
+}
+
+export interface Profile {
+  user: string;
+  display_name: string;
+  avatar_url: string;
+  data: string;
+}
+
+export interface Profiles {
+  request: bigint;
+  profiles: Profile[];
+}
+
+export interface SetProfile {
+  request: bigint;
+  fields: number;
+  display_name: string;
+  avatar_url: string;
+  data: string;
+}
+
+export interface ReadGroupProfile {
+  request: bigint;
+  group: string;
+  channels: string[];
+  watch: boolean;
+}
+
+export interface ChannelProfile {
+  channel: string;
+  title: string;
+  topic: string;
+}
+
+export interface GroupProfile {
+  request: bigint;
+  title: string;
+  topic: string;
+  channels: ChannelProfile[];
+}
+
+export interface SetGroupProfile {
+  request: bigint;
+  group: string;
+  channel: string;
+  fields: number;
+  title: string;
+  topic: string;
+}
+
+export interface ProfilesChanged {
+  users: string[];
+  groups: string[];
+  all: boolean;
 }
 
 /** All messages, by the names of their frame types. */
@@ -662,7 +757,63 @@ export interface Messages {
   ListChanged: ListChanged;
   ListNews: ListNews;
   ListRead: ListRead;
+  Capabilities: Capabilities;
+  ReadMembers: ReadMembers;
+  Members: Members;
+  FindMembers: FindMembers;
+  ReadProfiles: ReadProfiles;
+  Profiles: Profiles;
+  SetProfile: SetProfile;
+  ReadGroupProfile: ReadGroupProfile;
+  GroupProfile: GroupProfile;
+  SetGroupProfile: SetGroupProfile;
+  ProfilesChanged: ProfilesChanged;
 }
+
+/** The requests that have one response, with its type. */
+export interface Responses {
+  CreateGroup: Done;
+  CreateChannel: Done;
+  Join: Done;
+  Leave: Done;
+  Send: Ack;
+  Subscribe: Subscribed;
+  Unsubscribe: Done;
+  Sync: Page;
+  History: Page;
+  Kick: Fenced;
+  Mute: Fenced;
+  Change: Ack;
+  Changes: Page;
+  ReadExpansion: Expansion;
+  QuerySend: Ack;
+  ReadMessages: Page;
+  Signal: Done;
+  ReadMentions: Mentioned;
+  ReadVersions: Versions;
+  Hide: Done;
+  ReadHidden: Hidden;
+  ReadChannels: Channels;
+  ReadRights: Rights;
+  ReadGroups: Groups;
+  MarkRead: ReadUpTo;
+  ReadUnread: Unread;
+  ReadTotals: Totals;
+  ReadList: List;
+  KeepChannel: Done;
+  ReadDraft: KeptDraft;
+  MarkAllRead: Done;
+  ReadMembers: Members;
+  FindMembers: Members;
+  ReadProfiles: Profiles;
+  SetProfile: Done;
+  ReadGroupProfile: GroupProfile;
+  SetGroupProfile: Done;
+}
+
+/** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
+export type Fields<Message> = { [Name in keyof Message]?: Input<Message[Name]> | undefined };
+type Input<Value> = Value extends bigint ? bigint | number : Value extends (infer Item)[] ? readonly Input<Item>[] : Value;
 
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
@@ -672,7 +823,7 @@ export const TABLES = `
 Hello=1|versions:[h,client:s
 HelloOk=2|version:h,edge:s,server_time_ms:l
 Intent|group:s,channel:s
-Authenticate=3|token:s,device:s,opens:[@Intent
+Authenticate=3|token:s,device:s,opens:[@Intent,capabilities:b
 Welcome=4|session:l,user:s,user_number:l,server_time_ms:l,token_expires_ms:l,idempotency_window_ms:l,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i
 CreateGroup=5|request:l,group:s
 CreateChannel=6|request:l,group:s,channel:s
@@ -734,8 +885,8 @@ Unread=55|request:l,channels:[@UnreadChannel,more:b
 ReadTotals=56|request:l,after_name:s
 GroupTotal|group:s,unread:l,mentions:l
 Totals=57|request:l,groups:[@GroupTotal,more:b
-ReadList=58|request:l,version:[y,live:b
-ListGroup|group:s,whole:b,rows:[y
+ReadList=58|request:l,version:[y,live:b,titles:b
+ListGroup|group:s,whole:b,rows:[y,title:s
 List=59|request:l,version:[y,now_s:l,others:b,all:[s,groups:[@ListGroup,more:b
 KeepChannel=60|request:l,group:s,channel:s,change:y,epoch:i,seq:l,draft:[y
 ReadDraft=61|request:l,group:s,channel:s
@@ -745,4 +896,18 @@ MarkAllRead=63|request:l,version:[y,news:[@NewsIndex
 ListChanged=64|
 ListNews=65|group:s,now_s:l,shard:i,index:l,rows:[y
 ListRead=66|group:s,channel:s,epoch:i,seq:l,generation:i
+Capabilities=67|requests:[h
+ReadMembers=68|request:l,group:s,channel:s,cursor:s,limit:i
+Member|user:s,number:l,roles:[s
+Members=69|request:l,members:[@Member,next:s,count:l
+FindMembers=70|request:l,group:s,users:[s
+ReadProfiles=71|request:l,users:[s,watch:b
+Profile|user:s,display_name:s,avatar_url:s,data:s
+Profiles=72|request:l,profiles:[@Profile
+SetProfile=73|request:l,fields:y,display_name:s,avatar_url:s,data:s
+ReadGroupProfile=74|request:l,group:s,channels:[s,watch:b
+ChannelProfile|channel:s,title:s,topic:s
+GroupProfile=75|request:l,title:s,topic:s,channels:[@ChannelProfile
+SetGroupProfile=76|request:l,group:s,channel:s,fields:y,title:s,topic:s
+ProfilesChanged=77|users:[s,groups:[s,all:b
 `;

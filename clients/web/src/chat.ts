@@ -1,0 +1,78 @@
+// A reference-counted handle on the view of a channel.
+import type { CallOptions } from './abort.ts';
+import type { Channel } from './channel.ts';
+import type { ThrongError } from './errors.ts';
+import type { Entry } from './model.ts';
+import type { Outgoing } from './store.ts';
+import type { Range } from './timeline.ts';
+
+/** An open view of a channel. The channel stays subscribed until all of its chats are closed. Each array keeps its identity until it changes. */
+export class Chat {
+  private readonly cleanups = new Set<() => void>();
+
+  /** @internal */
+  constructor(
+    /** The view that all chats of this channel share. It has the methods to send, change and read messages. */
+    readonly channel: Channel,
+  ) {
+    channel.retain(this);
+  }
+
+  /** The loaded messages in their current state, oldest first. */
+  get messages(): readonly Entry[] {
+    return this.channel.messages;
+  }
+
+  /** The unloaded ranges, oldest first. */
+  get gaps(): readonly Range[] {
+    return this.channel.gaps;
+  }
+
+  /** The messages that are waiting to be stored, or were refused. */
+  get outgoing(): readonly Outgoing[] {
+    return this.channel.outgoing;
+  }
+
+  /** The other users who are typing. */
+  get typingUsers(): readonly string[] {
+    return this.channel.typingUsers;
+  }
+
+  /** The reason why the channel cannot be read, if any. */
+  get error(): ThrongError | undefined {
+    return this.channel.error;
+  }
+
+  /** Registers a listener for changes to any of the above, until the chat is closed. Returns a function that removes it. */
+  on(listener: () => void): () => void {
+    const off = this.channel.on(() => listener());
+    this.cleanups.add(off);
+    return () => {
+      this.cleanups.delete(off);
+      off();
+    };
+  }
+
+  /** Loads a page at the newer end of a gap, by default the first one: for scrolling up. */
+  loadOlder(options?: LoadOptions): Promise<void> {
+    return this.channel.loadOlder(options);
+  }
+
+  /** Loads a page at the older end of a gap, by default the first one: for scrolling down. */
+  loadNewer(options?: LoadOptions): Promise<void> {
+    return this.channel.loadNewer(options);
+  }
+
+  /** Releases the channel. Further calls have no effect. */
+  close(): void {
+    for (const off of this.cleanups) off();
+    this.cleanups.clear();
+    this.channel.release(this);
+  }
+}
+
+/** The options of {@link Chat.loadOlder} and {@link Chat.loadNewer}. */
+export interface LoadOptions extends CallOptions {
+  /** One of the view's `gaps`. */
+  gap?: Range | undefined;
+}

@@ -1,0 +1,283 @@
+// The connection of a client: one session at a time, with reconnects, failover and retries until it is closed.
+import { abortable } from './abort.ts';
+import { resolveAddresses } from './addresses.ts';
+import type { Addresses } from './carriers.ts';
+import type { Options, State } from './client.ts';
+import { Edges } from './edges.ts';
+import { ThrongError } from './errors.ts';
+import type { Host } from './host.ts';
+import { type Events, Session } from './session.ts';
+import type { Message } from './wire/frames.ts';
+import type { Intent, Service } from './wire/schema.ts';
+
+/** The callbacks through which a connection drives its client. */
+export interface Hooks {
+  /** The channels that the next session subscribes to at once. */
+  opens(): Intent[];
+  /** Whether a delivery is in transit. */
+  isReceiving(): boolean;
+  /** Rejects if the client must not act as this user. */
+  admit(user: string): Promise<void>;
+  opened(session: Session): void;
+  /** A frame that answers no request. */
+  received(message: Message): void;
+  lost(): void;
+  changed(state: State): void;
+}
+
+/** The default deadline of a request. */
+export const ANSWER_WITHIN_MS = 30_000;
+
+const CLIENT = 'throng-web/0.1.0';
+const PAUSE_MIN_MS = 50;
+const PAUSE_MAX_MS = 2_000;
+/** The backoff after refused tokens grows further: the back end has a problem that it will not solve at once. */
+const REFUSED_PAUSE_MAX_MS = 30_000;
+const LOOK_MS = 5_000;
+/** A visible page probes the edge after so long without a frame. */
+const QUIET_MS = 7_500;
+/** A clock step of this size means that the machine slept. */
+const LEAP_MS = 10_000;
+const SERVED_WITHIN_MS = 300;
+
+/** Keeps a session open. */
+export class Connection {
+  state: State = { is: 'connecting' };
+  session: Session | undefined;
+  /** By how much the edge's clock is ahead of this one, in milliseconds. */
+  ahead = 0;
+  private readonly edges = new Edges();
+  /** The session, while its edge does not reach the cluster. */
+  private unserved: Session | undefined;
+  /** Requests that wait for a session. */
+  private readonly waiters = new Set<() => void>();
+  /** Retries that wait for their backoff. */
+  private readonly sleepers = new Set<() => void>();
+  private readonly cleanups = new Set<() => void>();
+
+  constructor(
+    private readonly options: Options,
+    private readonly host: Host,
+    private readonly hooks: Hooks,
+  ) {}
+
+  start(): void {
+    this.watch();
+    void this.run();
+  }
+
+  get isClosed(): boolean {
+    return this.state.is === 'closed';
+  }
+
+  close(why = new ThrongError('closed', 'the client was closed')): void {
+    if (this.isClosed) return;
+    const { session } = this;
+    this.become({ is: 'closed', why: why.message, code: why.code });
+    session?.close(new ThrongError('closed', 'the client was closed'));
+    this.nudge();
+    for (const call of [...this.waiters, ...this.cleanups]) call();
+    this.host.end();
+  }
+
+  /** Calls `cleanup` when the connection is closed, or at once if it is. Returns a function that removes it. */
+  onClose(cleanup: () => void): () => void {
+    if (this.isClosed) cleanup();
+    else this.cleanups.add(cleanup);
+    return () => this.cleanups.delete(cleanup);
+  }
+
+  /** Rejects with `closed` if the connection is closed before `pending` settles. */
+  whileOpen<T>(pending: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const remove = this.onClose(() => reject(new ThrongError('closed', this.state.why ?? '')));
+      pending.then(resolve, reject).finally(remove);
+    });
+  }
+
+  /**
+   * Repeats an attempt after temporary errors, with backoff and across connections, until a deadline.
+   * After `signal` aborts no attempt is started, but one in flight is awaited, so that writes stay in order.
+   */
+  async retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number, signal?: AbortSignal): Promise<T> {
+    const until = performance.now() + withinMs;
+    for (let tries = 0; ; tries += 1) {
+      const session = await this.connected(until, signal);
+      signal?.throwIfAborted();
+      try {
+        return await attempt(session);
+      } catch (error) {
+        const why = error as ThrongError & { retryAfterMs?: number };
+        if (!why.isTemporary || this.isClosed) throw why;
+        if (performance.now() > until) throw new ThrongError('no_answer', `the cluster does not answer: ${why.message}`, true);
+        if (why.code !== 'closed') await this.wait(this.sleepers, why.retryAfterMs || pause(tries + 1, PAUSE_MAX_MS), signal);
+      }
+    }
+  }
+
+  /** Waits for a session until a deadline. */
+  async connected(until: number, signal?: AbortSignal): Promise<Session> {
+    while (!this.session) {
+      if (this.state.is === 'closed') throw new ThrongError('closed', this.state.why);
+      const left = until - performance.now();
+      if (left <= 0) throw new ThrongError('no_answer', `there is no connection to the cluster${this.state.why ? `: ${this.state.why}` : ''}`, true);
+      await this.wait(this.waiters, left, signal);
+    }
+    return this.session;
+  }
+
+  /** Waits until the members of `set` are called, or for `ms`. */
+  private async wait(set: Set<() => void>, ms: number, signal?: AbortSignal): Promise<void> {
+    let wake = (): void => {};
+    const woken = new Promise<void>((resolve) => {
+      wake = resolve;
+    });
+    set.add(wake);
+    const cancel = Number.isFinite(ms) ? this.host.after(ms, wake) : undefined;
+    try {
+      await abortable(signal, () => woken);
+    } finally {
+      set.delete(wake);
+      cancel?.();
+    }
+  }
+
+  private nudge(): void {
+    for (const wake of this.sleepers) wake();
+  }
+
+  private become(state: State): void {
+    this.state = state;
+    this.hooks.changed(state);
+  }
+
+  /** The reconnect loop, and the one place that decides its backoff. */
+  private async run(): Promise<void> {
+    for (let tries = 0; !this.isClosed; tries += 1) {
+      let most = PAUSE_MAX_MS;
+      try {
+        const { addresses } = this.options;
+        const [token, where] = await Promise.all([this.options.token(), typeof addresses === 'function' ? addresses() : addresses]);
+        await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
+        tries = -1;
+      } catch (error) {
+        const why = error as ThrongError;
+        const isRefused = /^token_/.test(why.code);
+        if (why instanceof ThrongError && !why.isTemporary && !isRefused) return this.close(why);
+        if (isRefused) most = REFUSED_PAUSE_MAX_MS;
+        if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why instanceof ThrongError ? why.code : 'no_connection' });
+      }
+      if (!this.isClosed) await this.wait(this.sleepers, pause(tries + 1, most));
+    }
+  }
+
+  /** Serves one session until it ends. */
+  private async serve(token: string, addresses: Addresses): Promise<void> {
+    const { hooks } = this;
+    let over: (why: ThrongError) => void = () => {};
+    const ended = new Promise<ThrongError>((resolve) => {
+      over = resolve;
+    });
+    const opening = { token, device: this.options.device ?? 'web', client: CLIENT, opens: hooks.opens() };
+    // Frames that arrive with the `Welcome` wait until the session is adopted.
+    const early: Message[] = [];
+    let receive = (message: Message): unknown => early.push(message);
+    const events: Events = {
+      heard: (message) => void receive(message),
+      closed: over,
+      silent: (kind) => this.edges.distrust(kind),
+      isReceiving: hooks.isReceiving,
+    };
+    const session = await Session.open(this.host, this.edges.choose(addresses), opening, events).catch((error: ThrongError) => {
+      if (error.code === 'no_connection' || error.code === 'no_answer') this.edges.silent();
+      throw error;
+    });
+    await hooks.admit(session.welcome.user).catch((error: ThrongError) => {
+      session.close(new ThrongError('closed', error.message));
+      throw error;
+    });
+    if (this.isClosed) return session.close(new ThrongError('closed', 'the client was closed'));
+    this.session = session;
+    this.ahead = session.now - Date.now();
+    hooks.opened(session);
+    if (!this.isClosed) this.become({ is: 'open', by: session.kind });
+    for (const wake of this.waiters) wake();
+    receive = (message) => this.receive(message);
+    for (const message of early) receive(message);
+    const why = await ended;
+    this.session = undefined;
+    hooks.lost();
+    if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why.code });
+    if (!why.isTemporary && why.code !== 'token_expired') throw why;
+  }
+
+  private receive(message: Message): void {
+    if (message.name === 'Drain') this.moveOn(new ThrongError('draining', 'the edge is draining', true));
+    else if (message.name === 'Service') this.served(message.fields);
+    else this.hooks.received(message);
+  }
+
+  /** Fails over to another edge once all responses have arrived. */
+  private moveOn(why: ThrongError): void {
+    const { session } = this;
+    this.session = undefined;
+    if (session) this.edges.avoid(session.kind);
+    session?.leave(why);
+  }
+
+  /** The edge reports whether it reaches the cluster. */
+  private served({ serves, reason }: Service): void {
+    const { session } = this;
+    if (!session) return;
+    this.unserved = serves ? undefined : session;
+    if (!serves) return this.look(session, reason);
+    this.become({ is: 'open', by: session.kind });
+    // Waiting retries go soon, with jitter against a thundering herd.
+    this.host.after(Math.random() * SERVED_WITHIN_MS, () => this.nudge());
+  }
+
+  /** Fails over to an edge that may reach the cluster. While none is known the client stays, and checks again. */
+  private look(session: Session, reason: string): void {
+    if (session !== this.session || session !== this.unserved) return;
+    if (this.edges.avoid(session.kind)) return this.moveOn(new ThrongError('unavailable', reason, true));
+    this.become({ is: 'open', by: session.kind, why: reason });
+    this.host.after(LOOK_MS, () => this.look(session, reason));
+  }
+
+  /** Probes the connection at once when the page returns, the network changes or the machine wakes. */
+  private watch(): void {
+    const doubt = (): void => {
+      this.nudge();
+      this.session?.doubt();
+    };
+    let last = Date.now();
+    const look = (): void => {
+      if (this.isClosed) return;
+      const isSeen = typeof document !== 'undefined' && document.visibilityState === 'visible';
+      if (Math.abs(Date.now() - last - LOOK_MS) > LEAP_MS) doubt();
+      else if (isSeen && this.session && this.session.quietMs > QUIET_MS) this.session.doubt();
+      last = Date.now();
+      this.host.after(LOOK_MS, look);
+    };
+    this.host.after(LOOK_MS, look);
+    if (typeof window === 'undefined') return;
+    const shown = (): void => {
+      if (document.visibilityState === 'visible') doubt();
+    };
+    const all: [EventTarget, string, () => void][] = [
+      [window, 'online', doubt],
+      [window, 'pageshow', doubt],
+      [document, 'visibilitychange', shown],
+    ];
+    for (const [target, name, listener] of all) {
+      target.addEventListener(name, listener);
+      this.onClose(() => target.removeEventListener(name, listener));
+    }
+  }
+}
+
+/** Exponential backoff with equal jitter. */
+function pause(tries: number, most: number): number {
+  const all = Math.min(most, PAUSE_MIN_MS * 2 ** tries);
+  return all / 2 + (Math.random() * all) / 2;
+}

@@ -1,0 +1,93 @@
+// Routes deliveries to the subscriptions of a client. An edge has one subscription per channel, which any number of them share.
+import type { Connection } from './connection.ts';
+import { Follow, type Follower } from './follow.ts';
+import type { Host } from './host.ts';
+import type { Position } from './model.ts';
+import type { Session } from './session.ts';
+import type { Deliver, Ended, Intent } from './wire/schema.ts';
+
+/** Deliveries that are buffered because they may have overtaken their `Subscribed`. */
+const EARLY_MAX = 200;
+/** An `Authenticate` names at most so many channels. */
+const OPENS_MAX = 16;
+
+const isSameChannel = (one: Follow, other: Follow): boolean => one.group === other.group && one.channel === other.channel;
+
+/** The subscriptions of a client. */
+export class Follows {
+  private readonly all = new Set<Follow>();
+  private early: Deliver[] = [];
+
+  constructor(
+    private readonly host: Host,
+    private readonly connection: Connection,
+  ) {}
+
+  /** Subscribes to a channel. Returns a function that unsubscribes. */
+  add(group: string, channel: string, from: Position | undefined, skips: number, follower: Follower): () => void {
+    const follow: Follow = new Follow(this.host, group, channel, from, skips, follower, (response) => {
+      for (const other of this.numbered(response.channel)) if (other !== follow) other.restarted(response);
+    });
+    this.all.add(follow);
+    const { session } = this.connection;
+    if (session) void this.begin(follow, session);
+    return () => {
+      if (!this.all.delete(follow)) return;
+      follow.stop();
+      this.unsubscribe(follow);
+    };
+  }
+
+  get opens(): Intent[] {
+    return [...this.all].slice(0, OPENS_MAX).map(({ group, channel }) => ({ group, channel }));
+  }
+
+  get isReceiving(): boolean {
+    return [...this.all].some((follow) => follow.isReceiving);
+  }
+
+  opened(session: Session): void {
+    for (const follow of this.all) void this.begin(follow, session);
+  }
+
+  lost(): void {
+    this.early = [];
+    for (const follow of this.all) follow.lost();
+  }
+
+  /** An `Ack` shows that entries up to `seq` are about to be delivered. */
+  expect(channel: bigint, seq: number): void {
+    for (const follow of this.numbered(channel)) follow.expect(seq);
+  }
+
+  deliver(delivery: Deliver): void {
+    const known = this.numbered(delivery.channel);
+    for (const follow of known) follow.deliver(delivery);
+    const [first] = known;
+    const isAwaited = [...this.all].some((one) => one.number === 0n && (!first || isSameChannel(one, first)));
+    if (isAwaited && this.early.length < EARLY_MAX) this.early.push(delivery);
+  }
+
+  ended(end: Ended): void {
+    for (const follow of this.numbered(end.channel)) follow.ended(end);
+  }
+
+  private async begin(follow: Follow, session: Session): Promise<void> {
+    await follow.begin(session);
+    // It may have been stopped meanwhile.
+    if (follow.isOver && session === this.connection.session) return this.unsubscribe(follow);
+    const mine = this.early.filter((one) => one.channel === follow.number);
+    this.early = this.early.filter((one) => one.channel !== follow.number);
+    for (const one of mine) follow.deliver(one);
+  }
+
+  /** Ends the edge's subscription if no other one shares it. */
+  private unsubscribe(follow: Follow): void {
+    const isShared = [...this.all].some((one) => isSameChannel(one, follow));
+    if (follow.number > 0n && !isShared) this.connection.session?.ask('Unsubscribe', { channel: follow.number }).catch(() => {});
+  }
+
+  private numbered(channel: bigint): Follow[] {
+    return [...this.all].filter((one) => one.number === channel);
+  }
+}

@@ -1,0 +1,206 @@
+// Queries about groups: channels, rights, members, unread counts and mentions.
+import type { CallOptions } from './abort.ts';
+import type { Client } from './client.ts';
+import { batches } from './collections.ts';
+import type { PageOptions } from './history.ts';
+import type { Position } from './model.ts';
+import type * as Wire from './wire/schema.ts';
+
+/** A channel that the user can access. */
+export interface GroupChannel {
+  channel: string;
+  /** Whether only the members on its access list are in it. */
+  private: boolean;
+  /** Whether it is read-only. */
+  archived: boolean;
+  /** Whether clients open it first. */
+  isDefault: boolean;
+}
+
+/** A permission in a group. A later server may add others. */
+export type Permission =
+  | 'send'
+  | 'expand'
+  | 'create_channels'
+  | 'mention_all'
+  | 'modify_others'
+  | 'recall_others'
+  | 'delete_messages'
+  | 'kick'
+  | 'mute'
+  | 'manage'
+  | 'list_members'
+  | (string & {});
+
+/** The user's rights in a group. */
+export interface Rights {
+  permissions: Permission[];
+  roles: string[];
+  /** The end of the user's mute, if any. */
+  mutedUntil: Date | undefined;
+}
+
+/** The result of a kick or a mute. It is in effect in all channels except the pending ones, which follow when their shards respond. */
+export interface Fenced {
+  /** At most 100 names. */
+  pending: string[];
+  /** The number of further pending channels. */
+  more: number;
+}
+
+/** A member of a group. */
+export interface Member {
+  user: string;
+  /** The user's number, as in {@link Entry.senderNumber}. */
+  number: bigint;
+  roles: string[];
+}
+
+/** The options of a read that continues at a cursor. */
+export interface CursorOptions extends PageOptions {
+  /** The `next` of the previous page. */
+  cursor?: string | undefined;
+}
+
+/** The options of {@link Client.members}. `limit` is at most 100. */
+export interface MemberOptions extends CursorOptions {
+  /** Lists only the members who can access this channel. */
+  channel?: string | undefined;
+}
+
+/** A page of members. It may be short, even empty, while `next` is set. */
+export interface MemberPage {
+  members: Member[];
+  /** The cursor of the next page; `undefined` after the last one. */
+  next: string | undefined;
+  /** The number of members of the whole group. */
+  count: number;
+}
+
+/** The unread counts of a channel. */
+export interface UnreadChannel {
+  channel: string;
+  unread: number;
+  /** The number of unread messages that mention the user. */
+  mentions: number;
+  /** The last entry that was counted. */
+  head: Position;
+  /** The user's read position; its `seq` is 0 if nothing of this log was read. */
+  read: Position;
+}
+
+/** The unread counts of a group, summed over its channels. */
+export interface UnreadGroup {
+  group: string;
+  unread: number;
+  mentions: number;
+}
+
+/** A message that mentions the user. {@link Client.messages} fetches its content. */
+export interface Mention {
+  channel: string;
+  position: Position;
+  /** The time of the message, or of the edit that added the mention. */
+  time: Date;
+  sender: string;
+  /** Whether it mentions everybody. */
+  all: boolean;
+  /** Whether it mentions one of the user's roles. */
+  role: boolean;
+  /** Whether it mentions one of the user's user groups. */
+  userGroup: boolean;
+  /** Whether it mentions the user by name. */
+  user: boolean;
+}
+
+/** A page of mentions, newest first. */
+export interface MentionPage {
+  mentions: Mention[];
+  /** The cursor for older mentions while `more` is set, and for new ones from then on. */
+  next: string;
+  more: boolean;
+  /** The number of shards that did not respond. Their mentions come with a later page. */
+  missing: number;
+}
+
+/** A `FindMembers` names at most so many users. */
+const FIND_MAX = 100;
+
+/** Reads all pages of a set that is ordered by name. `read` gets the last item so far, and returns a page and whether there are more. */
+async function allPages<T>(read: (last: T | undefined) => Promise<[T[], boolean]>): Promise<T[]> {
+  const all: T[] = [];
+  for (;;) {
+    const [items, more] = await read(all.at(-1));
+    all.push(...items);
+    if (!more) return all;
+  }
+}
+
+export const groups = (client: Client, options?: CallOptions): Promise<string[]> =>
+  allPages<string>(async (last) => {
+    const page = await client.ask('ReadGroups', { after_name: last }, options);
+    return [page.groups, page.more];
+  });
+
+export const groupChannels = (client: Client, group: string, options?: CallOptions): Promise<GroupChannel[]> =>
+  allPages<GroupChannel>(async (last) => {
+    const page = await client.ask('ReadChannels', { group, after_name: last?.channel }, options);
+    return [page.channels.map(({ number: _, ...one }) => ({ ...one, isDefault: one.channel === page.default_channel })), page.more];
+  });
+
+export const unreadChannels = (client: Client, group: string, options?: CallOptions): Promise<UnreadChannel[]> =>
+  allPages<UnreadChannel>(async (last) => {
+    const page = await client.ask('ReadUnread', { group, after_name: last?.channel }, options);
+    const channels = page.channels.map(({ channel, epoch, ...one }) => ({
+      channel,
+      ...countsOf(one),
+      head: { epoch, seq: Number(one.head) },
+      read: { epoch, seq: one.read_epoch === epoch ? Number(one.read_seq) : 0 },
+    }));
+    return [channels, page.more];
+  });
+
+export const unreadGroups = (client: Client, options?: CallOptions): Promise<UnreadGroup[]> =>
+  allPages<UnreadGroup>(async (last) => {
+    const page = await client.ask('ReadTotals', { after_name: last?.group }, options);
+    return [page.groups.map((one) => ({ group: one.group, ...countsOf(one) })), page.more];
+  });
+
+const countsOf = ({ unread, mentions }: { unread: bigint; mentions: bigint }): { unread: number; mentions: number } => ({
+  unread: Number(unread),
+  mentions: Number(mentions),
+});
+
+export async function rights(client: Client, group: string, options?: CallOptions): Promise<Rights> {
+  const { permissions, roles, muted_until_ms: until } = await client.ask('ReadRights', { group }, options);
+  // The latest time that a `Date` can hold.
+  return { permissions, roles, mutedUntil: until > 0n ? new Date(Math.min(Number(until), 8.64e15)) : undefined };
+}
+
+export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, more });
+
+export async function members(client: Client, group: string, { channel, cursor, limit, signal }: MemberOptions): Promise<MemberPage> {
+  const page = await client.ask('ReadMembers', { group, channel, cursor, limit }, { signal });
+  return { members: page.members, next: page.next || undefined, count: Number(page.count) };
+}
+
+export async function findMembers(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<Member[]> {
+  const found: Member[] = [];
+  for (const batch of batches([...new Set(users)], FIND_MAX)) found.push(...(await client.ask('FindMembers', { group, users: batch }, options)).members);
+  return found;
+}
+
+export async function mentions(client: Client, group: string, newer: boolean, { cursor, limit, signal }: CursorOptions): Promise<MentionPage> {
+  const { mentions: found, next, more, missing } = await client.ask('ReadMentions', { group, since: cursor, newer, limit }, { signal });
+  const convert = ({ channel, epoch, seq, ts, sender, all, role, user_group: userGroup, user }: Wire.Mention): Mention => ({
+    channel,
+    position: { epoch, seq: Number(seq) },
+    time: new Date(Number(ts >> 16n)),
+    sender,
+    all,
+    role,
+    userGroup,
+    user,
+  });
+  return { mentions: found.map(convert), next, more, missing };
+}

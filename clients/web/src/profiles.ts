@@ -1,0 +1,152 @@
+// The profile cache: LRU with a time to live, request coalescing, and invalidation by one-shot watches.
+import type { CallOptions } from './abort.ts';
+import type { Client } from './client.ts';
+import { batches, touch } from './collections.ts';
+import { ThrongError } from './errors.ts';
+import { isName } from './wire/checks.ts';
+
+/** A user's profile. Fields that are not set are empty. All of them are untrusted text. */
+export interface Profile {
+  user: string;
+  displayName: string;
+  /** An `http://` or `https://` URL. */
+  avatarUrl: string;
+  /** App-defined text. */
+  data: string;
+}
+
+/** The fields to change in the user's profile. An absent field stays, and an empty one is cleared. Limits are in UTF-8 bytes. */
+export interface ProfileUpdate {
+  /** At most 256 bytes, without control characters. */
+  displayName?: string | undefined;
+  /** An `http://` or `https://` URL of at most 1024 bytes. */
+  avatarUrl?: string | undefined;
+  /** At most 1024 bytes. */
+  data?: string | undefined;
+}
+
+/** The profile of a group or a channel. Fields that are not set are empty. */
+export interface Heading {
+  title: string;
+  topic: string;
+}
+
+/** The fields to change in a {@link Heading}. An absent field stays, and an empty one is cleared. Limits are in UTF-8 bytes. */
+export interface HeadingUpdate {
+  /** At most 256 bytes, without control characters. */
+  title?: string | undefined;
+  /** At most 1024 bytes; it may have line breaks and tabs. */
+  topic?: string | undefined;
+}
+
+/** Profiles that have changed since they were read. Read them again to get the new values and further notices. */
+export interface ProfileChange {
+  users: string[];
+  /** Groups whose own profile, or that of one of their channels, has changed. */
+  groups: string[];
+  /** Whether any profile may have changed, as after a reconnect. */
+  all: boolean;
+}
+
+/** Cached users, and cached channels per group. */
+export const CACHED_MAX = 1_000;
+const GROUPS_MAX = 100;
+/** A request names at most 64 users, or 100 channels. */
+const BATCH_MAX = 64;
+/** An edge drops the oldest watches silently, so a cached profile also expires. */
+export const FRESH_MS = 300_000;
+/** The key of a group's own heading among those of its channels. */
+const GROUP = '';
+
+/** Caches values by name, and loads those that are requested in one tick together. */
+class Cache<Value> {
+  /** Pending loads are cached too, so concurrent lookups share them. */
+  readonly entries = new Map<string, { value: Promise<Value | undefined>; until: number }>();
+  private batch: { names: string[]; loads: Promise<Promise<Map<string, Value>>[]> } | undefined;
+
+  constructor(private readonly load: (names: string[]) => Promise<Map<string, Value>>) {}
+
+  get(name: string): Promise<Value | undefined> {
+    let entry = this.entries.get(name);
+    if (!entry || entry.until <= performance.now()) {
+      const value = this.enqueue(name);
+      value.catch(() => this.entries.get(name)?.value === value && this.entries.delete(name));
+      entry = { value, until: performance.now() + FRESH_MS };
+    }
+    return touch(this.entries, name, entry, CACHED_MAX).value;
+  }
+
+  private async enqueue(name: string): Promise<Value | undefined> {
+    if (!this.batch) {
+      const names: string[] = [];
+      const loads = Promise.resolve().then(() => {
+        this.batch = undefined;
+        return batches(names, BATCH_MAX).map((part) => this.load(part));
+      });
+      this.batch = { names, loads };
+    }
+    const { names, loads } = this.batch;
+    const at = Math.floor((names.push(name) - 1) / BATCH_MAX);
+    return (await (await loads)[at])?.get(name);
+  }
+}
+
+/** Checked before batching: the edge would refuse the whole batch, and so the lookups of other callers. */
+function checkName(field: string, name: string): void {
+  if (!isName(name)) throw new ThrongError('invalid_field', `${field}: a name has 1 to 64 bytes and no control characters`);
+}
+
+/** The `fields` mask of an update: one bit per given value. */
+const maskOf = (...values: (string | undefined)[]): number => values.reduce((mask, value, at) => (value === undefined ? mask : mask | (1 << at)), 0);
+
+/** The profiles that a client has read. */
+export class Profiles {
+  private readonly users = new Cache<Profile>(async (users) => {
+    const { profiles } = await this.client.ask('ReadProfiles', { users: [...new Set(users)], watch: true });
+    return new Map(profiles.map(({ user, display_name, avatar_url, data }) => [user, { user, displayName: display_name, avatarUrl: avatar_url, data }]));
+  });
+  private readonly groups = new Map<string, Cache<Heading>>();
+
+  constructor(private readonly client: Client) {}
+
+  async read(users: readonly string[]): Promise<Map<string, Profile>> {
+    for (const user of users) checkName('user', user);
+    const found = await Promise.all([...new Set(users)].map((user) => this.users.get(user)));
+    return new Map(found.flatMap((one) => (one ? [[one.user, one]] : [])));
+  }
+
+  async heading(group: string, channel?: string): Promise<Heading> {
+    if (channel !== undefined) checkName('channel', channel);
+    const name = channel ?? GROUP;
+    const cache = touch(this.groups, group, this.groups.get(group) ?? new Cache((names) => this.loadHeadings(group, names)), GROUPS_MAX);
+    const found = await cache.get(name);
+    if (found) return found;
+    // No notice would report that the channel has been created, or opened to the user.
+    cache.entries.delete(name);
+    throw new ThrongError('channel_unknown', `${group} has no channel ${name}`);
+  }
+
+  async set({ displayName, avatarUrl, data }: ProfileUpdate, options?: CallOptions): Promise<void> {
+    const fields = { fields: maskOf(displayName, avatarUrl, data), display_name: displayName, avatar_url: avatarUrl, data };
+    // Also after a failure, whose outcome may be unknown.
+    await this.client.askInOrder('\nprofile', 'SetProfile', fields, options).finally(() => this.users.entries.delete(this.client.user));
+  }
+
+  async setHeading(group: string, channel: string | undefined, { title, topic }: HeadingUpdate, options?: CallOptions): Promise<void> {
+    // An empty name would change the group's heading.
+    if (channel !== undefined) checkName('channel', channel);
+    const fields = { group, channel, fields: maskOf(title, topic), title, topic };
+    await this.client.askInOrder(`${group}\n${channel ?? GROUP}\nheading`, 'SetGroupProfile', fields, options).finally(() => this.groups.delete(group));
+  }
+
+  invalidate({ users, groups, all }: ProfileChange): void {
+    for (const user of all ? this.users.entries.keys() : users) this.users.entries.delete(user);
+    for (const group of all ? this.groups.keys() : groups) this.groups.delete(group);
+  }
+
+  private async loadHeadings(group: string, names: string[]): Promise<Map<string, Heading>> {
+    const channels = [...new Set(names)].filter((name) => name !== GROUP);
+    const found = await this.client.ask('ReadGroupProfile', { group, channels, watch: true });
+    return new Map([{ ...found, channel: GROUP }, ...found.channels].map(({ channel, title, topic }) => [channel, { title, topic }]));
+  }
+}

@@ -1,0 +1,134 @@
+// Writes to a channel's log: the options of a send, and changes to stored messages (SPEC.md sections 5.1, 5.2 and 5.4).
+import type { CallOptions } from './abort.ts';
+import type { Client } from './client.ts';
+import { type Body, bodyOf, type Mentions, NO_QUALITIES, type Place, type Position } from './model.ts';
+import type { Outgoing } from './store.ts';
+import type { Change, Fields, Qualities, Send } from './wire/schema.ts';
+
+/** The users to mention: names, or also roles, user groups and everybody, which need the permission `mention_all`. At most 100 in total. */
+export type MentionsInput = readonly string[] | { [Key in keyof Mentions]?: Readonly<Mentions[Key]> | undefined };
+
+/** The options of a message. */
+export interface SendOptions extends CallOptions {
+  /** The idempotency key, an unsigned 64-bit number that is unique among the user's messages in the channel. Random by default. */
+  id?: bigint | number | undefined;
+  /** An app-defined type of the body, of at most 64 bytes. */
+  contentType?: string | undefined;
+  /** The quoted message; in the same channel unless `channel` names another one of the group. */
+  quote?: (Position & { channel?: string | undefined }) | undefined;
+  mentions?: MentionsInput | undefined;
+  /** The only users, beside the sender, who can read the message; at most 300. */
+  targets?: readonly string[] | undefined;
+  /** Whether the message does not count as unread. */
+  uncounted?: boolean | undefined;
+  /** Whether an overloaded channel delays the message in favour of others. */
+  lowPriority?: boolean | undefined;
+  /** The initial key-value extensions; at most 20 keys. */
+  expansion?: Record<string, string> | undefined;
+}
+
+/** The options of an edit. */
+export interface ModifyOptions extends CallOptions {
+  /** Replaces the message's mentions; `[]` clears them. By default they stay. */
+  mentions?: MentionsInput | undefined;
+}
+
+/** A message that the cluster has stored. */
+export interface Sent {
+  position: Position;
+  /** Whether an earlier attempt with the same id had already stored it. */
+  repeat: boolean;
+}
+
+/** The kinds of a `Change`. */
+export const [MODIFY, RECALL, DELETE, EXPAND] = [2, 3, 4, 5];
+
+export const randomId = (): bigint => crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
+
+function mentionsOf(input: MentionsInput = []): Mentions {
+  const given: Partial<Mentions> = Array.isArray(input) ? { users: input } : (input as Partial<Mentions>);
+  const { all = false, roles = [], userGroups = [], users = [] } = given;
+  return { all, roles: [...roles], userGroups: [...userGroups], users: [...users] };
+}
+
+const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => ({
+  ...NO_QUALITIES,
+  mention_all: all,
+  mentioned_roles: roles,
+  mentioned_user_groups: userGroups,
+  mentioned_users: users,
+});
+
+/** A new pending message. The options are copied, because each attempt must send the same ones. */
+export function outgoing(place: Place, body: Body, options: SendOptions): Outgoing {
+  const { id, contentType = '', quote, targets = [], uncounted = false, lowPriority = false, expansion } = options;
+  const { users, ...groupMentions } = mentionsOf(options.mentions);
+  return {
+    ...place,
+    order: Date.now(),
+    key: randomId(),
+    firstAttemptMs: 0,
+    body: bodyOf(body),
+    contentType,
+    mentions: users,
+    groupMentions,
+    targets: [...targets],
+    uncounted,
+    lowPriority,
+    expansion: { ...expansion },
+    ...(id !== undefined && { id: BigInt(id) }),
+    ...(quote && { quote: { epoch: quote.epoch, seq: quote.seq, ...(quote.channel && { channel: quote.channel }) } }),
+  };
+}
+
+/** The fields of a `Send`, the same at each attempt. */
+export function sendFields(message: Outgoing): Fields<Send> {
+  const { group, channel, body, quote, expansion = {} } = message;
+  const qualities: Qualities = {
+    ...mentioning(mentionsOf({ ...message.groupMentions, users: message.mentions })),
+    content_type: message.contentType,
+    quote: quote ? { channel: quote.channel ?? '', number: 0n, epoch: quote.epoch, seq: BigInt(quote.seq) } : null,
+    uncounted: message.uncounted ?? false,
+    targets: message.targets ?? [],
+    priority: message.lowPriority ? 1 : 0,
+  };
+  return {
+    group,
+    channel,
+    client_message_id: message.id ?? message.key,
+    first_attempt_ms: Math.round(message.firstAttemptMs),
+    body,
+    qualities: Object.values(qualities).some((value) => (Array.isArray(value) ? value.length > 0 : value)) ? qualities : null,
+    keys: Object.keys(expansion),
+    values: Object.values(expansion),
+  };
+}
+
+export const modification = (body: Body, mentions: MentionsInput | undefined): Fields<Change> => ({
+  kind: MODIFY,
+  body: bodyOf(body),
+  qualities: mentions && mentioning(mentionsOf(mentions)),
+});
+
+export function extension(keys: Record<string, string | undefined>): Fields<Change> {
+  const set = Object.keys(keys).filter((key) => keys[key] !== undefined);
+  const removed = Object.keys(keys).filter((key) => keys[key] === undefined);
+  return { kind: EXPAND, keys: set, values: set.map((key) => keys[key] as string), removed };
+}
+
+/**
+ * Changes a message after all earlier changes to it, and returns the position of the change.
+ * `fields` is evaluated at the first attempt, when the user and the edge's clock are known.
+ */
+export async function change(client: Client, place: Place, target: Position, fields: () => Fields<Change>, options?: CallOptions): Promise<Position> {
+  const request = (): Fields<Change> => ({
+    ...place,
+    client_message_id: randomId(),
+    first_attempt_ms: Math.round(client.now),
+    epoch: target.epoch,
+    target: target.seq,
+    ...fields(),
+  });
+  const { epoch, seq } = await client.askInOrder(`${place.group}\n${place.channel}\n${target.seq}`, 'Change', request, options);
+  return { epoch, seq: Number(seq) };
+}
