@@ -5,8 +5,7 @@ import { build } from 'esbuild';
 
 rmSync('dist', { recursive: true, force: true });
 const common = { bundle: true, format: 'esm', target: 'es2022', packages: 'external', sourcemap: true, outdir: 'dist', logLevel: 'warning' };
-// These two are self-contained and minified, so that a page can also load them without a bundler.
-await build({ ...common, entryPoints: ['src/index.ts', 'src/worker.ts'], minify: true });
+execFileSync(process.execPath, ['scripts/minify.mjs', 'dist'], { stdio: 'inherit' });
 await build({ ...common, entryPoints: { node: 'src/node.ts', react: 'src/react/index.ts' } });
 execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '--project', 'tsconfig.package.json'], { stdio: 'inherit' });
 for (const licence of ['LICENSE-APACHE', 'LICENSE-MIT']) copyFileSync(`../../${licence}`, licence);
