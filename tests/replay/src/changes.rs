@@ -1,6 +1,7 @@
 //! `--changes P`: after each message, with probability P, edits, recalls, deletes, extends or quotes an earlier one. At the end, every
 //! observer's copy of every message is compared with the [`model`].
 
+mod bodies;
 pub mod model;
 pub mod references;
 
@@ -17,6 +18,7 @@ use throng_client::{
 use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::MessageId;
 
+use self::bodies::Bodies;
 use self::model::{AckedChange, Liveness, Mention, Mismatches, Model, Mutation, Sent, State};
 use self::references::Versions;
 use super::audit::Acked;
@@ -447,6 +449,7 @@ impl Changes {
                 }
             }
         }
+        wrong.bodies += self.wrong_bodies(context, observed, &mut report.messages_checked);
         report.quoted = self.quoting.lock().values().flatten().count() as u64;
         report.made += report.quoted;
         report.bodies_wrong = wrong.bodies;
@@ -466,6 +469,24 @@ impl Changes {
             + wrong.qualities
             + wrong.missing;
         report
+    }
+
+    /// Counts the bodies at external observers that their entries cannot have had, and adds all comparisons to `checked`.
+    fn wrong_bodies(&self, context: &Context, observed: &[Observed], checked: &mut u64) -> u64 {
+        let mut wrong = 0;
+        for channel in context.trace.channels() {
+            let made = self.made.lock().get(&channel).cloned().unwrap_or_default();
+            let bodies = Bodies::new(&self.sent(context, &channel), &made);
+            let reported = observed.iter().filter_map(|one| one.hashes.get(&channel));
+            for is_allowed in reported
+                .flatten()
+                .filter_map(|(seq, hash)| bodies.allows(*seq, hash))
+            {
+                *checked += 1;
+                wrong += u64::from(!is_allowed);
+            }
+        }
+        wrong
     }
 
     /// The messages of a channel as they were sent: those of the trace, and those that quote after them.

@@ -25,6 +25,7 @@ use super::audit::{Delivered, DeliveryLog};
 use super::context::Context;
 use super::observers::Observed;
 use super::record::hash;
+use super::trace::Line;
 use crate::Error;
 
 /// How long a program may take to end after its stdin has.
@@ -355,12 +356,19 @@ impl Supervisor {
                 if let Some(took) = index.and_then(|index| self.context.elapsed_us(index)) {
                     self.observed.times.saturating_record(took.max(1));
                 }
+                let is_from_sender = |line: &Line| line.u == sender && line.ch == ch;
+                let intact = if self.context.changes.any() {
+                    // The valid bodies are known only after the last change.
+                    let hashes = self.observed.hashes.entry(ch.clone()).or_default();
+                    hashes.push((seq, of_body));
+                    line.is_none_or(is_from_sender)
+                } else {
+                    line.is_some_and(|line| is_from_sender(line) && hash(&line.body()) == of_body)
+                };
                 let delivered = Delivered {
                     seq,
                     client_id,
-                    intact: line.is_some_and(|line| {
-                        line.u == sender && line.ch == ch && hash(&line.body()) == of_body
-                    }),
+                    intact,
                 };
                 let watched = self.observed.channels.get_mut(&ch);
                 watched.ok_or_else(wrong)?.delivered.push(delivered);

@@ -85,7 +85,7 @@ pub struct Options {
     #[arg(long, default_value_t = 10)]
     observers: usize,
     /// External programs, in any language, that also observe all channels
-    #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = external::parse, conflicts_with = "changes")]
+    #[arg(long = "observer", value_name = "COMMAND=COUNT", value_parser = external::parse)]
     programs: Vec<ExternalSpec>,
     /// Seed for the behavior of observers and the schedule of faults
     #[arg(long, default_value_t = 1)]

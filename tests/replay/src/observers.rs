@@ -67,6 +67,8 @@ pub struct Observed {
     pub refreshed: BTreeMap<ChannelId, Timeline>,
     /// What it holds of messages that others quote.
     pub references: References,
+    /// For an external observer, if messages are changed: the seq and the body's hash of each delivery.
+    pub hashes: BTreeMap<ChannelId, Vec<(u64, String)>>,
 }
 
 impl Observed {
@@ -80,6 +82,7 @@ impl Observed {
             timelines: BTreeMap::new(),
             refreshed: BTreeMap::new(),
             references: References::default(),
+            hashes: BTreeMap::new(),
         }
     }
 }
