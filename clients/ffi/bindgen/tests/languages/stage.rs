@@ -1,16 +1,21 @@
 //! What the tests of all languages stand on: a whole system, and what their pages say.
 
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use serde_json::Value;
 use throng_cluster::process::{Binary, Running};
 
 pub const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
 /// How long a system may take to come up on a busy machine.
 const START: Duration = Duration::from_secs(90);
+
+/// The command of a replay observer, to be run in the repository's root, and its environment.
+pub type Observer = (String, Vec<(&'static str, PathBuf)>);
 
 /// Where cargo has put what it built: libraries beside this test, and programs a folder above.
 pub fn built(name: &str) -> PathBuf {
@@ -78,8 +83,24 @@ pub struct Stage {
 
 impl Stage {
     pub fn set() -> Self {
+        Self::of(Binary::new(built("throng")))
+    }
+
+    /// A system of a release, whose `cluster.json` gets the fields for the TypeScript SDK.
+    pub fn of_release(binary: &OsString) -> Self {
+        let stage = Self::of(Binary::new(binary));
+        let edge = fs::read_to_string(stage.folder().join("cluster/edge-1/config.toml")).expect("a file");
+        let edge: toml::Table = edge.parse().expect("TOML");
+        let address = edge["edges"][0]["web_socket"].as_str().expect("an address");
+        let mut file: Value =
+            serde_json::from_slice(&fs::read(stage.cluster_file()).expect("read")).expect("JSON");
+        file["web_sockets"] = serde_json::json!([format!("ws://{address}/")]);
+        fs::write(stage.cluster_file(), file.to_string()).expect("written");
+        stage
+    }
+
+    fn of(binary: Binary) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let binary = Binary::new(built("throng"));
         let cluster = folder.path().join("cluster").display().to_string();
         let mut system = binary.start(["up", "--dir", &cluster]).expect("up starts");
         system.wait_for_line("Talk to it", START).expect("up serves");
@@ -96,6 +117,37 @@ impl Stage {
 
     pub fn folder(&self) -> &Path {
         self.folder.path()
+    }
+
+    /// The path of `cluster.json`.
+    pub fn cluster_file(&self) -> PathBuf {
+        self.folder.path().join("cluster/cluster.json")
+    }
+
+    /// Calls the Server API, with a path below `/v1/`. The call must succeed.
+    pub fn call(&self, method: &str, path: &str, body: &Value) -> Value {
+        let file: Value =
+            serde_json::from_slice(&fs::read(self.cluster_file()).expect("read")).expect("JSON");
+        let field = |name: &str| file[name].as_str().expect("a string");
+        let mut curl = Command::new("curl");
+        curl.args([
+            "--silent",
+            "--show-error",
+            "--fail-with-body",
+            "--cacert",
+            &self.ca,
+        ]);
+        curl.args([
+            "-H",
+            &format!("Authorization: Bearer {}", field("api_key")),
+            "-X",
+            method,
+        ]);
+        if *body != serde_json::json!({}) {
+            curl.args(["--data-binary", &body.to_string()]);
+        }
+        serde_json::from_str(&said(curl.arg(format!("{}/v1/{path}", field("server_api")))))
+            .unwrap_or_default()
     }
 
     pub fn token(&self, user: &str) -> String {
