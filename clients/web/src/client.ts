@@ -23,7 +23,7 @@ import { Settings } from './settings.ts';
 import { type Signal, type SignalOptions, signalOf } from './signals.ts';
 import { memoryStore, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
-import { feed, type SubscribeOptions, type SubscriptionEvent, subscribe } from './subscription.ts';
+import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
 import type { Message } from './wire/frames.ts';
 import type { Ack, Fields, ListRead, Messages, Responses, Signalled } from './wire/schema.ts';
 import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
@@ -316,7 +316,7 @@ export class Client {
    *   if (event.type === 'entry' && event.entry.kind === 'message') console.log(event.entry.text);
    * }
    */
-  subscribe(group: string, channel: string, options?: SubscribeOptions): Promise<Stream<SubscriptionEvent>>;
+  subscribe(group: string, channel: string, options?: SubscribeOptions): Promise<Subscription>;
   /** Subscribes with callbacks, and restarts at the head if more than `skips` entries are missing. Returns a function that unsubscribes. */
   subscribe(group: string, channel: string, from: Position | undefined, skips: number, follower: Follower): () => void;
   subscribe(group: string, channel: string, from?: SubscribeOptions | Position, skips = 0, follower?: Follower): unknown {
@@ -326,6 +326,7 @@ export class Client {
 
   /** Like {@link subscribe}, in batches, and starting only with the first iteration. Without a position, yields new entries only. */
   async *follow(group: string, channel: string, from?: Position, options?: CallOptions): AsyncGenerator<Told, void> {
+    options?.signal?.throwIfAborted();
     const pipe = this.pipe<Told>(options?.signal);
     feed(this, { group, channel }, from, pipe, { convert: (told) => [told] });
     yield* pipe;

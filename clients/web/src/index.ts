@@ -33,7 +33,7 @@ export type { Told } from './receiving.ts';
 export type { Signal, SignalOptions } from './signals.ts';
 export { indexedStore, memoryStore, type Outgoing, type Store } from './store.ts';
 export type { Stream } from './stream.ts';
-export type { SubscribeOptions, SubscriptionEvent } from './subscription.ts';
+export type { SubscribeOptions, Subscription, SubscriptionEvent } from './subscription.ts';
 export type { Range, Timeline } from './timeline.ts';
 export type { LastMessage, Row } from './wire/rows.ts';
 /** The frames of the protocol, for {@link Client.ask}. */

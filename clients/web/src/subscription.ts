@@ -28,24 +28,30 @@ export type SubscriptionEvent =
   /** The last event: the cluster has ended the subscription, for example with `not_member` after a kick. */
   | { type: 'ended'; code: ErrorCode; message: string };
 
+/** The events of a channel's log. */
+export interface Subscription extends Stream<SubscriptionEvent> {
+  /** The position after which the events begin. */
+  readonly start: Position;
+}
+
 /** With so many buffered events a subscription pauses, until its consumer has taken them. */
 const BUFFERED_MAX = 1_000;
 
 /** Subscribes, and resolves once the edge has confirmed it. */
-export async function subscribe(client: Client, place: Place, { from = 'head', signal }: SubscribeOptions): Promise<Stream<SubscriptionEvent>> {
+export async function subscribe(client: Client, place: Place, { from = 'head', signal }: SubscribeOptions): Promise<Subscription> {
   const cursor = `cursor ${place.group}\n${place.channel}`;
   const start = from === 'stored' ? ((await client.store.get(cursor)) as Position | undefined) : await locate(client, place, from, signal);
   signal?.throwIfAborted();
   const pipe = client.pipe<SubscriptionEvent>(signal);
   const save = from === 'stored' ? saver(client, cursor) : undefined;
-  const confirmed = new Promise<void>((resolve, reject) => {
+  const confirmed = new Promise<Position>((resolve, reject) => {
     const cancel = client.host.after(ANSWER_WITHIN_MS, () => reject(new ThrongError('no_answer', 'the subscription was not confirmed', true)));
     pipe.onEnd(cancel);
     feed(client, place, start, pipe, {
       subscribed(at) {
         cancel();
         if (at) save?.(at);
-        resolve();
+        resolve((at ?? start) as Position);
       },
       convert(told, epoch) {
         if ('ended' in told) reject(new ThrongError(codeName(told.ended), told.message));
@@ -56,11 +62,12 @@ export async function subscribe(client: Client, place: Place, { from = 'head', s
       },
     });
   });
-  await abortable(signal, () => client.connection.whileOpen(confirmed)).catch((error: unknown) => {
+  try {
+    return Object.assign(pipe, { start: await abortable(signal, () => client.connection.whileOpen(confirmed)) });
+  } catch (error) {
     pipe.close();
     throw error;
-  });
-  return pipe;
+  }
 }
 
 /** How `feed` serves one kind of stream. */

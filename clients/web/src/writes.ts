@@ -76,7 +76,7 @@ export function outgoing(place: Place, body: Body, options: SendOptions): Outgoi
     uncounted,
     lowPriority,
     expansion: { ...expansion },
-    ...(id !== undefined && { id: BigInt(id) }),
+    ...(id !== undefined && { id: BigInt.asUintN(64, BigInt(id)) }),
     ...(quote && { quote: { epoch: quote.epoch, seq: quote.seq, ...(quote.channel && { channel: quote.channel }) } }),
   };
 }

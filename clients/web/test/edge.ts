@@ -5,7 +5,7 @@ import { encodeFrame, type Message } from '../src/wire/frames.ts';
 import type { Entry, Fields, Messages } from '../src/wire/schema.ts';
 import { decodeAny } from './requests.ts';
 
-type Say = <Name extends keyof Messages>(name: Name, fields: Fields<Messages[Name]>) => void;
+export type Say = <Name extends keyof Messages>(name: Name, fields: Fields<Messages[Name]>) => void;
 
 /** Whoever is `ann` has this number. */
 export const ANN = 7n;
