@@ -1,0 +1,251 @@
+// The driver of the SDK scenario (docs/develop/sdk-scenario.md): maps JSON lines to the public API, without logic of its own.
+import { readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
+import {
+  type Chat,
+  Client,
+  type Entry,
+  type Listed,
+  type Member,
+  type MentionPage,
+  type MentionsInput,
+  type Position,
+  type Profile,
+  type SendOptions,
+  type Stream,
+  type Subscription,
+  ThrongError,
+} from '../../src/node.ts';
+
+/** The arguments of all operations. Each one reads its own. */
+interface Request {
+  op: string;
+  group: string;
+  channel: string;
+  user: string;
+  users: string[];
+  text: string;
+  id: number;
+  content_type?: string;
+  quote?: { channel?: string | null; position: Position };
+  mentions?: { all?: boolean; roles?: string[]; user_groups?: string[]; users?: string[] };
+  targets?: string[];
+  uncounted?: boolean;
+  low_priority?: boolean;
+  expansion?: Record<string, string>;
+  target: Position;
+  position: Position;
+  up_to: Position;
+  set?: Record<string, string>;
+  remove?: string[];
+  reaction: string;
+  before?: number;
+  after?: number | Position;
+  before_ms?: number;
+  after_ms?: number;
+  limit?: number;
+  cursor?: string;
+  epoch: number;
+  seqs: number[];
+  from: 'head' | 'first' | Position | { ms: number };
+  to: number;
+  since: number;
+  seconds: number;
+  pinned: boolean;
+  display_name?: string;
+  avatar_url?: string;
+  data?: string;
+  title?: string;
+  topic?: string;
+}
+
+const [path = '', , token = ''] = process.argv.slice(2);
+const cluster = JSON.parse(readFileSync(path, 'utf8')) as { web_sockets: string[]; ca_cert: string };
+const ca = process.env['THRONG_SYSTEM_CA'] ? undefined : readFileSync(cluster.ca_cert, 'utf8');
+const client = new Client({ addresses: { webSockets: cluster.web_sockets }, token: () => token, ca });
+const subscriptions = new Map<string, Subscription>();
+const chats = new Map<string, Chat>();
+
+const print = (line: object): void => console.log(JSON.stringify(line));
+const keyOf = ({ group, channel }: Request): string => `${group}\n${channel}`;
+const dateOf = (ms: number | undefined): Date | undefined => (ms === undefined ? undefined : new Date(ms));
+
+async function forward<T>(stream: Stream<T>, convert: (event: T) => object | undefined): Promise<void> {
+  for await (const event of stream) {
+    const line = convert(event);
+    if (line) print(line);
+  }
+}
+
+const KINDS: Partial<Record<Entry['kind'], string>> = { message: 'message', modification: 'modify', recall: 'recall', deletion: 'delete', expansion: 'expand' };
+const HOLES: Partial<Record<Entry['hole'], string>> = { recalled: 'recalled', deleted: 'deleted' };
+
+function entryOf(entry: Entry): object {
+  const { position, sender, text, target, version, quote, mentions, targets, uncounted } = entry;
+  return {
+    ...{ position, sender, text, target, version, targets, uncounted },
+    ts_ms: entry.time.getTime(),
+    kind: KINDS[entry.kind] ?? 'other',
+    gone: entry.hole === 'none' ? null : (HOLES[entry.hole] ?? 'other'),
+    content_type: entry.contentType,
+    quote: quote ? { channel: quote.channel ?? null, position: { epoch: quote.epoch, seq: quote.seq } } : null,
+    mentions: { all: mentions.all, roles: mentions.roles, user_groups: mentions.userGroups, users: mentions.users },
+    low_priority: entry.lowPriority,
+    expansion: Object.fromEntries(entry.expansion),
+    reactions: Object.fromEntries(entry.reactions.map(({ reaction, count }) => [reaction, count])),
+  };
+}
+
+const entriesOf = ({ entries }: { entries: Entry[] }): object[] => entries.map(entryOf);
+const memberOf = ({ user, roles }: Member): object => ({ user, roles });
+const profileOf = ({ displayName, avatarUrl, data }: Profile): object => ({ display_name: displayName, avatar_url: avatarUrl, data });
+const mentionsOf = ({ mentions }: Request): MentionsInput | undefined => mentions && { ...mentions, userGroups: mentions.user_groups };
+
+const pageOf = ({ mentions, next, more }: MentionPage): object => ({
+  mentions: mentions.map(({ time, userGroup, ...mention }) => ({ ...mention, user_group: userGroup })),
+  next,
+  more,
+});
+
+const rowOf = ({ group, channel, groupTitle, title, unread, mentions, pinned, draft, read, last }: Listed): object => ({
+  ...{ group, channel, title, unread, mentions, pinned, draft },
+  group_title: groupTitle,
+  read_seq: read,
+  last_text: last?.content?.text ?? null,
+});
+
+function optionsOf(request: Request): SendOptions {
+  const { id, content_type: contentType, quote, targets, uncounted, low_priority: lowPriority, expansion } = request;
+  const quoted = quote && { ...quote.position, channel: quote.channel ?? undefined };
+  return { id, contentType, quote: quoted, mentions: mentionsOf(request), targets, uncounted, lowPriority, expansion };
+}
+
+const OPERATIONS: Record<string, (r: Request) => unknown> = {
+  create_group: (r) => client.createGroup(r.group),
+  join: (r) => client.join(r.group),
+  leave: (r) => client.leave(r.group),
+  groups: () => client.groups(),
+  create_channel: (r) => client.createChannel(r.group, r.channel),
+  group_channels: async (r) => (await client.groupChannels(r.group)).map(({ isDefault, ...channel }) => ({ ...channel, default: isDefault })),
+  rights: (r) => client.rights(r.group).then(({ permissions, roles, mutedUntil }) => ({ permissions, roles, muted: mutedUntil !== undefined })),
+  kick: async (r) => void (await client.kick(r.group, r.user)),
+  mute: async (r) => void (await client.mute(r.group, r.user, r.seconds * 1_000)),
+  unmute: async (r) => void (await client.unmute(r.group, r.user)),
+  send: (r) => client.send(r.group, r.channel, r.text, optionsOf(r)),
+  async send_cancelled(r) {
+    const controller = new AbortController();
+    const sent = client.send(r.group, r.channel, r.text, { id: r.id, signal: controller.signal });
+    controller.abort();
+    await sent.catch((error: unknown) => {
+      if (error !== controller.signal.reason) throw error;
+    });
+  },
+  query_send: (r) => client.querySend(r.group, r.channel, r.id),
+  modify: async (r) => void (await client.modify(r.group, r.channel, r.target, r.text, { mentions: mentionsOf(r) })),
+  recall: async (r) => void (await client.recall(r.group, r.channel, r.target)),
+  delete: async (r) => void (await client.delete(r.group, r.channel, r.target)),
+  async expand(r) {
+    await client.expand(r.group, r.channel, r.target, { ...r.set, ...Object.fromEntries((r.remove ?? []).map((key) => [key, undefined])) });
+  },
+  expansion: (r) => client.expansion(r.group, r.channel, r.target).then(Object.fromEntries),
+  react: async (r) => void (await client.react(r.group, r.channel, r.target, r.reaction)),
+  unreact: async (r) => void (await client.unreact(r.group, r.channel, r.target, r.reaction)),
+  history(r) {
+    const after = (r.after as number | undefined) ?? dateOf(r.after_ms);
+    const anchor = after === undefined ? { before: r.before ?? dateOf(r.before_ms) } : { after };
+    return client.history(r.group, r.channel, { ...anchor, limit: r.limit }).then(entriesOf);
+  },
+  sync: (r) => client.sync(r.group, r.channel, dateOf(r.after_ms) ?? (r.after as Position), { limit: r.limit }).then(entriesOf),
+  messages: async (r) => (await client.messages(r.group, r.channel, r.epoch, r.seqs)).map(entryOf),
+  changes: (r) => client.changes(r.group, r.channel, r.from as Position, r.to, r.since).then(entriesOf),
+  versions: async (r) => (await client.versions(r.group, r.channel, r.from as Position, r.to, r.since)).blocks,
+  async subscribe(r) {
+    const { group, channel, from } = r;
+    const events = await client.subscribe(group, channel, { from: typeof from === 'object' && 'ms' in from ? new Date(from.ms) : from });
+    subscriptions.set(keyOf(r), events);
+    void forward(events, (event) => {
+      if (event.type === 'entry') return { event: 'entry', group, channel, entry: entryOf(event.entry) };
+      return event.type === 'ended' ? { event: 'ended', group, channel, code: event.code } : undefined;
+    });
+  },
+  unsubscribe: (r) => subscriptions.get(keyOf(r))?.close(),
+  chat(r) {
+    const chat = client.chat(r.group, r.channel);
+    chats.set(keyOf(r), chat);
+    chat.on(() => print({ event: 'chat', group: r.group, channel: r.channel, messages: chat.messages.map(entryOf) }));
+  },
+  load_older: (r) => chats.get(keyOf(r))?.loadOlder(),
+  load_newer: (r) => chats.get(keyOf(r))?.loadNewer(),
+  signal: (r) => client.signal(r.group, r.channel, r.content_type ?? '', r.text, { users: r.users, lowPriority: r.low_priority }),
+  typing: (r) => client.typing(r.group, r.channel),
+  hide: (r) => client.hide(r.group, r.channel, r.epoch, r.seqs),
+  hidden: async (r) => (await client.hidden(r.group, r.channel)).map(({ seq }) => seq),
+  mentions: (r) => client.mentions(r.group, { cursor: r.cursor }).then(pageOf),
+  new_mentions: (r) => client.newMentions(r.group, { cursor: r.cursor }).then(pageOf),
+  has_read: (r) => client.hasRead(r.group, r.channel, r.position),
+  mark_read: async (r) => void (await client.markRead(r.group, r.channel, r.position)),
+  mark_unread: async (r) => void (await client.markUnread(r.group, r.channel, r.position)),
+  unread_channels: async (r) => (await client.unreadChannels(r.group)).map(({ channel, unread, mentions }) => ({ channel, unread, mentions })),
+  unread_groups: () => client.unreadGroups(),
+  channel_list: () => void forward(client.channelList(), (rows) => ({ event: 'list', rows: rows.map(rowOf) })),
+  mark_all_read: () => client.markAllRead(),
+  pin: (r) => client.pin(r.group, r.channel, r.pinned),
+  hide_channel: (r) => client.hideChannel(r.group, r.channel, r.up_to),
+  unhide_channel: (r) => client.unhideChannel(r.group, r.channel),
+  keep_draft: (r) => client.keepDraft(r.group, r.channel, r.text),
+  draft: (r) => client.draft(r.group, r.channel),
+  state: () => (client.state.is === 'connecting' ? 'waiting' : client.state.is),
+  async members(r) {
+    const { members, next, count } = await client.members(r.group, { channel: r.channel, cursor: r.cursor, limit: r.limit });
+    return { members: members.map(memberOf), next: next ?? null, count };
+  },
+  member_count: (r) => client.memberCount(r.group),
+  find_members: async (r) => (await client.findMembers(r.group, r.users)).map(memberOf),
+  profile: (r) => client.profile(r.user).then((profile) => profile && profileOf(profile)),
+  profiles: async (r) => Object.fromEntries([...(await client.profiles(r.users))].map(([user, profile]) => [user, profileOf(profile)])),
+  set_profile: (r) => client.setProfile({ displayName: r.display_name, avatarUrl: r.avatar_url, data: r.data }),
+  group_profile: (r) => client.groupProfile(r.group),
+  channel_profile: (r) => client.channelProfile(r.group, r.channel),
+  set_group_profile: (r) => client.setGroupProfile(r.group, { title: r.title, topic: r.topic }),
+  set_channel_profile: (r) => client.setChannelProfile(r.group, r.channel, { title: r.title, topic: r.topic }),
+};
+
+/** Prints the refusal of a call. Any other exception is a bug, and ends the driver. */
+function refused(error: unknown): void {
+  if (!(error instanceof ThrongError)) throw error;
+  print({ error: { code: error.code, message: error.message } });
+}
+
+async function serve(): Promise<void> {
+  void forward(client.profileChanges(), (change) => ({ event: 'profiles', ...change }));
+  void forward(client.signals(), ({ group, channel, sender, contentType, text, isTyping }) => ({
+    ...{ event: 'signal', group, sender, text },
+    channel: channel || null,
+    content_type: contentType,
+    typing: isTyping,
+  }));
+  // The client retries for ever, so the first failure ends the wait.
+  const failure = new AbortController();
+  client.on('state', (state) => state.is !== 'open' && failure.abort(new ThrongError(state.code ?? 'closed', state.why ?? '')));
+  await client.opened({ signal: failure.signal });
+  print({ ready: true });
+  for await (const line of createInterface({ input: process.stdin })) {
+    const request = JSON.parse(line) as Request;
+    const operation = OPERATIONS[request.op];
+    if (!operation) throw new Error(`unknown operation ${request.op}`);
+    try {
+      print({ ok: (await operation(request)) ?? null });
+    } catch (error) {
+      refused(error);
+    }
+  }
+}
+
+try {
+  await serve();
+} catch (error) {
+  refused(error);
+  process.exitCode = 1;
+} finally {
+  client.close();
+}
