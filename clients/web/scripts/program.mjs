@@ -10,6 +10,8 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const directory = mkdtempSync(join(root, 'node_modules/.program-'));
 process.on('exit', () => rmSync(directory, { recursive: true }));
 const outfile = join(directory, `${name}.mjs`);
-await build({ entryPoints: [join(root, `test/programs/${name}.ts`)], outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external' });
+const entryPoints = [join(root, `test/programs/${name}.ts`)];
+// `sideEffects` in package.json would drop the part of src/node.ts that installs Node's WebSocket.
+await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external', ignoreAnnotations: true });
 await stop();
 await import(pathToFileURL(outfile).href);
