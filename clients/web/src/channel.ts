@@ -21,6 +21,8 @@ import type { ModifyOptions, SendOptions } from './writes.ts';
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
 const PAGE = 60;
+/** The pages that a view reads by itself to find its first message. */
+const FIRST_PAGES_MAX = 5;
 /** How often an expansion is read if its message changes meanwhile. */
 const EXPANSION_READS_MAX = 3;
 /** A page that ends without a word loses so much of what it keeps; the next one asks the cluster for it. */
@@ -317,8 +319,10 @@ export class Channel {
     if (now) await keep(this.client.store, [group, name], now);
   }
 
-  private newest(): Promise<void> {
-    return this.load(0);
+  /** Loads the newest page, and older ones while the view has no message: a page may hold only changes, such as reactions. */
+  private async newest(): Promise<void> {
+    await this.load(0);
+    for (let pages = 1; pages < FIRST_PAGES_MAX && this.messages.length === 0; pages += 1) await this.loadOlder();
   }
 
   /** The edge may read the first page before the subscription begins at `seq`: neither has the entries in between. */

@@ -212,7 +212,9 @@ export class Outbox {
       const why = error as ThrongError;
       if (why.code === 'closed') throw why;
       if (why.isTemporary) return false;
-      fate = { refused: why.message, code: why.code ?? 'invalid_field', isTooOld: why.code === 'retry_too_old' };
+      // The message may be impossible to encode.
+      const code = why.code === 'frame_too_large' ? 'message_too_large' : (why.code ?? 'invalid_field');
+      fate = { refused: why.message, code, isTooOld: why.code === 'retry_too_old' };
       await this.store.put({ ...message, ...fate });
     }
     this.tabs?.postMessage({ key: message.key, fate });

@@ -45,7 +45,9 @@ export async function subscribe(client: Client, place: Place, { from = 'head', s
   const pipe = client.pipe<SubscriptionEvent>(signal);
   const save = from === 'stored' ? saver(client, cursor) : undefined;
   const confirmed = new Promise<Position>((resolve, reject) => {
-    const cancel = client.host.after(ANSWER_WITHIN_MS, () => reject(new ThrongError('no_answer', 'the subscription was not confirmed', true)));
+    const cancel = client.host.after(ANSWER_WITHIN_MS, () =>
+      reject(new ThrongError('no_answer', `the subscription was not confirmed: ${client.state.why ?? 'the cluster does not answer'}`, true)),
+    );
     pipe.onEnd(cancel);
     feed(client, place, start, pipe, {
       subscribed(at) {

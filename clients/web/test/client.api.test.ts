@@ -140,6 +140,8 @@ test('a refused send has a code, and stays only in a view', async (t) => {
   const client = open(t);
   const channel = client.channel('g', 'c');
   await assert.rejects(client.send('g', 'c', 'dropped'), { code: 'muted' });
+  await assert.rejects(client.send('g', 'c', new Uint8Array(300_000)), { code: 'message_too_large' });
+  await assert.rejects(client.send('g', 'c', '', { quote: at(Number.NaN) }), { code: 'invalid_field' });
   assert.deepEqual(await client.store.outgoing(), []);
   const fate = channel.send('kept');
   const pending = channel.outgoing;
@@ -227,6 +229,18 @@ test('a channel stays open until its last chat is closed', async (t) => {
   other.close();
   await client.groups();
   assert.deepEqual([log.count('Subscribe'), log.count('Unsubscribe')], [1, 1]);
+});
+
+test('a chat whose newest page has only changes reads on to a message', async (t) => {
+  const entries = [message(1, 'one'), message(2, '', { kind: 5, target: 1n, keys: ['👍/bob'], values: [''] })];
+  new Log(entries, ({ name, fields }, say) => {
+    if (name !== 'History') return false;
+    const prev = fields.anchor ? 0 : 1;
+    say('Page', { ...PLACE, request: fields.request, head: 2, prev, entries: entries.slice(prev, prev + 1) });
+    return true;
+  });
+  const chat = open(t).chat('g', 'c');
+  await shows(chat, () => chat.messages[0]?.reactions.length === 1);
 });
 
 test('snapshots keep their identity until they change, and then stay as they were', async (t) => {
