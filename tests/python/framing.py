@@ -3,6 +3,7 @@
 import unicodedata
 
 import listing
+import profile_fields
 
 FRAME_BYTES_MAX = 196_608
 NAME_BYTES_MAX = 64
@@ -36,6 +37,7 @@ REQUESTS = {
     "Kick", "Mute", "Change", "Changes", "ReadExpansion", "ReadMessages", "QuerySend",
     "Signal", "ReadMentions", "ReadVersions", "Hide", "ReadHidden", "ReadChannels", "ReadRights", "ReadGroups",
     "MarkRead", "ReadUnread", "ReadTotals", "ReadList", "KeepChannel", "ReadDraft", "MarkAllRead",
+    "ReadMembers", "FindMembers", "ReadProfiles", "SetProfile", "ReadGroupProfile", "SetGroupProfile",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -111,10 +113,12 @@ def check(schema, name: str, fields: dict):
 
     if name in REQUESTS and request == "0":
         refuse("invalid_field", "request 0")
-    to_group = name in ("Signal", "Signalled") and fields["channel"] == ""
+    to_group = name in ("Signal", "Signalled", "ReadMembers", "SetGroupProfile") and fields["channel"] == ""
     for field, kind in schema.tables[name]:
         if not (to_group and field == "channel"):
             _check_field(schema, field, kind, fields[field], refuse)
+    if name in profile_fields.COUNTS_MAX and (invalid := profile_fields.invalid_field(name, fields, _is_name)):
+        refuse("invalid_field", invalid)
     if name == "Hello" and not 1 <= len(fields["versions"]) <= 16:
         refuse("invalid_field", "versions")
     if name == "Resume" and not 1 <= len(fields["places"]) <= 500:
@@ -176,8 +180,10 @@ def check(schema, name: str, fields: dict):
             _check_name("all", group, refuse)
         for told in fields["groups"]:
             _check_name("group", told["group"], refuse)
+            if len(told["title"].encode()) > listing.TITLE_BYTES_MAX:
+                refuse("invalid_field", "title")
             try:
-                listing.unpack(bytes.fromhex(told["rows"]), int(fields["now_s"]))
+                listing.unpack(bytes.fromhex(told["rows"]), int(fields["now_s"]), titles=True)
             except ValueError as error:
                 refuse("invalid_field", str(error))
     if name == "ListNews":
@@ -279,9 +285,12 @@ def _check_key(field, key, refuse):
         refuse("invalid_field", field)
 
 
+def _is_name(value: str) -> bool:
+    return 1 <= len(value.encode()) <= NAME_BYTES_MAX and not any(unicodedata.category(char) == "Cc" for char in value)
+
+
 def _check_name(field, value, refuse):
-    size = len(value.encode())
-    if not 1 <= size <= NAME_BYTES_MAX or any(unicodedata.category(char) == "Cc" for char in value):
+    if not _is_name(value):
         refuse("invalid_field", field)
 
 

@@ -2,8 +2,9 @@
 
 NAME_BYTES_MAX = 64
 BODY_BYTES_MAX = 200
+TITLE_BYTES_MAX = 256
 ROWS_MAX = 10_000
-PRIVATE, PINNED, HIDDEN, DRAFT, LAST, GONE, CONTENT = (1 << place for place in range(7))
+PRIVATE, PINNED, HIDDEN, DRAFT, LAST, GONE, CONTENT, TITLE = (1 << place for place in range(8))
 
 
 class Packed:
@@ -59,8 +60,8 @@ class Packed:
         return last
 
 
-def unpack(data: bytes, now_s: int) -> list[dict]:
-    """The rows; ValueError for what is none."""
+def unpack(data: bytes, now_s: int, titles: bool = False) -> list[dict]:
+    """The rows; ValueError for what is none. Without `titles` it reads the base layout only, like a released client."""
     packed, rows, before = Packed(data), [], b""
     while packed.at < len(data):
         flags = packed.number()
@@ -73,6 +74,8 @@ def unpack(data: bytes, now_s: int) -> list[dict]:
         row["generation"] = packed.number()
         if flags & LAST:
             row |= packed.last(row["head"], now_s, bool(flags & CONTENT))
+        if titles and flags & TITLE:
+            row["title"] = packed.slice(TITLE_BYTES_MAX).decode("utf-8")
         if row["read"] < 0:
             raise ValueError("a place lies before the log")
         rows.append(row)
