@@ -206,7 +206,10 @@ pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<(Vec<ListRow>, ChannelTitles)
         let flags = reader.number()?;
         let row = reader.row(flags, rows.last().map(|row| &row.channel), now_s)?;
         if flags & TITLE != 0 {
-            titles.insert(row.channel.clone(), reader.text(TITLE_BYTES_MAX)?);
+            let title = reader.text(TITLE_BYTES_MAX)?;
+            if !title.is_empty() {
+                titles.insert(row.channel.clone(), title);
+            }
         }
         rows.push(row);
     }
@@ -402,6 +405,13 @@ mod tests {
     #[should_panic = "has not requested"]
     fn a_part_that_was_not_requested_is_not_encoded() {
         put_flags(&mut Vec::new(), LAST | CONTENT << 1, BASE_FLAGS);
+    }
+
+    #[test]
+    fn an_empty_title_is_no_title() {
+        let row = Bytes::from_static(&[0x80, 1, 0, 1, b'a', 1, 9, 1, 0, 0, 0, 0, 0]);
+        let (rows, titles) = unpack(&row, NOW_S).unwrap();
+        assert_eq!((rows.len(), titles.len()), (1, 0));
     }
 
     #[test]
