@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use throng_protocol::ids::DeviceId;
-use throng_transport::{ClientEndpoint, Trust};
+use throng_transport::{ClientEndpoint, TlsError, Trust};
 
 use crate::driver::server_name;
 use crate::store::{LocalStore, MemoryStore};
@@ -117,5 +117,14 @@ impl ClientConfig {
             requests_max: 1_024,
             subscription_buffer: 256,
         }
+    }
+
+    /// Like [`Self::new`], for edges whose certificates are signed by one of the system's CAs ([`Trust::system`]).
+    pub fn with_system_trust(
+        edges: Vec<String>,
+        tokens: Arc<dyn TokenSource>,
+        device: DeviceId,
+    ) -> Result<Self, TlsError> {
+        Ok(Self::new(edges, Trust::system()?, tokens, device))
     }
 }

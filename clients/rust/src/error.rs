@@ -136,7 +136,10 @@ pub enum CloseReason {
         text: String,
     },
     /// No edge presented a trusted certificate, or none supports this protocol.
-    #[error("TLS handshake failed with every edge: {0}")]
+    #[error(
+        "TLS handshake failed with every edge: {0}; if the edges use a private CA, pass its certificate to the client \
+         (`ca_cert` in cluster.json), and if their certificates name another host, set the server name"
+    )]
     Untrusted(String),
     /// The token source failed before the first connection.
     #[error(transparent)]

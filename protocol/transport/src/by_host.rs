@@ -8,7 +8,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
@@ -29,15 +29,19 @@ pub(crate) fn name_of(host: &str) -> Option<String> {
 /// Compares a certificate with the name of the connection, and then with [`LOCAL`].
 #[derive(Debug)]
 struct HostOrLocal {
-    by_name: Arc<WebPkiServerVerifier>,
+    by_name: Arc<dyn ServerCertVerifier>,
     local: ServerName<'static>,
 }
 
-/// What checks servers that are known by their host; `roots` has a certificate.
-pub(crate) fn verifier(roots: RootCertStore) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
-    let by_name = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), keyless());
+/// The standard verifier for a non-empty list of CAs.
+pub(crate) fn webpki(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, VerifierBuilderError> {
+    WebPkiServerVerifier::builder_with_provider(Arc::new(roots), keyless()).build()
+}
+
+/// Extends a verifier to accept [`LOCAL`] as well as the host.
+pub(crate) fn verifier(by_name: Arc<dyn ServerCertVerifier>) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     Ok(Arc::new(HostOrLocal {
-        by_name: by_name.build().map_err(config_error)?,
+        by_name,
         local: ServerName::try_from(LOCAL).map_err(config_error)?,
     }))
 }

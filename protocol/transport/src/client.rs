@@ -33,6 +33,18 @@ impl fmt::Debug for Trust {
 }
 
 impl Trust {
+    /// Trusts the system's CAs. Except on iOS, `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them if either is set.
+    ///
+    /// Android provides its CAs only through Java: pass those of its default trust manager to [`Self::roots`].
+    pub fn system() -> Result<Self, TlsError> {
+        let by_name = tls::system_verifier()?;
+        let by_host = by_host::verifier(Arc::clone(&by_name))?;
+        Ok(Self {
+            crypto: Arc::new(tls::client_config_with(by_name, &[message::ALPN])?),
+            by_host: Arc::new(tls::client_config_with(by_host, &[message::ALPN])?),
+        })
+    }
+
     /// Trusts the CA certificates of a PEM file, and no others.
     pub fn ca_file(path: &Path) -> Result<Self, TlsError> {
         Self::with_alpn(tls::load_roots(path)?, &[message::ALPN])

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quinn::crypto::rustls::QuicClientConfig;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, KeyProvider};
 use rustls::sign::SigningKey;
 use rustls::{ClientConfig, RootCertStore};
@@ -39,7 +40,10 @@ pub enum TlsError {
         path: PathBuf,
     },
     /// This machine trusts nobody.
-    #[error("this machine has no certificate authorities: install the package `ca-certificates`")]
+    #[error(
+        "this machine has no certificate authorities: install the package `ca-certificates`, or correct SSL_CERT_FILE and \
+         SSL_CERT_DIR if they are set"
+    )]
     NoAuthority,
     /// A file holds no private key.
     #[error("{path} holds no private key; a PEM file with BEGIN PRIVATE KEY is needed")]
@@ -120,6 +124,27 @@ pub(crate) fn roots(path: &Path, cas: Vec<CertificateDer<'static>>) -> Result<Ro
     Ok(roots)
 }
 
+/// The system's CA certificates, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR` if either is set.
+#[cfg(any(feature = "server", not(target_os = "ios")))]
+pub(crate) fn roots_of_this_machine() -> Result<RootCertStore, TlsError> {
+    let found = rustls_native_certs::load_native_certs();
+    let mut roots = RootCertStore::empty();
+    // Some systems have certificates that cannot serve as trust anchors.
+    if roots.add_parsable_certificates(found.certs).0 == 0 {
+        return Err(TlsError::NoAuthority);
+    }
+    Ok(roots)
+}
+
+/// Verifies certificates against the system's CAs.
+pub(crate) fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    #[cfg(target_os = "ios")]
+    let verifier = rustls_platform_verifier::Verifier::new(keyless()).map(Arc::new);
+    #[cfg(not(target_os = "ios"))]
+    let verifier = by_host::webpki(roots_of_this_machine()?);
+    Ok(verifier.map_err(config_error)?)
+}
+
 /// For clients of the client wire.
 pub(crate) fn client_config(roots: RootCertStore, alpn: &[&[u8]]) -> Result<QuicClientConfig, TlsError> {
     QuicClientConfig::try_from(tcp_client_config(roots, alpn)?).map_err(config_error)
@@ -173,7 +198,22 @@ pub(crate) fn tcp_client_config_by_host(
         // Nobody is trusted, under whichever name.
         return tcp_client_config(roots, alpn);
     }
-    let verifier = by_host::verifier(roots)?;
+    let by_name = by_host::webpki(roots).map_err(config_error)?;
+    tcp_client_config_with(by_host::verifier(by_name)?, alpn)
+}
+
+/// [`client_config`] with a verifier in place of a list of CAs.
+pub(crate) fn client_config_with(
+    verifier: Arc<dyn ServerCertVerifier>,
+    alpn: &[&[u8]],
+) -> Result<QuicClientConfig, TlsError> {
+    QuicClientConfig::try_from(tcp_client_config_with(verifier, alpn)?).map_err(config_error)
+}
+
+fn tcp_client_config_with(
+    verifier: Arc<dyn ServerCertVerifier>,
+    alpn: &[&[u8]],
+) -> Result<ClientConfig, TlsError> {
     let mut config = any_client_builder(keyless())?
         .dangerous()
         .with_custom_certificate_verifier(verifier)

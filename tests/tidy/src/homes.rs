@@ -12,6 +12,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("nix", &["throng-transport"]),
     ("rustls", &["throng-transport", "throng-bench"]),
     ("rustls-native-certs", &["throng-transport"]),
+    ("rustls-platform-verifier", &["throng-transport"]),
     ("rustls-pki-types", &["throng-transport"]),
     ("rcgen", &["throng-transport"]),
     ("x509-parser", &["throng-transport"]),

@@ -86,17 +86,6 @@ pub fn fingerprint(path: &Path) -> Result<[u8; 32], TlsError> {
     Ok(bytes)
 }
 
-/// Whom this machine trusts.
-pub(crate) fn roots_of_this_machine() -> Result<RootCertStore, TlsError> {
-    let found = rustls_native_certs::load_native_certs();
-    let mut roots = RootCertStore::empty();
-    // Some machines have certificates that are no anchors, and go on without them.
-    if roots.add_parsable_certificates(found.certs).0 == 0 {
-        return Err(TlsError::NoAuthority);
-    }
-    Ok(roots)
-}
-
 /// For clients: the server's certificate only, tickets without state.
 pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerConfig, TlsError> {
     let mut config = ServerConfig::builder_with_provider(provider())
