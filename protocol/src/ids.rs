@@ -239,6 +239,11 @@ impl Ts {
         Self(unix_ms.min((1 << 48) - 1) << 16)
     }
 
+    /// The last timestamp of a millisecond: the entries after it are those of later milliseconds.
+    pub fn end_of_millis(unix_ms: u64) -> Self {
+        Self(Self::from_millis(unix_ms).0 | 0xffff)
+    }
+
     /// The time in Unix milliseconds.
     pub fn millis(self) -> u64 {
         self.0 >> 16

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use throng_protocol::code::Class;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Seq};
 use throng_protocol::message::Direction;
-use throng_protocol::timeline::Timeline;
+use throng_protocol::timeline::{NotLoaded, Timeline};
 use tokio::sync::{Notify, watch};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -184,6 +184,16 @@ impl Chat {
         screen.load(anchor, direction).await?;
         screen.redraw();
         Ok(())
+    }
+
+    /// Loads the newest entries of a gap, when the user scrolls up to it.
+    pub async fn load_older(&self, gap: NotLoaded) -> Result<(), RequestError> {
+        self.load(gap.before, Direction::Before).await
+    }
+
+    /// Loads the oldest entries of a gap, when the user scrolls down to it.
+    pub async fn load_newer(&self, gap: NotLoaded) -> Result<(), RequestError> {
+        self.load(gap.after, Direction::After).await
     }
 
     /// Hides messages from this user on all devices. This cannot be undone.

@@ -411,6 +411,24 @@ impl Client {
         })
     }
 
+    /// Like [`Self::expansion`], but reads every page. Keys may include changes after `version`.
+    pub async fn whole_expansion(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        target: Position,
+    ) -> Result<Expansion, RequestError> {
+        let mut all = self.expansion(group, channel, target, "").await?;
+        while all.more
+            && let Some((last, _)) = all.expansion.last()
+        {
+            let page = self.expansion(group, channel, target, last).await?;
+            all.more = page.more && !page.expansion.is_empty();
+            all.expansion.extend(page.expansion);
+        }
+        Ok(all)
+    }
+
     /// Removes a user from a group. Requires the permission `kick`. Idempotent until the user rejoins.
     ///
     /// Returns when the kick is in effect in every channel, or after two seconds with the channels that are still
@@ -452,6 +470,11 @@ impl Client {
             until_ms,
         };
         self.ask(mute).await.map(Into::into)
+    }
+
+    /// Ends a user's mute. Requires the permission `mute`.
+    pub async fn unmute(&self, group: &GroupId, user: &UserId) -> Result<Fenced, RequestError> {
+        self.mute_until(group, user, 0).await
     }
 
     /// Creates a group with the caller as its first member. Idempotent for the creator.

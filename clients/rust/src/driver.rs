@@ -42,7 +42,7 @@ use crate::list_news::{Come, ListNews};
 use crate::profiles::ProfileCache;
 use crate::removals::Removals;
 use crate::session::{State, Watched};
-use crate::signals::Listeners;
+use crate::signals::{Listeners, TypingThrottle};
 use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, Subscription};
 use crate::unsent::UnsentMessage;
 
@@ -126,6 +126,9 @@ pub(crate) struct Shared {
     pub(crate) consumed: Mutex<BTreeMap<Key, Consumed>>,
     pub(crate) restored: Mutex<Vec<PendingSend>>,
     pub(crate) signals: Listeners,
+    pub(crate) typing: TypingThrottle,
+    /// Keeps reactions in call order while they wait for the user's name.
+    pub(crate) reacting: tokio::sync::Mutex<()>,
     pub(crate) list_news: ListNews,
     pub(crate) profiles: ProfileCache,
     pub(crate) removals: Removals,

@@ -1,6 +1,7 @@
 //! Error types.
 
 use throng_protocol::code::{Class, Code};
+use throng_protocol::ids::NameError;
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::message;
 use throng_protocol::session::client::{CommandError, RequestError as MachineError};
@@ -26,6 +27,26 @@ pub struct RequestError {
 pub type SendError = RequestError;
 
 impl RequestError {
+    /// The name of [`Self::code`], as in all SDKs. Without a code it is `closed` for a closed client, `local` for a
+    /// failure of the local store or socket, and `unknown` for a code that this build does not know.
+    pub fn code_name(&self) -> &'static str {
+        match (self.code, self.number, self.class) {
+            (Some(code), _, _) => code.name(),
+            (None, 0, Class::Fatal) => "closed",
+            (None, 0, _) => "local",
+            (None, _, _) => "unknown",
+        }
+    }
+
+    /// A refusal that the client has made itself.
+    pub(crate) fn refused(code: Code, text: impl Into<String>) -> Self {
+        Self {
+            code: Some(code),
+            number: code.number(),
+            ..Self::local(code.class(), text)
+        }
+    }
+
     pub(crate) fn local(class: Class, text: impl Into<String>) -> Self {
         Self {
             code: None,
@@ -62,14 +83,15 @@ impl From<MachineError> for RequestError {
                 ..Self::from_wire(&error)
             },
             MachineError::Deadline { attempted, last } => Self {
-                text: match &last {
-                    Some(last) => format!("request timed out; last error: {}", last.message),
-                    None => "request timed out".to_owned(),
-                },
-                code: last.as_ref().and_then(message::Error::known_code),
-                number: last.map_or(0, |last| last.code),
-                class: Class::Retryable,
                 outcome_unknown: attempted,
+                ..match last {
+                    Some(last) => Self {
+                        text: format!("request timed out; last error: {}", last.message),
+                        class: Class::Retryable,
+                        ..Self::from_wire(&last)
+                    },
+                    None => Self::refused(Code::Timeout, "request timed out"),
+                }
             },
             other => Self::local(Class::Fatal, other.to_string()),
         }
@@ -78,43 +100,29 @@ impl From<MachineError> for RequestError {
 
 impl From<CommandError> for RequestError {
     fn from(error: CommandError) -> Self {
-        match error {
-            CommandError::BodyTooLarge(bytes) => Self {
-                code: Some(Code::MessageTooLarge),
-                number: Code::MessageTooLarge.number(),
-                class: Class::Fatal,
-                text: format!("a body of {bytes} bytes exceeds the limit of {BODY_BYTES_MAX}"),
-                outcome_unknown: false,
-            },
-            CommandError::MessageTooLarge(_) => Self {
-                code: Some(Code::MessageTooLarge),
-                number: Code::MessageTooLarge.number(),
-                ..Self::local(Class::Fatal, error.to_string())
-            },
-            CommandError::Change(change) => Self {
-                code: Some(change.code()),
-                number: change.code().number(),
-                class: Class::Fatal,
-                text: change.to_string(),
-                outcome_unknown: false,
-            },
-            CommandError::Qualities(_) | CommandError::Cursor(_) => Self {
-                code: Some(Code::InvalidField),
-                number: Code::InvalidField.number(),
-                class: Class::Fatal,
-                text: error.to_string(),
-                outcome_unknown: false,
-            },
-            CommandError::Signal { .. } | CommandError::Profile(_) | CommandError::Count { .. } => Self {
-                code: Some(Code::InvalidField),
-                number: Code::InvalidField.number(),
-                ..Self::local(Class::Fatal, error.to_string())
-            },
-            CommandError::QueueFull(_) => Self::local(Class::Retryable, error.to_string()),
-            CommandError::AlreadySubscribed | CommandError::NotSubscribed => {
-                Self::local(Class::Fatal, error.to_string())
+        let code = match &error {
+            CommandError::BodyTooLarge(bytes) => {
+                let text = format!("a body of {bytes} bytes exceeds the limit of {BODY_BYTES_MAX}");
+                return Self::refused(Code::MessageTooLarge, text);
             }
-        }
+            CommandError::Change(change) => return Self::refused(change.code(), change.to_string()),
+            CommandError::MessageTooLarge(_) => Code::MessageTooLarge,
+            CommandError::Qualities(_)
+            | CommandError::Cursor(_)
+            | CommandError::Signal { .. }
+            | CommandError::Profile(_)
+            | CommandError::Count { .. } => Code::InvalidField,
+            CommandError::QueueFull(_) => Code::TooManyRequests,
+            CommandError::AlreadySubscribed => Code::AlreadyExists,
+            CommandError::NotSubscribed => Code::NotSubscribed,
+        };
+        Self::refused(code, error.to_string())
+    }
+}
+
+impl From<NameError> for RequestError {
+    fn from(error: NameError) -> Self {
+        Self::refused(Code::InvalidField, error.to_string())
     }
 }
 
@@ -144,6 +152,19 @@ pub enum CloseReason {
     /// The token source failed before the first connection.
     #[error(transparent)]
     Token(#[from] crate::config::TokenError),
+}
+
+impl CloseReason {
+    /// The name of the reason, as in all SDKs: the name of the cluster's code (`unknown` if this build does not know
+    /// it), `closed`, `untrusted` or `no_token`.
+    pub fn code_name(&self) -> &'static str {
+        match self {
+            Self::Local => "closed",
+            Self::Refused { code, .. } => code.map_or("unknown", Code::name),
+            Self::Untrusted(_) => "untrusted",
+            Self::Token(_) => "no_token",
+        }
+    }
 }
 
 /// A client could not be started or connected.

@@ -26,4 +26,17 @@ impl Client {
             more: found.more,
         })
     }
+
+    /// Lists all of the user's groups, reading every page.
+    pub async fn all_groups(&self) -> Result<Vec<GroupId>, RequestError> {
+        let mut all = Vec::new();
+        loop {
+            let page = self.groups(all.last()).await?;
+            let is_last = !page.more || page.groups.is_empty();
+            all.extend(page.groups);
+            if is_last {
+                return Ok(all);
+            }
+        }
+    }
 }

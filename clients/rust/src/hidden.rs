@@ -61,4 +61,21 @@ impl Client {
             more: found.more,
         })
     }
+
+    /// Like [`Self::hidden`], but reads every page.
+    pub async fn all_hidden(&self, group: &GroupId, channel: &ChannelId) -> Result<Hidden, RequestError> {
+        let mut all = self.hidden(group, channel, Seq(0)).await?;
+        while all.more
+            && let Some(&last) = all.seqs.last()
+        {
+            let page = self.hidden(group, channel, last).await?;
+            if page.epoch == all.epoch {
+                all.more = page.more && !page.seqs.is_empty();
+                all.seqs.extend(page.seqs);
+            } else {
+                all = self.hidden(group, channel, Seq(0)).await?;
+            }
+        }
+        Ok(all)
+    }
 }

@@ -28,7 +28,7 @@ impl Client {
         self.keep(group, channel, KeepChange::Pin(pinned)).await
     }
 
-    /// Hides a channel from the user's list until it has a message after `up_to`. [`Position::default`] unhides it.
+    /// Hides a channel from the user's list until it has a message after `up_to`.
     pub async fn hide_channel(
         &self,
         group: &GroupId,
@@ -36,6 +36,11 @@ impl Client {
         up_to: Position,
     ) -> Result<(), RequestError> {
         self.keep(group, channel, KeepChange::Hide(up_to)).await
+    }
+
+    /// Returns a hidden channel to the user's list.
+    pub async fn unhide_channel(&self, group: &GroupId, channel: &ChannelId) -> Result<(), RequestError> {
+        self.hide_channel(group, channel, Position::default()).await
     }
 
     /// Saves a channel's draft for all devices: at most 4 KB, and an empty draft deletes it. Call it when the user

@@ -5,14 +5,20 @@
 //! in keys of its own (`👍` = `1024`).
 //!
 //! Any member can write any key, including one that names another member. [`Reactions`] therefore attributes a reaction
-//! to the sender of the change in the log; only [`counts`] trusts the keys.
+//! to the sender of the change in the log; only [`counts`] and [`summaries`] trust the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 
-use throng_protocol::ids::{Seq, UserId, UserNumber};
+use futures_util::FutureExt;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupId, Position, Seq, UserId, UserNumber};
 use throng_protocol::limits::EXPANSION_KEY_BYTES_MAX;
 use throng_protocol::message::Entry;
-use throng_protocol::model::{EntryKind, Hole};
+use throng_protocol::model::{Change, EntryKind, Hole};
+
+use crate::client::{Changed, Client};
+use crate::error::RequestError;
 
 /// Between a reaction and who reacted. An app has it in no other key.
 const BY: char = '/';
@@ -22,6 +28,68 @@ const DIGEST: char = '~';
 const DIGEST_CHARS: usize = 10;
 /// Fewest characters of a digest: of 300 members who react to one message, two share one in a million cases.
 const DIGEST_CHARS_MIN: usize = 6;
+
+impl Client {
+    /// Adds the user's reaction, usually an emoji, to a message. Idempotent.
+    ///
+    /// It is ordered like [`Self::change`]. The key contains the user's name, so a call before the client's first session
+    /// waits for that session, and is cancelled if its future is dropped meanwhile.
+    pub async fn react(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        target: Position,
+        reaction: &str,
+    ) -> Result<Changed, RequestError> {
+        self.change_reaction(group, channel, target, reaction, true).await
+    }
+
+    /// Removes a reaction that [`Self::react`] has added. Idempotent.
+    pub async fn unreact(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        target: Position,
+        reaction: &str,
+    ) -> Result<Changed, RequestError> {
+        self.change_reaction(group, channel, target, reaction, false)
+            .await
+    }
+
+    async fn change_reaction(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        target: Position,
+        reaction: &str,
+        is_added: bool,
+    ) -> Result<Changed, RequestError> {
+        if reaction.is_empty() {
+            return Err(RequestError::refused(
+                Code::InvalidField,
+                "a reaction must not be empty",
+            ));
+        }
+        let turn = self.shared.reacting.lock().await;
+        if self.user().is_none() {
+            // Unlike `opened`, a request fails at the request deadline.
+            self.groups(None).await?;
+        }
+        let (user, _) = self.user().ok_or_else(RequestError::closed)?;
+        let (key, value) = set(reaction, user.as_str());
+        let (set, remove) = match is_added {
+            true => (vec![(key, value)], Vec::new()),
+            false => (Vec::new(), vec![key]),
+        };
+        let mut change = pin!(self.change(group, channel, target, Change::Expand { set, remove }));
+        // The first poll enqueues the change.
+        if let Some(outcome) = change.as_mut().now_or_never() {
+            return outcome;
+        }
+        drop(turn);
+        change.await
+    }
+}
 
 /// Returns the key of a member's reaction, to set or remove with [`Client::expand`](crate::Client::expand). `member` is
 /// any string that identifies the member in the app, such as the user name.
@@ -91,6 +159,50 @@ pub fn counts(expansion: &[(String, String)]) -> BTreeMap<&str, usize> {
         *counts.entry(reaction).or_default() += 1;
     }
     counts
+}
+
+/// One reaction to a message, as a user interface shows it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The reaction, usually an emoji.
+    pub reaction: String,
+    /// The number of members who have set it.
+    pub count: usize,
+    /// Their names, except those of other users that are too long for a key.
+    pub users: Vec<String>,
+    /// Whether the given user is among them, however long the name is.
+    pub is_mine: bool,
+}
+
+/// Groups a message's keys by reaction, in byte order of the reactions. Like [`counts`], it trusts the keys.
+#[must_use]
+pub fn summaries(expansion: &[(String, String)], me: Option<&UserId>) -> Vec<Summary> {
+    let mut all: Vec<Summary> = Vec::new();
+    for (name, value) in expansion {
+        let Some((reaction, member)) = read(name, value) else {
+            continue;
+        };
+        let found = all.binary_search_by(|summary| summary.reaction.as_str().cmp(reaction));
+        let index = found.unwrap_or_else(|index| {
+            let reaction = reaction.to_owned();
+            all.insert(
+                index,
+                Summary {
+                    reaction,
+                    ..Summary::default()
+                },
+            );
+            index
+        });
+        let summary = &mut all[index];
+        let mine = me.map(UserId::as_str).filter(|me| key(reaction, me) == *name);
+        let user = mine.or((!member.starts_with(DIGEST)).then_some(member));
+        summary.count += 1;
+        summary.is_mine |= mine.is_some();
+        summary.users.extend(user.map(str::to_owned));
+    }
+    all
 }
 
 /// A reaction, attributed to the user who set it.
@@ -229,6 +341,23 @@ mod tests {
             assert_eq!(pairs[2].0, key(reaction, &long), "the key that removes it");
         }
         assert_eq!(set("👍", "ann"), ("👍/ann".to_owned(), String::new()));
+    }
+
+    #[test]
+    fn a_summary_recognises_the_own_reaction_under_a_hashed_name() {
+        let (me, other) = ("m".repeat(36), "o".repeat(36));
+        let keys = [("👍", "ann"), ("🎉", &other), ("👍", &me), ("👍", &other)];
+        let expansion = keys.map(|(reaction, member)| set(reaction, member));
+        let found = summaries(&expansion, Some(&UserId::new(&me).unwrap()));
+        let found: Vec<_> = found
+            .iter()
+            .map(|of| (of.reaction.as_str(), of.count, of.users.join(" "), of.is_mine))
+            .collect();
+        let expected = [
+            ("🎉", 1, String::new(), false),
+            ("👍", 3, format!("ann {me}"), true),
+        ];
+        assert_eq!(found, expected);
     }
 
     fn entry(seq: u64, kind: EntryKind, (name, number): (&str, u64), target: u64) -> Entry {

@@ -1,6 +1,8 @@
 //! Signals: ephemeral events with at-most-once delivery, such as typing indicators.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures_util::Stream;
 use parking_lot::Mutex;
@@ -14,6 +16,31 @@ use crate::error::RequestError;
 
 /// Signals held for an application that does not take them: a second of a lively channel.
 const SIGNALS_HELD: usize = 64;
+
+/// The minimum time between two typing indicators in one channel.
+const TYPING_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Channels whose last typing indicator is remembered. Beyond that, the oldest one may be repeated early.
+const TYPING_CHANNELS_MAX: usize = 64;
+
+/// Rate-limits typing indicators per channel. Holds those of the last [`TYPING_INTERVAL`], oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct TypingThrottle(Mutex<VecDeque<(Instant, GroupId, ChannelId)>>);
+
+impl TypingThrottle {
+    fn admit(&self, group: &GroupId, channel: &ChannelId, now: Instant) -> bool {
+        let mut sent = self.0.lock();
+        sent.retain(|(at, ..)| now.duration_since(*at) < TYPING_INTERVAL);
+        if sent.iter().any(|sent| (&sent.1, &sent.2) == (group, channel)) {
+            return false;
+        }
+        if sent.len() == TYPING_CHANNELS_MAX {
+            sent.pop_front();
+        }
+        sent.push_back((now, group.clone(), channel.clone()));
+        true
+    }
+}
 
 /// The driver's end: nothing is held while nobody listens.
 #[derive(Debug, Default)]
@@ -105,6 +132,15 @@ impl Client {
         self.ask(signal).await.map(drop)
     }
 
+    /// Sends a typing indicator to the channel's subscribers, see [`Signalled::is_typing`]. Call it on every keystroke:
+    /// calls within 3 s of the last indicator do nothing.
+    pub async fn typing(&self, group: &GroupId, channel: &ChannelId) -> Result<(), RequestError> {
+        if !self.shared.typing.admit(group, channel, Instant::now()) {
+            return Ok(());
+        }
+        self.signal(group, Some(channel), Signal::typing()).await
+    }
+
     /// Receives this client's signals from now on, from all groups. Signals are never duplicated, may be lost, and are
     /// not ordered relative to messages.
     pub fn signals(&self) -> Signals {
@@ -155,5 +191,19 @@ mod tests {
         let left: Vec<_> = signals.into_stream().collect().await;
         assert_eq!(left.len() as u64, held - 1);
         assert_eq!(listen(&listeners).recv().await, None);
+    }
+
+    #[test]
+    fn typing_indicators_are_rate_limited_per_channel() {
+        let (throttle, start) = (TypingThrottle::default(), Instant::now());
+        let group = GroupId::new("g").unwrap();
+        let admit = |channel: &str, ms| {
+            let channel = ChannelId::new(channel).unwrap();
+            throttle.admit(&group, &channel, start + Duration::from_millis(ms))
+        };
+        let admitted = [admit("a", 0), admit("b", 1), admit("a", 2_999), admit("a", 3_000)];
+        assert_eq!(admitted, [true, true, false, true]);
+        assert!((0..200).all(|channel| admit(&channel.to_string(), 3_001)));
+        assert_eq!(throttle.0.lock().len(), TYPING_CHANNELS_MAX);
     }
 }

@@ -1,7 +1,7 @@
 //! Read positions and unread counts.
 
 use throng_protocol::cluster::ReadUpTo;
-use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::ids::{ChannelId, GroupId, Position};
 use throng_protocol::message::{GroupTotal, MarkRead, ReadTotals, ReadUnread, UNSENT, UnreadChannel};
 
 use crate::client::Client;
@@ -38,6 +38,32 @@ impl Client {
         })
     }
 
+    /// Like [`Self::unread_groups`], but reads every page.
+    pub async fn all_unread_groups(&self) -> Result<Vec<GroupTotal>, RequestError> {
+        let mut all: Vec<GroupTotal> = Vec::new();
+        loop {
+            let page = self.unread_groups(all.last().map(|last| &last.group)).await?;
+            let is_last = !page.more || page.groups.is_empty();
+            all.extend(page.groups);
+            if is_last {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// Reads the exact unread counts of all channels of a group that the user can access.
+    pub async fn unread_channels(&self, group: &GroupId) -> Result<Vec<UnreadChannel>, RequestError> {
+        let mut all: Vec<UnreadChannel> = Vec::new();
+        loop {
+            let page = self.unread(group, all.last().map(|last| &last.channel)).await?;
+            let is_last = !page.more || page.channels.is_empty();
+            all.extend(page.channels);
+            if is_last {
+                return Ok(all);
+            }
+        }
+    }
+
     /// Reads a group's exact unread counts by channel, across all devices, up to 100 channels per page. Pass `None` for
     /// the first page, then the last name returned while `more` is set.
     pub async fn unread(&self, group: &GroupId, after: Option<&ChannelId>) -> Result<Unread, RequestError> {
@@ -68,6 +94,12 @@ impl Client {
             noted.read(read);
             noted.left = true;
         });
+    }
+
+    /// Like [`Self::has_read`], but the client tracks the generation.
+    pub fn has_read_to(&self, group: &GroupId, channel: &ChannelId, position: Position) {
+        let generation = 0;
+        self.has_read_in_any_generation(group, channel, ReadUpTo { position, generation });
     }
 
     /// [`Self::has_read`] for SDKs whose applications pass no generation: that of `read` is only a lower bound.
@@ -115,6 +147,30 @@ impl Client {
     ) -> Result<ReadUpTo, RequestError> {
         self.note(group, channel, |noted| noted.mark_unread(read.generation));
         self.report(group, channel, read, true).await
+    }
+
+    /// Like [`Self::mark_read`], without a generation: it overrides any earlier mark as unread.
+    pub async fn mark_read_to(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        position: Position,
+    ) -> Result<(), RequestError> {
+        let read = ReadUpTo::in_current_generation(position);
+        self.report(group, channel, read, false).await.map(drop)
+    }
+
+    /// Like [`Self::mark_unread`], without a generation: it overrides any earlier mark of another device.
+    pub async fn mark_unread_after(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        position: Position,
+    ) -> Result<(), RequestError> {
+        let listed = self.shared.removals.generation(&(group.clone(), channel.clone()));
+        self.note(group, channel, |noted| noted.mark_unread(listed));
+        let read = ReadUpTo::in_current_generation(position);
+        self.report(group, channel, read, true).await.map(drop)
     }
 
     async fn report(

@@ -29,6 +29,24 @@ pub struct ReadUpTo {
     pub generation: u32,
 }
 
+impl ReadUpTo {
+    /// The cluster treats a generation that it has not issued yet as the current one.
+    const CURRENT: u32 = u32::MAX;
+
+    /// A position that counts whichever generation is current.
+    pub fn in_current_generation(position: Position) -> Self {
+        Self {
+            position,
+            generation: Self::CURRENT,
+        }
+    }
+
+    /// Whether a later mark as unread cannot make this position stale.
+    pub(crate) fn is_always_current(&self) -> bool {
+        self.generation == Self::CURRENT
+    }
+}
+
 /// That a user has read a channel up to a place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserRead {

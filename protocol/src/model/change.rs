@@ -29,6 +29,13 @@ pub enum Hole {
 }
 
 impl Hole {
+    /// Looks up a hole by its number on the client wire; `None` if this version does not know it.
+    pub fn from_number(number: u8) -> Option<Self> {
+        use Hole::{Deleted, NoPermission, Recalled, Retention, Targeted};
+        let all = [Self::None, Recalled, Deleted, Targeted, Retention, NoPermission];
+        all.into_iter().find(|hole| hole.number() == number)
+    }
+
     /// The number on the client wire.
     pub fn number(self) -> u8 {
         match self {

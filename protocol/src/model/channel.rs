@@ -46,6 +46,13 @@ pub enum EntryKind {
 }
 
 impl EntryKind {
+    /// Looks up a kind by its number on the client wire; `None` if this version does not know it.
+    pub fn from_number(number: u8) -> Option<Self> {
+        use EntryKind::{Delete, Expand, Message, Modify, Quoted, Recall};
+        let all = [Message, Modify, Recall, Delete, Expand, Quoted];
+        all.into_iter().find(|kind| kind.number() == number)
+    }
+
     /// The number on the client wire.
     pub fn number(self) -> u8 {
         match self {

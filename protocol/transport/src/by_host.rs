@@ -8,8 +8,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rustls::client::{VerifierBuilderError, WebPkiServerVerifier};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
 
@@ -39,7 +39,9 @@ pub(crate) fn webpki(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, 
 }
 
 /// Extends a verifier to accept [`LOCAL`] as well as the host.
-pub(crate) fn verifier(by_name: Arc<dyn ServerCertVerifier>) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+pub(crate) fn verifier(
+    by_name: Arc<dyn ServerCertVerifier>,
+) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     Ok(Arc::new(HostOrLocal {
         by_name,
         local: ServerName::try_from(LOCAL).map_err(config_error)?,

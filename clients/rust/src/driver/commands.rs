@@ -16,7 +16,7 @@ use crate::error::{ConnectError, RequestError};
 use crate::store::{LocalStore, StoreError, StoredSend};
 use crate::subscription::{From, Reader, Subscription};
 use crate::unsent::UnsentMessage;
-use throng_protocol::code::Class;
+use throng_protocol::code::{Class, Code};
 
 impl Driver {
     /// Takes up what an earlier run left.
@@ -235,7 +235,7 @@ impl Driver {
                 self.begin_subscription(key, reader, &at, reply);
             }
             (reply, Ok(_)) => {
-                let error = RequestError::local(Class::Fatal, "unexpected response type");
+                let error = RequestError::refused(Code::MalformedFrame, "unexpected response type");
                 self.fail(reply, error);
             }
         }

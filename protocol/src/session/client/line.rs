@@ -65,10 +65,11 @@ impl Operations {
         }]
     }
 
-    /// Positions that move forward commute, and an edge may take a second for each: they wait only for a mark as unread.
+    /// Positions that move forward commute, and an edge may take a second for each: they wait only for a mark as unread. One
+    /// that is always current would undo a later mark as unread if that overtook it, so it is ordered like such a mark.
     fn lines_for_mark(&self, mark: &MarkRead) -> Vec<Line> {
         let line = Line::Unread((mark.group.clone(), mark.channel.clone()));
-        if mark.back {
+        if mark.back || mark.read.is_always_current() {
             let all_read = self.lines.contains_key(&Line::AllRead).then_some(Line::AllRead);
             return all_read.into_iter().chain([line]).collect();
         }

@@ -26,7 +26,22 @@ pub struct Signal {
     pub low: bool,
 }
 
+/// The content type of a typing indicator.
+const TYPING: &str = "typing";
+
+impl Signalled {
+    /// Whether this is a typing indicator. Show it for 5 s, or until the sender's next message.
+    pub fn is_typing(&self) -> bool {
+        self.content_type == TYPING
+    }
+}
+
 impl Signal {
+    /// A typing indicator.
+    pub fn typing() -> Self {
+        Self::new(TYPING)
+    }
+
     /// A signal of this type for everybody, with an empty body.
     pub fn new(content_type: impl Into<String>) -> Self {
         Self {

@@ -178,6 +178,17 @@ fn read_positions_behind_a_mark_as_unread_take_the_generation_that_it_begins() {
 }
 
 #[test]
+fn a_mark_as_unread_does_not_overtake_a_position_that_is_always_current() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    let current = |seq| ReadUpTo::in_current_generation(at(1, seq));
+    mark(&mut machine, current(9), false);
+    mark(&mut machine, current(5), true);
+    assert_eq!(answer_mark(&mut machine, read(0, 9)), current(9));
+    assert_eq!(answer_mark(&mut machine, read(1, 5)), current(5));
+}
+
+#[test]
 fn marking_everything_as_read_keeps_its_place_among_marks_as_unread() {
     let mut machine = machine();
     open(&mut machine, 0);

@@ -1,0 +1,89 @@
+//! A live view of the channel list, for user interfaces.
+
+use std::time::Duration;
+
+use throng_protocol::channel_list::ChannelList;
+use throng_protocol::code::Class;
+use throng_protocol::ids::GroupId;
+use throng_protocol::listing::ListRow;
+
+use crate::client::Client;
+use crate::error::RequestError;
+use crate::store::StoreError;
+
+/// The pause after a temporary failure. Most attempts have already waited for the request deadline.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// The user's channel list, which [`Self::changed`] keeps current. Clones are updated independently.
+#[derive(Debug, Clone)]
+pub struct LiveList {
+    client: Client,
+    list: ChannelList,
+}
+
+/// A row of a [`LiveList`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ListItem<'a> {
+    /// The group of the channel.
+    pub group: &'a GroupId,
+    /// The group's title; empty if it has none.
+    pub group_title: &'a str,
+    /// The channel's title; empty if it has none.
+    pub title: &'a str,
+    /// The channel's name, counts, read position and last message.
+    pub row: &'a ListRow,
+}
+
+impl Client {
+    /// Opens a live view of the channel list. It starts with the list in the local store, and the first
+    /// [`LiveList::changed`] loads the current one.
+    pub fn channel_list(&self) -> Result<LiveList, StoreError> {
+        Ok(LiveList {
+            client: self.clone(),
+            list: self.stored_list()?,
+        })
+    }
+}
+
+impl LiveList {
+    /// The visible channels in display order: pinned ones first, then by their last message, newest first.
+    pub fn rows(&self) -> Vec<ListItem<'_>> {
+        self.list.shown().into_iter().map(|row| self.item(row)).collect()
+    }
+
+    /// The channels that the user has hidden, ordered by name.
+    pub fn hidden_rows(&self) -> Vec<ListItem<'_>> {
+        let hidden = self.list.rows().filter(|(_, row)| row.hidden);
+        hidden.map(|row| self.item(row)).collect()
+    }
+
+    /// The underlying list, for lookups, totals and [`Client::mark_all_read`].
+    pub fn list(&self) -> &ChannelList {
+        &self.list
+    }
+
+    /// Waits for the next update; while offline, it keeps waiting. An error is final. Cancel-safe.
+    pub async fn changed(&mut self) -> Result<(), RequestError> {
+        loop {
+            match self.client.list_changed(&mut self.list).await {
+                Err(error) if error.class == Class::Retryable => tokio::time::sleep(RETRY_AFTER).await,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Syncs the list with the cluster now, for example after a push notification.
+    pub async fn refresh(&mut self) -> Result<(), RequestError> {
+        self.client.refresh_list(&mut self.list).await
+    }
+
+    fn item<'a>(&'a self, (group, row): (&'a GroupId, &'a ListRow)) -> ListItem<'a> {
+        ListItem {
+            group,
+            group_title: self.list.group_title(group).unwrap_or_default(),
+            title: self.list.title(group, &row.channel).unwrap_or_default(),
+            row,
+        }
+    }
+}
