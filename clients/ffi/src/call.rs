@@ -11,14 +11,19 @@ use futures_util::future::{BoxFuture, FutureExt};
 use parking_lot::Mutex;
 
 use crate::client::Session;
+use crate::command::{Command, Reply};
+use crate::execute::{Outcome, execute};
 use crate::failure::Failure;
-use crate::requests::{Answer, Request, carry_out};
+use crate::inside::in_context;
+use crate::requests::{Answer, Request};
 
 /// A queued request.
 #[derive(uniffi::Object)]
 pub struct Call {
     /// `None` once it has been awaited.
-    answer: Mutex<Option<BoxFuture<'static, Result<Answer, Failure>>>>,
+    reply: Mutex<Option<BoxFuture<'static, Outcome>>>,
+    /// The name after which the [`Answer`] to a listing [`Request`] starts.
+    after: Option<String>,
 }
 
 impl fmt::Debug for Call {
@@ -28,26 +33,39 @@ impl fmt::Debug for Call {
 }
 
 impl Call {
-    pub(crate) fn begin(session: Arc<Session>, request: Request) -> Self {
-        let mut answer = async move { carry_out(&session.client, request).await }.boxed();
+    pub(crate) fn submit(session: Arc<Session>, command: Command) -> Self {
+        let mut reply = in_context(async move { execute(&session, command).await }.boxed()).boxed();
         // The first poll queues the request.
-        if let Some(outcome) = (&mut answer).now_or_never() {
-            answer = ready(outcome).boxed();
+        if let Some(outcome) = (&mut reply).now_or_never() {
+            reply = ready(outcome).boxed();
         }
         Self {
-            answer: Mutex::new(Some(answer)),
+            reply: Mutex::new(Some(reply)),
+            after: None,
+        }
+    }
+
+    pub(crate) fn begin(session: Arc<Session>, request: Request) -> Self {
+        Self {
+            after: request.after(),
+            ..Self::submit(session, request.into())
         }
     }
 }
 
 #[uniffi::export]
 impl Call {
-    /// Waits for the response; can be called once. Cancelling the wait does not cancel the request.
-    pub async fn answer(&self) -> Result<Answer, Failure> {
-        let answer = self.answer.lock().take();
+    /// Waits for the reply; can be called once. Cancelling the wait does not cancel a queued request.
+    pub async fn reply(&self) -> Result<Reply, Failure> {
+        let reply = self.reply.lock().take();
         let twice = || Failure::Wrong {
             detail: "the response has already been awaited".to_owned(),
         };
-        answer.ok_or_else(twice)?.await
+        reply.ok_or_else(twice)?.await
+    }
+
+    /// Like [`Self::reply`], for a [`Request`].
+    pub async fn answer(&self) -> Result<Answer, Failure> {
+        Answer::new(self.reply().await?, self.after.as_deref())
     }
 }

@@ -7,18 +7,21 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_client::{
-    ChannelId, ChannelList, ClientConfig, DeviceId, From, GroupId, ReadUpTo, TokenError, Trust, UserId,
-    token_fn,
+    ChannelId, ClientConfig, DeviceId, From, GroupId, LiveList, NameError, ReadUpTo, TokenError, TokenSource,
+    Trust, Ts, UserId, token_fn,
 };
 use throng_client_sqlite::SqliteStore;
 
 use crate::call::Call;
+use crate::channels::Channels;
+use crate::chat::Chat;
+use crate::command::Command;
 use crate::entries::Entries;
 use crate::failure::{Failure, NoToken};
 use crate::fork::Process;
 use crate::inside::runtime;
-use crate::requests::{Answer, Request, carry_out};
-use crate::screens::{Channels, Chat};
+use crate::notices::{Notices, Source};
+use crate::requests::{Answer, Request};
 use crate::state::{self, SessionState};
 use crate::types::Place;
 use crate::unsent::Unsent;
@@ -35,7 +38,7 @@ pub trait Tokens: Send + Sync {
 pub struct Config {
     /// The addresses of all edges, as `HOST:PORT`.
     pub edges: Vec<String>,
-    /// The path of the CA certificate that signed the edges' certificates.
+    /// The path of the CA certificate that signed the edges' certificates; empty for the system's CAs.
     pub ca: String,
     /// The name in the edges' certificates, if it differs from the hosts in `edges`.
     pub server_name: Option<String>,
@@ -76,15 +79,25 @@ pub enum Start {
 #[derive(uniffi::Object)]
 pub struct Client {
     session: Arc<Session>,
-    /// The list of channels as it was read last.
-    list: Arc<Mutex<ChannelList>>,
 }
 
 /// What lives as long as anything that an application has of it: a language may let go of the client before that.
 pub(crate) struct Session {
     pub(crate) client: throng_client::Client,
+    /// The channel list as any view has read it last.
+    pub(crate) newest_list: Mutex<LiveList>,
+    /// The user of the configuration.
+    configured_user: Option<UserId>,
     /// The client only borrows it: a language that has ended must not be called to let go of it.
     _tokens: Arc<dyn Tokens>,
+}
+
+impl Session {
+    /// The authenticated user, or the configured one before the first session.
+    pub(crate) fn user(&self) -> Option<UserId> {
+        let authenticated = self.client.user().map(|(user, _)| user);
+        authenticated.or_else(|| self.configured_user.clone())
+    }
 }
 
 impl fmt::Debug for Session {
@@ -104,41 +117,32 @@ impl Client {
     /// Starts connecting and returns immediately.
     #[uniffi::constructor]
     pub fn start(config: Config, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
-        let trust = Trust::ca_file(Path::new(&config.ca))?;
-        let lent = Arc::downgrade(&tokens);
-        let source = token_fn(move || {
-            let lent = Weak::clone(&lent);
-            let asked = tokio::task::spawn_blocking(move || match lent.upgrade() {
-                Some(tokens) => tokens.token(),
-                None => Err(NoToken::Because {
-                    detail: "the application has released the client".to_owned(),
-                }),
-            });
-            async move {
-                let token = asked.await.map_err(|error| TokenError(error.to_string()))?;
-                token.map_err(|error| TokenError(error.to_string()))
-            }
-        });
-        let defaults = ClientConfig::new(config.edges, trust, source, DeviceId::new(&config.device)?);
-        let defaults = ClientConfig {
-            requests_max: REQUESTS_MAX,
-            ..defaults
+        let trust = match config.ca.as_str() {
+            "" => Trust::system()?,
+            file => Trust::ca_file(Path::new(file))?,
         };
-        let store = match (&config.store, &config.user) {
-            (Some(file), Some(user)) => Process::current().open_store(Path::new(file), || {
-                let store = SqliteStore::open(Path::new(file), &UserId::new(user)?)?;
-                Ok(match config.sends_wait_s {
-                    Some(wait_s) => store.let_sends_wait(Duration::from_secs(wait_s.min(SENDS_WAIT_S_MAX))),
-                    None => store,
-                })
-            })?,
-            (Some(_), None) => {
-                let detail = "`store` requires `user`".to_owned();
-                return Err(Failure::Wrong { detail });
-            }
-            (None, _) => return Self::start_with(defaults, config.server_name, tokens),
-        };
-        Self::start_with(ClientConfig { store, ..defaults }, config.server_name, tokens)
+        Self::start_with(config, trust, tokens)
+    }
+
+    /// Like `start`, but trusts these DER certificates in place of `config.ca`. Android provides the system's CAs only
+    /// through Java.
+    #[uniffi::constructor]
+    pub fn start_with_roots(
+        config: Config,
+        roots: Vec<Vec<u8>>,
+        tokens: Arc<dyn Tokens>,
+    ) -> Result<Self, Failure> {
+        Self::start_with(config, Trust::roots(roots)?, tokens)
+    }
+
+    /// Returns the authenticated user; before the first session, that of the configuration.
+    pub fn user(&self) -> Option<String> {
+        self.session.user().map(|user| user.as_str().to_owned())
+    }
+
+    /// Enqueues a command behind all earlier ones, without blocking. Await the reply on the returned call.
+    pub fn submit(&self, command: Command) -> Call {
+        Call::submit(Arc::clone(&self.session), command)
     }
 
     /// Waits until the session is open. Fails if the client is closed.
@@ -148,7 +152,7 @@ impl Client {
 
     /// Sends a request and waits for the response. Cancelling the wait does not cancel the request.
     pub async fn request(&self, request: Request) -> Result<Answer, Failure> {
-        carry_out(&self.session.client, request).await
+        self.begin(request).answer().await
     }
 
     /// Enqueues a request behind all earlier ones, without blocking. Await the response on the returned call.
@@ -158,15 +162,36 @@ impl Client {
 
     /// Subscribes to a channel.
     pub async fn subscribe(&self, group: String, channel: String, start: Start) -> Result<Entries, Failure> {
-        let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
         let from = match start {
             Start::Head => From::Head,
             Start::First => From::Start,
             Start::After { place } => From::Position(place.into()),
             Start::Stored => From::Stored,
         };
-        let subscription = self.session.client.subscribe(&group, &channel, from).await?;
-        Ok(Entries::new(subscription, Arc::clone(&self.session)))
+        self.subscribe_from(&group, &channel, from).await
+    }
+
+    /// Subscribes to the entries of a channel after a time in Unix milliseconds.
+    pub async fn subscribe_after_time(
+        &self,
+        group: String,
+        channel: String,
+        ts_ms: u64,
+    ) -> Result<Entries, Failure> {
+        self.subscribe_from(&group, &channel, From::Ts(Ts::end_of_millis(ts_ms)))
+            .await
+    }
+
+    /// Receives the signals of all groups from now on. If the reader lags, the oldest ones are dropped.
+    pub fn signals(&self) -> Notices {
+        let source = Source::Signals(self.session.client.signals());
+        Notices::new(source, Arc::clone(&self.session))
+    }
+
+    /// Receives notices from now on that profiles which this client has read may have changed.
+    pub fn profile_changes(&self) -> Notices {
+        let source = Source::Profiles(self.session.client.profile_changes());
+        Notices::new(source, Arc::clone(&self.session))
     }
 
     /// Opens a live view of a channel. Entries in the local store are available immediately.
@@ -179,13 +204,19 @@ impl Client {
 
     /// Opens a view of the channel list for one reader. The last known list is available immediately.
     pub fn channels(&self) -> Channels {
-        Channels::new(Arc::clone(&self.session), Arc::clone(&self.list))
+        Channels::new(Arc::clone(&self.session))
     }
 
     /// Records the read position of a channel for all devices. Returns immediately.
     pub fn has_read(&self, group: String, channel: String, place: Place) -> Result<(), Failure> {
         let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
-        let listed = self.list.lock().get(&group, &channel).map(|row| row.read);
+        let listed = self
+            .session
+            .newest_list
+            .lock()
+            .list()
+            .get(&group, &channel)
+            .map(|row| row.read);
         let read = ReadUpTo {
             position: place.into(),
             generation: listed.unwrap_or_default().generation,
@@ -236,23 +267,64 @@ impl Client {
 }
 
 impl Client {
-    fn start_with(
-        config: ClientConfig,
-        server_name: Option<String>,
-        tokens: Arc<dyn Tokens>,
-    ) -> Result<Self, Failure> {
-        let _inside = runtime()?.enter();
-        let config = ClientConfig {
-            server_name: server_name.unwrap_or_else(|| config.server_name.clone()),
-            ..config
+    fn start_with(config: Config, trust: Trust, tokens: Arc<dyn Tokens>) -> Result<Self, Failure> {
+        let invalid = |error: NameError| Failure::Wrong {
+            detail: error.to_string(),
         };
-        let client = throng_client::Client::start(config)?;
+        let device = DeviceId::new(&config.device).map_err(invalid)?;
+        let user = config.user.as_deref().map(UserId::new);
+        let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device);
+        settings.requests_max = REQUESTS_MAX;
+        if let Some(server_name) = config.server_name {
+            settings.server_name = server_name;
+        }
+        if let Some(file) = config.store.as_deref().map(Path::new) {
+            let Some(user) = user.clone().transpose().map_err(invalid)? else {
+                let detail = "`store` requires `user`".to_owned();
+                return Err(Failure::Wrong { detail });
+            };
+            settings.store = Process::current().open_store(file, || {
+                let store = SqliteStore::open(file, &user)?;
+                Ok(match config.sends_wait_s {
+                    Some(wait_s) => store.let_sends_wait(Duration::from_secs(wait_s.min(SENDS_WAIT_S_MAX))),
+                    None => store,
+                })
+            })?;
+        }
+        let _inside = runtime()?.enter();
+        let client = throng_client::Client::start(settings)?;
+        let session = Session {
+            newest_list: Mutex::new(client.channel_list()?),
+            client,
+            configured_user: user.and_then(Result::ok),
+            _tokens: tokens,
+        };
         Ok(Self {
-            list: Arc::new(Mutex::new(client.stored_list()?)),
-            session: Arc::new(Session {
-                client,
-                _tokens: tokens,
-            }),
+            session: Arc::new(session),
         })
     }
+
+    async fn subscribe_from(&self, group: &str, channel: &str, from: From) -> Result<Entries, Failure> {
+        let (group, channel) = (GroupId::new(group)?, ChannelId::new(channel)?);
+        let subscription = self.session.client.subscribe(&group, &channel, from).await?;
+        Ok(Entries::new(subscription, Arc::clone(&self.session)))
+    }
+}
+
+/// Calls the application's token source on a thread that may block, without owning it.
+fn token_source(tokens: &Arc<dyn Tokens>) -> Arc<dyn TokenSource> {
+    let lent = Arc::downgrade(tokens);
+    token_fn(move || {
+        let lent = Weak::clone(&lent);
+        let asked = tokio::task::spawn_blocking(move || match lent.upgrade() {
+            Some(tokens) => tokens.token(),
+            None => Err(NoToken::Because {
+                detail: "the application has released the client".to_owned(),
+            }),
+        });
+        async move {
+            let token = asked.await.map_err(|error| TokenError(error.to_string()))?;
+            token.map_err(|error| TokenError(error.to_string()))
+        }
+    })
 }

@@ -6,6 +6,8 @@ use throng_client::Subscription;
 use tokio::sync::{Mutex, watch};
 
 use crate::client::Session;
+use crate::failure::Failure;
+use crate::stream::{Latest, Received, StreamEvent};
 use crate::types::{Event, Place};
 
 /// An event and its ordinal in the stream.
@@ -23,21 +25,14 @@ pub struct Entries {
     start: Place,
     taking: Mutex<Taking>,
     closed: watch::Sender<bool>,
-    _session: Arc<Session>,
+    session: Arc<Session>,
 }
 
 #[derive(Debug)]
 struct Taking {
     /// Nothing once it is closed.
     subscription: Option<Subscription>,
-    /// What was taken last. A language may have stopped waiting before it got that: then it gets it again.
-    last: Option<Next>,
-}
-
-impl Taking {
-    fn number(&self) -> u64 {
-        self.last.as_ref().map_or(0, |last| last.number)
-    }
+    latest: Latest,
 }
 
 impl Entries {
@@ -47,24 +42,29 @@ impl Entries {
             start: subscription.start().into(),
             taking: Mutex::new(Taking {
                 subscription: Some(subscription),
-                last: None,
+                latest: Latest::default(),
             }),
             closed: watch::Sender::new(false),
-            _session: session,
+            session,
         }
     }
 
-    async fn take(&self, received: u64) -> Option<Next> {
-        let mut taking = self.taking.lock().await;
-        if taking.number() > received {
-            return taking.last.clone();
+    async fn take(&self, received: u64) -> Result<Option<Received>, Failure> {
+        let Taking { subscription, latest } = &mut *self.taking.lock().await;
+        if let Some(missed) = latest.missed(received) {
+            return Ok(Some(missed));
         }
-        let number = taking.number() + 1;
-        let subscription = taking.subscription.as_mut()?;
+        let Some(subscription) = subscription else {
+            return Ok(None);
+        };
         subscription.confirm();
-        let event = subscription.recv_event().await?.into();
-        taking.last = Some(Next { number, event });
-        taking.last.clone()
+        let Some(event) = subscription.recv_event().await else {
+            return subscription
+                .ended()
+                .map_or(Ok(None), |error| Err(error.clone().into()));
+        };
+        let event = StreamEvent::of_subscription(event, self.session.user().as_ref());
+        Ok(Some(latest.advance(event)))
     }
 }
 
@@ -75,22 +75,41 @@ impl Entries {
         self.start
     }
 
-    /// Returns the event after number `received` (0 at first), or nothing once the subscription has ended. The call
-    /// confirms event `received` as processed. Cancel-safe.
-    pub async fn next(&self, received: u64) -> Option<Next> {
+    /// Returns the event after number `received` (0 at first), or nothing once the subscription or the client is closed.
+    /// Fails if the cluster has ended the subscription. The call confirms event `received` as processed. Cancel-safe.
+    pub async fn receive(&self, received: u64) -> Result<Option<Received>, Failure> {
         let mut closed = self.closed.subscribe();
         tokio::select! {
             biased;
-            _ = closed.wait_for(|closed| *closed) => None,
+            _ = closed.wait_for(|closed| *closed) => Ok(None),
             next = self.take(received) => next,
         }
+    }
+
+    /// Like [`Self::receive`], with the frozen types. Returns nothing instead of failing, see [`Self::ended`].
+    pub async fn next(&self, received: u64) -> Option<Next> {
+        let Received { number, event } = self.receive(received).await.ok()??;
+        let event = match event {
+            StreamEvent::Delivered { entry } => Event::Delivery { entry: entry.into() },
+            StreamEvent::Skipped {
+                after,
+                up_to,
+                for_good,
+            } => Event::Missing {
+                after,
+                up_to,
+                for_good,
+            },
+            StreamEvent::Signalled { .. } | StreamEvent::ProfilesChanged { .. } => return None,
+        };
+        Some(Next { number, event })
     }
 
     /// Confirms an event as processed without requesting the next one.
     pub fn done(&self, number: u64) {
         // Whoever asks for the next one says the same.
         if let Ok(taking) = self.taking.try_lock()
-            && taking.number() == number
+            && taking.latest.number() == number
             && let Some(subscription) = &taking.subscription
         {
             subscription.confirm();
@@ -104,7 +123,7 @@ impl Entries {
         Some(ended.text.clone())
     }
 
-    /// Unsubscribes, and wakes any pending `next`.
+    /// Unsubscribes, and wakes any pending `receive`.
     pub async fn end(&self) {
         self.closed.send_replace(true);
         self.taking.lock().await.subscription = None;

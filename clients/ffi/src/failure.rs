@@ -1,6 +1,6 @@
 //! Error types.
 
-use throng_client::{CloseReason, Code, ConnectError, NameError, RequestError, StoreError};
+use throng_client::{CloseReason, ConnectError, NameError, RequestError, StoreError};
 
 /// The error of every exported operation.
 #[derive(Debug, thiserror::Error, uniffi::Error)]
@@ -8,7 +8,7 @@ pub enum Failure {
     /// A request has failed, after all retries.
     #[error("{detail}")]
     Refused {
-        /// The name of the protocol error code, if there is one.
+        /// The name of the error code; always present.
         code: Option<String>,
         /// Whether a retry may succeed later.
         is_temporary: bool,
@@ -20,12 +20,12 @@ pub enum Failure {
     /// The session was refused or is closed.
     #[error("{detail}")]
     Closed {
-        /// The name of the protocol error code, if there is one.
+        /// The name of the error code; always present.
         code: Option<String>,
         /// A human-readable description.
         detail: String,
     },
-    /// An invalid argument or configuration, or a local failure.
+    /// An invalid configuration, or a local failure.
     #[error("{detail}")]
     Wrong {
         /// A human-readable description.
@@ -50,14 +50,26 @@ impl From<uniffi::UnexpectedUniFFICallbackError> for NoToken {
     }
 }
 
-fn name(code: Option<Code>) -> Option<String> {
-    code.map(|code| code.name().to_owned())
+impl Failure {
+    /// The application has closed a view.
+    pub(crate) fn closed(view: &str) -> Self {
+        Self::Closed {
+            code: Some(CloseReason::Local.code_name().to_owned()),
+            detail: format!("the {view} is closed"),
+        }
+    }
+}
+
+impl From<NameError> for Failure {
+    fn from(error: NameError) -> Self {
+        RequestError::from(error).into()
+    }
 }
 
 impl From<RequestError> for Failure {
     fn from(error: RequestError) -> Self {
         Self::Refused {
-            code: name(error.code),
+            code: Some(error.code_name().to_owned()),
             is_temporary: error.class == throng_client::Class::Retryable,
             outcome_unknown: error.outcome_unknown,
             detail: error.text,
@@ -67,12 +79,10 @@ impl From<RequestError> for Failure {
 
 impl From<CloseReason> for Failure {
     fn from(reason: CloseReason) -> Self {
-        let detail = reason.to_string();
-        let code = match reason {
-            CloseReason::Refused { code, .. } => name(code),
-            _ => None,
-        };
-        Self::Closed { code, detail }
+        Self::Closed {
+            code: Some(reason.code_name().to_owned()),
+            detail: reason.to_string(),
+        }
     }
 }
 
@@ -86,4 +96,4 @@ macro_rules! wrong {
     };
 }
 
-wrong!(ConnectError, NameError, StoreError, throng_client::TlsError);
+wrong!(ConnectError, StoreError, throng_client::TlsError);

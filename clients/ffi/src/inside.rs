@@ -1,7 +1,8 @@
 //! The tokio runtime that runs all sessions of a process.
 
-use std::future::{Future, pending};
+use std::future::{Future, pending, poll_fn};
 
+use futures_util::future::BoxFuture;
 use tokio::runtime::{Builder, Handle};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -32,5 +33,15 @@ pub async fn inside<T: Send + 'static>(work: impl Future<Output = T> + Send + 's
     let running = AbortOnDropHandle::new(runtime()?.spawn(work));
     running.await.map_err(|error| Failure::Wrong {
         detail: error.to_string(),
+    })
+}
+
+/// Lets a future that a language's own thread polls use the runtime's timers and spawn tasks.
+pub fn in_context<T>(
+    mut work: BoxFuture<'static, Result<T, Failure>>,
+) -> impl Future<Output = Result<T, Failure>> {
+    poll_fn(move |context| {
+        let _inside = runtime()?.enter();
+        work.as_mut().poll(context)
     })
 }

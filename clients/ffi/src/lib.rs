@@ -1,28 +1,47 @@
 //! UniFFI bindings of the Rust SDK. Applications use the idiomatic Kotlin, Python or Swift layer on top of them.
 //!
-//! Requests share one entry point, [`Client::request`], because each exported function adds generated code to every
-//! application. The crate has no session logic: it delegates to [`throng_client`].
+//! Requests share one entry point, [`Client::submit`], because each exported function adds generated code to every
+//! application. The crate has no session logic: it delegates to [`throng_client`]. The entry points with frozen types,
+//! such as [`Client::request`], are translations of the current ones.
 
 mod call;
+mod channels;
+mod chat;
 mod client;
+mod command;
 mod entries;
+mod execute;
 mod failure;
 mod fork;
 mod inside;
+mod log;
+mod members;
+mod notices;
+mod records;
 mod requests;
-mod screens;
 mod state;
+mod stream;
 mod types;
 mod unsent;
 
 pub use call::Call;
+pub use channels::{Channels, Last, ListRow, ListView, Listed, Preview};
+pub use chat::{Chat, ChatRow, ChatView, Row, Shown};
 pub use client::{Client, Config, Start, Tokens};
+pub use command::{Anchor, ChannelCommand, Command, GroupCommand, MessageCommand, Reply};
 pub use entries::{Entries, Next};
 pub use failure::{Failure, NoToken};
 pub use fork::{Paused, pause_for_fork};
+pub use log::{
+    BlockVersions, ChangedBlock, EntryKind, EntryPage, GoneReason, LogEntry, Mentions, Outgoing, Quote,
+    Reaction,
+};
+pub use members::{Heading, Member, MemberPage, Profile};
+pub use notices::Notices;
+pub use records::{ChannelUnread, Fence, GroupChannel, GroupUnread, Mention, MentionPage, Rights};
 pub use requests::{Answer, Request};
-pub use screens::{Channels, Chat, Last, Listed, Row, Shown};
 pub use state::SessionState;
+pub use stream::{Received, Signal, StreamEvent};
 pub use types::{Ack, Entry, Event, Page, Place, Unread};
 pub use unsent::Unsent;
 

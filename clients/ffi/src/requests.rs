@@ -1,14 +1,13 @@
-//! The request and response types, and their dispatch to the Rust SDK.
+//! The frozen request and response types, translated to commands and from replies.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
-use throng_client::{ChannelId, Client, ClientMessageId, Direction, GroupId, OutgoingMessage, Seq, UserId};
-
+use crate::command::{Anchor, ChannelCommand, Command, GroupCommand, MessageCommand, Reply};
 use crate::failure::Failure;
-use crate::types::{Ack, Page, Place, Unread};
+use crate::log::Outgoing;
+use crate::types::{Ack, Page, Place, Unread, convert};
 
-/// A request to the cluster.
+/// A request to the cluster. [`Command`] supersedes it.
 #[expect(
     missing_docs,
     reason = "the fields are what their names say, and each request says what it does with them"
@@ -113,187 +112,94 @@ pub enum Answer {
     Counts { channels: Vec<Unread>, more: bool },
 }
 
-type Outcome = Result<Answer, Failure>;
-
-/// Asks for it, and waits.
-pub async fn carry_out(client: &Client, request: Request) -> Outcome {
-    use Request as R;
-    match request {
-        R::CreateGroup { group } => client.create_group(&GroupId::new(&group)?).await?,
-        R::CreateChannel { group, channel } => {
-            client
-                .create_channel(&GroupId::new(&group)?, &ChannelId::new(&channel)?)
-                .await?;
+impl Request {
+    /// The name after which a listing starts.
+    pub(crate) fn after(&self) -> Option<String> {
+        match self {
+            Self::Groups { after } | Self::Channels { after, .. } | Self::Unread { after, .. } => {
+                after.clone()
+            }
+            _ => None,
         }
-        R::Join { group } => client.join(&GroupId::new(&group)?).await?,
-        R::Leave { group } => client.leave(&GroupId::new(&group)?).await?,
-        R::Kick { group, user } => {
-            client.kick(&GroupId::new(&group)?, &UserId::new(&user)?).await?;
-        }
-        R::Mute { group, user, seconds } => {
-            let (group, user) = (GroupId::new(&group)?, UserId::new(&user)?);
-            client.mute(&group, &user, Duration::from_secs(seconds)).await?;
-        }
-        R::Pin {
-            group,
-            channel,
-            pinned,
-        } => {
-            let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
-            client.pin(&group, &channel, pinned).await?;
-        }
-        R::KeepDraft { group, channel, body } => {
-            let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
-            client.keep_draft(&group, &channel, body).await?;
-        }
-        R::ReadDraft { group, channel } => {
-            let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
-            let body = client.draft(&group, &channel).await?.to_vec();
-            return Ok(Answer::Draft { body });
-        }
-        R::Groups { after } => return groups(client, after).await,
-        R::Channels { group, after } => return channels(client, &group, after).await,
-        R::Unread { group, after } => return unread(client, &group, after).await,
-        in_channel => return in_one(client, in_channel).await,
-    }
-    Ok(Answer::Done)
-}
-
-/// What is asked of one channel.
-async fn in_one(client: &Client, request: Request) -> Outcome {
-    use Request as R;
-    let of = |group: &str, channel: &str| Ok::<_, Failure>((GroupId::new(group)?, ChannelId::new(channel)?));
-    match request {
-        R::Send {
-            group,
-            channel,
-            body,
-            id,
-        } => send(client, &of(&group, &channel)?, body, id).await,
-        R::History {
-            group,
-            channel,
-            anchor,
-            after,
-            limit,
-        } => {
-            let (group, channel) = of(&group, &channel)?;
-            let direction = if after {
-                Direction::After
-            } else {
-                Direction::Before
-            };
-            let page = client
-                .history(&group, &channel, Seq(anchor), direction, limit)
-                .await?;
-            Ok(Answer::Read { page: page.into() })
-        }
-        changing => changed(client, changing).await,
     }
 }
 
-/// Changes a message.
-async fn changed(client: &Client, request: Request) -> Outcome {
-    use Request as R;
-    let of = |group: &str, channel: &str| Ok::<_, Failure>((GroupId::new(group)?, ChannelId::new(channel)?));
-    let changed = match request {
-        R::Modify {
-            group,
-            channel,
-            target,
-            body,
-        } => {
-            let (group, channel) = of(&group, &channel)?;
-            client.modify(&group, &channel, target.into(), body).await?
+impl From<Request> for Command {
+    #[rustfmt::skip]
+    fn from(request: Request) -> Self {
+        use {ChannelCommand as C, GroupCommand as G, MessageCommand as M, Request as R};
+        let in_group = |group, command| Self::InGroup { group, command };
+        let in_channel = |group, channel, command| Self::InChannel { group, channel, command };
+        let on_message = |group, channel, target, command| Self::OnMessage { group, channel, target, command };
+        match request {
+            R::Groups { .. } => Self::Groups,
+            R::CreateGroup { group } => in_group(group, G::Create),
+            R::Join { group } => in_group(group, G::Join),
+            R::Leave { group } => in_group(group, G::Leave),
+            R::Channels { group, .. } => in_group(group, G::ListChannels),
+            R::Unread { group, .. } => in_group(group, G::UnreadChannels),
+            R::Kick { group, user } => in_group(group, G::Kick { user }),
+            R::Mute { group, user, seconds } => {
+                in_group(group, G::Mute { user, duration_ms: seconds.saturating_mul(1_000) })
+            }
+            R::CreateChannel { group, channel } => in_channel(group, channel, C::Create),
+            R::Send { group, channel, body, id } => {
+                in_channel(group, channel, C::Send { outgoing: Outgoing { body, id, ..Outgoing::default() } })
+            }
+            R::History { group, channel, anchor: seq, after, limit } => {
+                in_channel(group, channel, C::History { anchor: Anchor::Seq { seq }, after, limit })
+            }
+            R::Pin { group, channel, pinned } => in_channel(group, channel, C::Pin { pinned }),
+            R::KeepDraft { group, channel, body } => in_channel(group, channel, C::KeepDraft { body }),
+            R::ReadDraft { group, channel } => in_channel(group, channel, C::ReadDraft),
+            R::Modify { group, channel, target, body } => {
+                on_message(group, channel, target, M::Modify { body, mentions: None })
+            }
+            R::Recall { group, channel, target } => on_message(group, channel, target, M::Recall),
+            R::Delete { group, channel, target } => on_message(group, channel, target, M::Delete),
+            R::Expand { group, channel, target, set, remove } => {
+                on_message(group, channel, target, M::Expand { set, remove })
+            }
         }
-        R::Recall {
-            group,
-            channel,
-            target,
-        } => {
-            let (group, channel) = of(&group, &channel)?;
-            client.recall(&group, &channel, target.into()).await?
-        }
-        R::Delete {
-            group,
-            channel,
-            target,
-        } => {
-            let (group, channel) = of(&group, &channel)?;
-            client.delete(&group, &channel, target.into()).await?
-        }
-        R::Expand {
-            group,
-            channel,
-            target,
-            set,
-            remove,
-        } => {
-            let (group, channel) = of(&group, &channel)?;
-            client
-                .expand(&group, &channel, target.into(), set.into_iter().collect(), remove)
-                .await?
-        }
-        _ => {
-            return Err(Failure::Wrong {
-                detail: "not a channel request".to_owned(),
-            });
-        }
-    };
-    let ack = Ack {
-        place: changed.position.into(),
-        ts_ms: changed.ts.millis(),
-        repeat: changed.repeat,
-    };
-    Ok(Answer::Stored { ack })
-}
-
-async fn send(
-    client: &Client,
-    (group, channel): &(GroupId, ChannelId),
-    body: Vec<u8>,
-    id: Option<u64>,
-) -> Outcome {
-    let mut message = OutgoingMessage::new(body);
-    if let Some(id) = id {
-        message = message.id(ClientMessageId(id));
     }
-    let ack = client.send_message(group, channel, message).await?;
-    Ok(Answer::Stored { ack: ack.into() })
 }
 
-async fn groups(client: &Client, after: Option<String>) -> Outcome {
-    let after = after.as_deref().map(GroupId::new).transpose()?;
-    let found = client.groups(after.as_ref()).await?;
-    let names = found.groups.iter().map(|group| group.as_str().to_owned());
-    Ok(Answer::Names {
-        names: names.collect(),
-        more: found.more,
-    })
-}
-
-async fn channels(client: &Client, group: &str, after: Option<String>) -> Outcome {
-    let after = after.as_deref().map(ChannelId::new).transpose()?;
-    let found = client.channels(&GroupId::new(group)?, after.as_ref()).await?;
-    let names = found
-        .channels
-        .iter()
-        .map(|listed| listed.channel.as_str().to_owned());
-    Ok(Answer::Names {
-        names: names.collect(),
-        more: found.more,
-    })
-}
-
-async fn unread(client: &Client, group: &str, after: Option<String>) -> Outcome {
-    let after = after.as_deref().map(ChannelId::new).transpose()?;
-    let found = client.unread(&GroupId::new(group)?, after.as_ref()).await?;
-    let count = |of: &throng_client::UnreadChannel| Unread {
-        channel: of.channel.as_str().to_owned(),
-        unread: of.unread,
-    };
-    Ok(Answer::Counts {
-        channels: found.channels.iter().map(count).collect(),
-        more: found.more,
-    })
+impl Answer {
+    /// Translates a reply. A listing is one page with all names that follow `after`.
+    pub(crate) fn new(reply: Reply, after: Option<&str>) -> Result<Self, Failure> {
+        let follows = |name: &String| Some(name.as_str()) > after;
+        let names = |mut names: Vec<String>| {
+            names.retain(follows);
+            Self::Names { names, more: false }
+        };
+        Ok(match reply {
+            Reply::Done | Reply::Fenced { .. } => Self::Done,
+            Reply::Stored { ack } => Self::Stored { ack },
+            Reply::FoundDraft { body } => Self::Draft { body },
+            Reply::FoundEntries { page } => Self::Read {
+                page: Page {
+                    entries: convert(page.entries),
+                    head: page.head,
+                    oldest: page.oldest,
+                },
+            },
+            Reply::Names { names: all } => names(all),
+            Reply::FoundChannels { channels } => names(channels.into_iter().map(|of| of.channel).collect()),
+            Reply::ChannelCounts { channels } => {
+                let channels = channels.into_iter().filter(|of| follows(&of.channel));
+                let channels = channels.map(|of| Unread {
+                    channel: of.channel,
+                    unread: of.unread,
+                });
+                Self::Counts {
+                    channels: channels.collect(),
+                    more: false,
+                }
+            }
+            _ => {
+                let detail = "a submitted command is awaited with `reply`".to_owned();
+                return Err(Failure::Wrong { detail });
+            }
+        })
+    }
 }

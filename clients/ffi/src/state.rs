@@ -2,8 +2,6 @@
 
 use throng_client::{CloseReason, State};
 
-use crate::failure::Failure;
-
 /// The connection state of a client.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
 pub enum SessionState {
@@ -16,7 +14,7 @@ pub enum SessionState {
     Open,
     /// The client is closed permanently.
     Closed {
-        /// The name of the protocol error code, if there is one.
+        /// The name of the error code; absent if the application has closed the client.
         code: Option<String>,
         /// A human-readable description.
         why: String,
@@ -34,11 +32,10 @@ fn now(client: &throng_client::Client) -> SessionState {
 }
 
 fn closed(reason: &CloseReason) -> SessionState {
-    let (why, code) = match Failure::from(reason.clone()) {
-        Failure::Closed { code, detail } => (detail, code),
-        other => (other.to_string(), None),
-    };
-    SessionState::Closed { code, why }
+    SessionState::Closed {
+        code: (*reason != CloseReason::Local).then(|| reason.code_name().to_owned()),
+        why: reason.to_string(),
+    }
 }
 
 /// Waits until it stands otherwise.

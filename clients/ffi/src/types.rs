@@ -1,8 +1,10 @@
-//! The records and enums that are returned to applications.
+//! The frozen records and enums that are returned to applications, and conversions that all records share.
 
 use std::collections::HashMap;
 
-use throng_client::{Delivery, Epoch, Position, Seq};
+use throng_client::{Epoch, NameError, Position, ReadUpTo, Seq};
+
+use crate::log::LogEntry;
 
 /// The position of an entry in a channel's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Record)]
@@ -78,21 +80,18 @@ pub struct Entry {
     pub expansion: HashMap<String, String>,
 }
 
-impl Entry {
-    pub(crate) fn new(epoch: Epoch, entry: throng_client::Entry) -> Self {
+impl From<LogEntry> for Entry {
+    fn from(entry: LogEntry) -> Self {
         Self {
-            place: Place {
-                epoch: epoch.0,
-                seq: entry.seq.0,
-            },
-            ts_ms: entry.ts.millis(),
-            kind: entry.kind,
-            id: entry.client_message_id.0,
-            sender: entry.sender.as_str().to_owned(),
-            body: entry.body.to_vec(),
-            target: entry.target.0,
-            is_gone: entry.hole != 0,
-            expansion: entry.expansion.into_iter().collect(),
+            place: entry.place,
+            ts_ms: entry.ts_ms,
+            kind: entry.kind_number,
+            id: entry.id,
+            sender: entry.sender,
+            body: entry.body,
+            target: entry.target,
+            is_gone: entry.gone.is_some(),
+            expansion: entry.expansion,
         }
     }
 }
@@ -106,18 +105,6 @@ pub struct Page {
     pub head: Place,
     /// The sequence number of the oldest retained entry.
     pub oldest: u64,
-}
-
-impl From<throng_client::Page> for Page {
-    fn from(page: throng_client::Page) -> Self {
-        let (epoch, head, oldest) = (page.epoch, page.head, page.oldest);
-        let entries = page.entries.into_iter();
-        Self {
-            entries: entries.map(|entry| Entry::new(epoch, entry)).collect(),
-            head: Position { epoch, seq: head }.into(),
-            oldest: oldest.0,
-        }
-    }
 }
 
 /// The unread count of a channel.
@@ -148,23 +135,22 @@ pub enum Event {
     },
 }
 
-impl From<throng_client::Event> for Event {
-    fn from(event: throng_client::Event) -> Self {
-        let missing = |from: Position, to: Position, for_good| Self::Missing {
-            after: from.into(),
-            up_to: to.into(),
-            for_good,
-        };
-        match event {
-            throng_client::Event::Delivery(delivery) => Self::Delivery {
-                entry: of_delivery(&delivery),
-            },
-            throng_client::Event::Reset { from, to } => missing(from, to, false),
-            throng_client::Event::Gone { from, to } => missing(from, to, true),
-        }
-    }
+pub(crate) fn convert<A, B: From<A>>(all: Vec<A>) -> Vec<B> {
+    all.into_iter().map(B::from).collect()
 }
 
-fn of_delivery(delivery: &Delivery) -> Entry {
-    Entry::new(delivery.epoch, delivery.entry())
+pub(crate) fn parse<T>(names: &[String], new: fn(&str) -> Result<T, NameError>) -> Result<Vec<T>, NameError> {
+    names.iter().map(|name| new(name)).collect()
+}
+
+pub(crate) fn texts<T>(names: &[T], text: fn(&T) -> &str) -> Vec<String> {
+    names.iter().map(|name| text(name).to_owned()).collect()
+}
+
+/// The read position in a log. One of another epoch means that nothing in this log was read.
+pub(crate) fn read_place(epoch: Epoch, read: ReadUpTo) -> Place {
+    match read.position.epoch == epoch {
+        true => read.position.into(),
+        false => Position { epoch, seq: Seq(0) }.into(),
+    }
 }

@@ -1,0 +1,161 @@
+//! A live view of one channel, for user interfaces. It works offline from the local store.
+
+use std::sync::Arc;
+
+use throng_client::{Direction, Epoch, Seq};
+use tokio::sync::watch;
+
+use crate::client::Session;
+use crate::failure::Failure;
+use crate::log::LogEntry;
+use crate::types::{Entry, Place};
+
+/// A snapshot of a channel view.
+#[derive(Debug, Clone, uniffi::Record)]
+#[non_exhaustive]
+pub struct ChatView {
+    /// Grows with every update.
+    pub version: u64,
+    /// The rows, oldest first.
+    pub rows: Vec<ChatRow>,
+}
+
+/// A row of a channel view.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "each variant's comment covers its fields")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "UniFFI has no boxes, and most rows are messages"
+)]
+pub enum ChatRow {
+    /// A message in its current state.
+    Loaded { entry: LogEntry },
+    /// The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
+    Gap { after: u64, before: u64 },
+}
+
+/// A row of [`Shown`].
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
+pub enum Row {
+    /// A message in its current state.
+    Message {
+        /// The message.
+        entry: Entry,
+    },
+    /// A gap that may contain messages; [`Chat::load`] fills it.
+    NotLoaded {
+        /// The sequence number before the gap; 0 at the start of the log.
+        after: u64,
+        /// The sequence number after the gap.
+        before: u64,
+    },
+}
+
+/// A live view of a channel.
+#[derive(Debug, uniffi::Object)]
+pub struct Chat {
+    /// Nothing once it is closed.
+    chat: watch::Sender<Option<Arc<throng_client::Chat>>>,
+    session: Arc<Session>,
+}
+
+/// A snapshot of a channel view. [`ChatView`] supersedes it.
+#[derive(Debug, Clone, uniffi::Record)]
+pub struct Shown {
+    /// Grows with every update.
+    pub version: u64,
+    /// The rows, oldest first.
+    pub rows: Vec<Row>,
+}
+
+impl Chat {
+    pub(crate) fn new(chat: throng_client::Chat, session: Arc<Session>) -> Self {
+        Self {
+            session,
+            chat: watch::Sender::new(Some(Arc::new(chat))),
+        }
+    }
+
+    fn chat(&self) -> Result<Arc<throng_client::Chat>, Failure> {
+        self.chat.borrow().clone().ok_or_else(|| Failure::closed("chat"))
+    }
+
+    fn view(&self) -> Result<ChatView, Failure> {
+        let (chat, me) = (self.chat()?, self.session.user());
+        let version = chat.version();
+        let rows = chat.show(|timeline| {
+            let row = |row: throng_client::Row<'_>| match row {
+                throng_client::Row::Message(entry) => ChatRow::Loaded {
+                    entry: LogEntry::new(timeline.epoch(), entry.clone(), me.as_ref()),
+                },
+                throng_client::Row::NotLoaded(gap) => ChatRow::Gap {
+                    after: gap.after.0,
+                    before: gap.before.0,
+                },
+            };
+            timeline.rows().map(row).collect()
+        });
+        Ok(ChatView { version, rows })
+    }
+}
+
+#[uniffi::export]
+impl Chat {
+    /// Returns the current snapshot as soon as it differs from `version`. An error is final. Cancel-safe.
+    pub async fn next(&self, version: Option<u64>) -> Result<ChatView, Failure> {
+        if let Some(version) = version {
+            self.changed(version).await?;
+        }
+        self.view()
+    }
+
+    /// Returns the current snapshot. Fails once the view is closed.
+    pub fn shown(&self) -> Result<Shown, Failure> {
+        let ChatView { version, rows } = self.view()?;
+        let rows = rows.into_iter().map(|row| match row {
+            ChatRow::Loaded { entry } => Row::Message { entry: entry.into() },
+            ChatRow::Gap { after, before } => Row::NotLoaded { after, before },
+        });
+        Ok(Shown {
+            version,
+            rows: rows.collect(),
+        })
+    }
+
+    /// Waits until the view differs from the snapshot `version`. An error is final.
+    pub async fn changed(&self, version: u64) -> Result<(), Failure> {
+        let (chat, mut open) = (self.chat()?, self.chat.subscribe());
+        tokio::select! {
+            biased;
+            _ = open.wait_for(Option::is_none) => Err(Failure::closed("chat")),
+            changed = chat.changed_since(version) => Ok(changed.map(drop)?),
+        }
+    }
+
+    /// Loads a page before or after `anchor`.
+    pub async fn load(&self, anchor: u64, after: bool) -> Result<(), Failure> {
+        let direction = if after {
+            Direction::After
+        } else {
+            Direction::Before
+        };
+        Ok(self.chat()?.load(Seq(anchor), direction).await?)
+    }
+
+    /// Hides a message from this user on all devices. This cannot be undone.
+    pub async fn hide(&self, target: Place) -> Result<(), Failure> {
+        let (epoch, seqs) = (Epoch(target.epoch), vec![Seq(target.seq)]);
+        Ok(self.chat()?.hide(epoch, seqs).await?)
+    }
+
+    /// Whether the view is closed.
+    pub fn is_closed(&self) -> bool {
+        self.chat.borrow().is_none()
+    }
+
+    /// Closes the view, and fails any pending `next` or `changed`.
+    pub fn end(&self) {
+        self.chat.send_replace(None);
+    }
+}

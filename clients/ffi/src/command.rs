@@ -1,0 +1,260 @@
+//! The commands that [`Client::submit`](crate::Client::submit) takes, and their replies.
+//!
+//! Each command is one method of the Rust SDK, which documents its limits and required permissions.
+
+#![expect(missing_docs, reason = "each variant's comment covers its fields")]
+
+use std::collections::HashMap;
+
+use crate::log::{BlockVersions, EntryPage, Mentions, Outgoing, Reaction};
+use crate::members::{Heading, Member, MemberPage, Profile};
+use crate::records::{ChannelUnread, Fence, GroupChannel, GroupUnread, MentionPage, Rights};
+use crate::types::{Ack, Place};
+
+/// A request to the cluster.
+#[derive(Debug, Clone, uniffi::Enum)]
+#[non_exhaustive]
+pub enum Command {
+    /// A command for a group.
+    InGroup { group: String, command: GroupCommand },
+    /// A command for a channel.
+    InChannel {
+        group: String,
+        channel: String,
+        command: ChannelCommand,
+    },
+    /// A command for the message at `target`.
+    OnMessage {
+        group: String,
+        channel: String,
+        target: Place,
+        command: MessageCommand,
+    },
+    /// Lists all of the user's groups. Reply: `Names`.
+    Groups,
+    /// Reads the unread counts of all groups. Reply: `GroupCounts`.
+    UnreadGroups,
+    /// Syncs the channel list and marks everything in it as read.
+    MarkAllRead,
+    /// Reads profiles through the cache; users without one are omitted. Reply: `FoundProfiles`.
+    Profiles { users: Vec<String> },
+    /// Sets the given fields of the user's own profile; an empty text clears one.
+    SetProfile {
+        display_name: Option<String>,
+        avatar_url: Option<String>,
+        data: Option<String>,
+    },
+}
+
+/// A command for a group. The reply is `Done` unless another is named.
+#[derive(Debug, Clone, uniffi::Enum)]
+#[non_exhaustive]
+pub enum GroupCommand {
+    /// Creates the group. Idempotent for its creator.
+    Create,
+    /// Joins the group.
+    Join,
+    /// Leaves the group.
+    Leave,
+    /// Lists all channels that the user can access. Reply: `FoundChannels`.
+    ListChannels,
+    /// Reads the user's permissions and roles. Reply: `FoundRights`.
+    ReadRights,
+    /// Removes a user. Reply: `Fenced`.
+    Kick { user: String },
+    /// Mutes a user. Reply: `Fenced`.
+    Mute { user: String, duration_ms: u64 },
+    /// Ends a user's mute. Reply: `Fenced`.
+    Unmute { user: String },
+    /// Sends a signal to the subscribers of one channel or of any, or only to `users` if there are any.
+    SendSignal {
+        channel: Option<String>,
+        content_type: String,
+        body: Vec<u8>,
+        users: Vec<String>,
+        low_priority: bool,
+    },
+    /// Reads a page of the user's mentions, starting with an empty cursor. Reply: `FoundMentions`.
+    ReadMentions {
+        cursor: String,
+        only_new: bool,
+        limit: u32,
+    },
+    /// Reads the unread counts of all channels. Reply: `ChannelCounts`.
+    UnreadChannels,
+    /// Reads a page of the members of the group or of a private channel. Reply: `FoundMembers`.
+    Members {
+        channel: Option<String>,
+        cursor: Option<String>,
+        limit: u32,
+    },
+    /// Looks up members by name; other users are omitted. Reply: `NamedMembers`.
+    FindMembers { users: Vec<String> },
+    /// Counts the members. Reply: `Counted`.
+    MemberCount,
+    /// Reads the title and topic. Reply: `FoundHeading`.
+    ReadProfile,
+    /// Sets the given fields; an empty text clears one.
+    SetProfile {
+        title: Option<String>,
+        topic: Option<String>,
+    },
+}
+
+/// A command for a channel. The reply is `Done` unless another is named. A `limit` of 0 selects the server's default.
+#[derive(Debug, Clone, uniffi::Enum)]
+#[non_exhaustive]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "UniFFI has no boxes, and a command is moved once"
+)]
+pub enum ChannelCommand {
+    /// Creates the channel.
+    Create,
+    /// Sends a message. Reply: `Stored`.
+    Send { outgoing: Outgoing },
+    /// Looks up the entry that the user stored under an idempotency key. Reply: `FoundPlace`.
+    QuerySend { id: u64 },
+    /// Reads a page before or after `anchor` (exclusive); before seq 0, the newest. Reply: `FoundEntries`.
+    History { anchor: Anchor, after: bool, limit: u32 },
+    /// Reads the entries after a position. Reply: `FoundEntries`.
+    SyncAfter { place: Place, limit: u32 },
+    /// Reads the entries after a time. Reply: `FoundEntries`.
+    SyncAfterTime { ts_ms: u64, limit: u32 },
+    /// Reads messages by ascending sequence number. Reply: `FoundEntries`.
+    Messages { epoch: u32, seqs: Vec<u64> },
+    /// Reads the messages in `first..=last` that have changed after the entry `since`. Reply: `FoundEntries`.
+    Changes { first: Place, last: u64, since: u64 },
+    /// Reads the blocks in `first..=last` that have changed after the entry `since`. Reply: `FoundVersions`.
+    Versions { first: Place, last: u64, since: u64 },
+    /// Sends a typing indicator, at most every 3 s.
+    Typing,
+    /// Hides messages from this user, permanently.
+    Hide { epoch: u32, seqs: Vec<u64> },
+    /// Lists all messages that the user has hidden. Reply: `FoundHidden`.
+    Hidden,
+    /// Advances the read position.
+    MarkRead { place: Place },
+    /// Marks the messages after `place` as unread.
+    MarkUnread { place: Place },
+    /// Pins the channel to the top of the list, or unpins it.
+    Pin { pinned: bool },
+    /// Hides the channel from the list until it has a message after `up_to`.
+    HideChannel { up_to: Place },
+    /// Returns the channel to the list.
+    UnhideChannel,
+    /// Saves a draft for all devices; an empty body deletes it.
+    KeepDraft { body: Vec<u8> },
+    /// Reads the saved draft. Reply: `FoundDraft`.
+    ReadDraft,
+    /// Reads the title and topic. Reply: `FoundHeading`.
+    ReadProfile,
+    /// Sets the given fields; an empty text clears one.
+    SetProfile {
+        title: Option<String>,
+        topic: Option<String>,
+    },
+}
+
+/// A command for a message. The reply is `Stored` unless another is named.
+#[derive(Debug, Clone, uniffi::Enum)]
+#[non_exhaustive]
+pub enum MessageCommand {
+    /// Replaces the body, and the mentions if they are given.
+    Modify {
+        body: Vec<u8>,
+        mentions: Option<Mentions>,
+    },
+    /// Recalls the message.
+    Recall,
+    /// Deletes the message for everyone.
+    Delete,
+    /// Sets and removes key-value extensions.
+    Expand {
+        set: HashMap<String, String>,
+        remove: Vec<String>,
+    },
+    /// Adds the user's reaction.
+    React { reaction: String },
+    /// Removes the user's reaction.
+    Unreact { reaction: String },
+    /// Reads all key-value extensions. Reply: `FoundExpansion`.
+    ReadExpansion,
+}
+
+/// A point in a channel's log.
+#[derive(Debug, Clone, Copy, uniffi::Enum)]
+#[non_exhaustive]
+pub enum Anchor {
+    /// A sequence number.
+    Seq { seq: u64 },
+    /// A time in Unix milliseconds.
+    Time { ts_ms: u64 },
+}
+
+/// The result of a command.
+#[derive(Debug, Clone, uniffi::Enum)]
+#[non_exhaustive]
+pub enum Reply {
+    // No variant is named like a record: in Kotlin it would shadow that record's class.
+    Done,
+    Stored {
+        ack: Ack,
+    },
+    Names {
+        names: Vec<String>,
+    },
+    Counted {
+        count: u64,
+    },
+    Fenced {
+        fence: Fence,
+    },
+    GroupCounts {
+        groups: Vec<GroupUnread>,
+    },
+    ChannelCounts {
+        channels: Vec<ChannelUnread>,
+    },
+    FoundChannels {
+        channels: Vec<GroupChannel>,
+    },
+    FoundRights {
+        rights: Rights,
+    },
+    FoundMentions {
+        page: MentionPage,
+    },
+    FoundMembers {
+        page: MemberPage,
+    },
+    NamedMembers {
+        members: Vec<Member>,
+    },
+    FoundProfiles {
+        profiles: Vec<Profile>,
+    },
+    FoundHeading {
+        heading: Heading,
+    },
+    FoundPlace {
+        place: Option<Place>,
+    },
+    FoundEntries {
+        page: EntryPage,
+    },
+    FoundVersions {
+        versions: BlockVersions,
+    },
+    FoundHidden {
+        epoch: u32,
+        seqs: Vec<u64>,
+    },
+    FoundDraft {
+        body: Vec<u8>,
+    },
+    FoundExpansion {
+        expansion: HashMap<String, String>,
+        reactions: Vec<Reaction>,
+    },
+}

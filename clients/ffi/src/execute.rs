@@ -1,0 +1,258 @@
+//! Dispatches commands to the Rust SDK.
+
+use std::time::Duration;
+
+use throng_client::{
+    Change, ChannelId, Client, ClientMessageId, Direction, Epoch, GroupId, NameError, Position, Seq, Signal,
+    Ts, UserId,
+};
+
+use crate::client::Session;
+use crate::command::{Anchor, ChannelCommand, Command, GroupCommand, MessageCommand, Reply};
+use crate::failure::Failure;
+use crate::log::{EntryPage, Reaction, sorted};
+use crate::members;
+use crate::types::{Ack, convert, parse, texts};
+
+pub(crate) type Outcome = Result<Reply, Failure>;
+
+/// Executes a command. The first poll enqueues its first request.
+pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
+    let client = &session.client;
+    let key =
+        |group: &str, channel: &str| Ok::<_, NameError>((GroupId::new(group)?, ChannelId::new(channel)?));
+    match command {
+        Command::InGroup { group, command } => in_group(client, &GroupId::new(&group)?, command).await,
+        Command::InChannel {
+            group,
+            channel,
+            command,
+        } => in_channel(session, &key(&group, &channel)?, command).await,
+        Command::OnMessage {
+            group,
+            channel,
+            target,
+            command,
+        } => on_message(session, &key(&group, &channel)?, target.into(), command).await,
+        Command::Groups => Ok(Reply::Names {
+            names: texts(&client.all_groups().await?, GroupId::as_str),
+        }),
+        Command::UnreadGroups => Ok(Reply::GroupCounts {
+            groups: convert(client.all_unread_groups().await?),
+        }),
+        Command::MarkAllRead => {
+            let mut list = session.newest_list.lock().clone();
+            list.refresh().await?;
+            done(client.mark_all_read(list.list()).await)
+        }
+        Command::Profiles { users } => members::profiles(client, &users).await,
+        Command::SetProfile {
+            display_name,
+            avatar_url,
+            data,
+        } => done(
+            client
+                .set_profile(members::profile_update(display_name, avatar_url, data))
+                .await,
+        ),
+    }
+}
+
+async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Outcome {
+    use GroupCommand as C;
+    let fenced = |fenced: throng_client::Fenced| Ok(Reply::Fenced { fence: fenced.into() });
+    match command {
+        C::Create => done(client.create_group(group).await),
+        C::Join => done(client.join(group).await),
+        C::Leave => done(client.leave(group).await),
+        C::ListChannels => Ok(Reply::FoundChannels {
+            channels: convert(client.group_channels(group).await?),
+        }),
+        C::ReadRights => Ok(Reply::FoundRights {
+            rights: client.rights(group).await?.into(),
+        }),
+        C::Kick { user } => fenced(client.kick(group, &UserId::new(&user)?).await?),
+        C::Mute { user, duration_ms } => {
+            let span = Duration::from_millis(duration_ms);
+            fenced(client.mute(group, &UserId::new(&user)?, span).await?)
+        }
+        C::Unmute { user } => fenced(client.unmute(group, &UserId::new(&user)?).await?),
+        C::SendSignal {
+            channel,
+            content_type,
+            body,
+            users,
+            low_priority: low,
+        } => {
+            let channel = channel.as_deref().map(ChannelId::new).transpose()?;
+            let users = parse(&users, UserId::new)?;
+            let signal = Signal {
+                content_type,
+                body: body.into(),
+                users,
+                low,
+            };
+            done(client.signal(group, channel.as_ref(), signal).await)
+        }
+        C::ReadMentions {
+            cursor,
+            only_new,
+            limit,
+        } => {
+            let page = match only_new {
+                true => client.new_mentions(group, &cursor, limit).await?,
+                false => client.mentions(group, &cursor, limit).await?,
+            };
+            Ok(Reply::FoundMentions { page: page.into() })
+        }
+        C::UnreadChannels => Ok(Reply::ChannelCounts {
+            channels: convert(client.unread_channels(group).await?),
+        }),
+        C::Members {
+            channel,
+            cursor,
+            limit,
+        } => members::page(client, group, channel, cursor, limit).await,
+        C::FindMembers { users } => members::find(client, group, &users).await,
+        C::MemberCount => Ok(Reply::Counted {
+            count: client.member_count(group).await?,
+        }),
+        C::ReadProfile => Ok(client.group_profile(group).await?.into()),
+        C::SetProfile { title, topic } => done(
+            client
+                .set_group_profile(group, members::heading_update(title, topic))
+                .await,
+        ),
+    }
+}
+
+async fn in_channel(
+    session: &Session,
+    (group, channel): &(GroupId, ChannelId),
+    command: ChannelCommand,
+) -> Outcome {
+    use ChannelCommand as C;
+    let client = &session.client;
+    let page = |page| {
+        let page = EntryPage::new(page, session.user().as_ref());
+        Ok(Reply::FoundEntries { page })
+    };
+    let numbers = |seqs: Vec<u64>| seqs.into_iter().map(Seq).collect();
+    match command {
+        C::Create => done(client.create_channel(group, channel).await),
+        C::Send { outgoing } => {
+            let ack = client.send_message(group, channel, outgoing.build()?).await?;
+            Ok(Reply::Stored { ack: ack.into() })
+        }
+        C::QuerySend { id } => {
+            let found = client.query_send(group, channel, ClientMessageId(id)).await?;
+            let place = found.map(Into::into);
+            Ok(Reply::FoundPlace { place })
+        }
+        C::History { anchor, after, limit } => {
+            let (anchor, direction) = bound(anchor, after);
+            page(client.history(group, channel, anchor, direction, limit).await?)
+        }
+        C::SyncAfter { place, limit } => {
+            let from = Position::from(place);
+            page(client.sync(group, channel, from, limit).await?)
+        }
+        C::SyncAfterTime { ts_ms, limit } => {
+            let from = Ts::end_of_millis(ts_ms);
+            page(client.sync(group, channel, from, limit).await?)
+        }
+        C::Messages { epoch, seqs } => {
+            let seqs = numbers(seqs);
+            page(client.messages(group, channel, Epoch(epoch), seqs).await?)
+        }
+        C::Changes { first, last, since } => {
+            let read = client.changes(group, channel, first.into(), Seq(last), Seq(since));
+            page(read.await?)
+        }
+        C::Versions { first, last, since } => {
+            let read = client.versions(group, channel, first.into(), Seq(last), Seq(since));
+            Ok(read.await?.into())
+        }
+        C::Typing => done(client.typing(group, channel).await),
+        C::Hide { epoch, seqs } => done(client.hide(group, channel, Epoch(epoch), numbers(seqs)).await),
+        C::Hidden => Ok(client.all_hidden(group, channel).await?.into()),
+        C::MarkRead { place } => done(client.mark_read_to(group, channel, place.into()).await),
+        C::MarkUnread { place } => done(client.mark_unread_after(group, channel, place.into()).await),
+        C::Pin { pinned } => done(client.pin(group, channel, pinned).await),
+        C::HideChannel { up_to } => done(client.hide_channel(group, channel, up_to.into()).await),
+        C::UnhideChannel => done(client.unhide_channel(group, channel).await),
+        C::KeepDraft { body } => done(client.keep_draft(group, channel, body).await),
+        C::ReadDraft => {
+            let body = client.draft(group, channel).await?.into();
+            Ok(Reply::FoundDraft { body })
+        }
+        C::ReadProfile => Ok(client.channel_profile(group, channel).await?.into()),
+        C::SetProfile { title, topic } => {
+            let update = members::heading_update(title, topic);
+            done(client.set_channel_profile(group, channel, update).await)
+        }
+    }
+}
+
+async fn on_message(
+    session: &Session,
+    (group, channel): &(GroupId, ChannelId),
+    target: Position,
+    command: MessageCommand,
+) -> Outcome {
+    use MessageCommand as C;
+    let client = &session.client;
+    let stored = |changed: throng_client::Changed| {
+        let ack = Ack {
+            place: changed.position.into(),
+            ts_ms: changed.ts.millis(),
+            repeat: changed.repeat,
+        };
+        Ok(Reply::Stored { ack })
+    };
+    let change = match command {
+        C::Modify { body, mentions } => Change::Modify {
+            body: body.into(),
+            mentions: mentions
+                .map(|mentions| mentions.parse().map(Box::new))
+                .transpose()?,
+        },
+        C::Recall => Change::Recall,
+        C::Delete => Change::Delete,
+        C::Expand { set, remove } => Change::Expand {
+            set: sorted(set),
+            remove,
+        },
+        C::React { reaction } => return stored(client.react(group, channel, target, &reaction).await?),
+        C::Unreact { reaction } => return stored(client.unreact(group, channel, target, &reaction).await?),
+        C::ReadExpansion => {
+            let keys = client.whole_expansion(group, channel, target).await?.expansion;
+            return Ok(Reply::FoundExpansion {
+                reactions: Reaction::all(&keys, session.user().as_ref()),
+                expansion: keys.into_iter().collect(),
+            });
+        }
+    };
+    stored(client.change(group, channel, target, change).await?)
+}
+
+fn done(outcome: Result<(), throng_client::RequestError>) -> Outcome {
+    outcome?;
+    Ok(Reply::Done)
+}
+
+/// The exclusive bound of a history page. A millisecond may have many entries, and all of them are excluded.
+fn bound(anchor: Anchor, after: bool) -> (throng_client::Anchor, Direction) {
+    let direction = if after {
+        Direction::After
+    } else {
+        Direction::Before
+    };
+    let anchor = match anchor {
+        Anchor::Seq { seq } => Seq(seq).into(),
+        Anchor::Time { ts_ms } if after => Ts::end_of_millis(ts_ms).into(),
+        // On the wire, "before 0" requests the newest entries.
+        Anchor::Time { ts_ms } => Ts::from_millis(ts_ms).max(Ts(1)).into(),
+    };
+    (anchor, direction)
+}

@@ -1,0 +1,133 @@
+//! Members and profiles.
+
+use throng_client::{ChannelId, Client, GroupId, HeadingUpdate, MemberQuery, ProfileUpdate, RoleId, UserId};
+
+use crate::command::Reply;
+use crate::execute::Outcome;
+use crate::types::{convert, parse, texts};
+
+/// A member of a group.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct Member {
+    /// The user's name.
+    pub user: String,
+    /// The user's roles.
+    pub roles: Vec<String>,
+}
+
+impl From<throng_client::Member> for Member {
+    fn from(member: throng_client::Member) -> Self {
+        Self {
+            user: member.user.as_str().to_owned(),
+            roles: texts(&member.roles, RoleId::as_str),
+        }
+    }
+}
+
+/// A page of members.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct MemberPage {
+    /// The members. A page may be short, even empty, while `next` is set.
+    pub members: Vec<Member>,
+    /// The cursor of the next page; absent on the last one.
+    pub next: Option<String>,
+    /// The number of members of the whole group.
+    pub count: u64,
+}
+
+/// A user's profile. Unset fields are empty.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct Profile {
+    /// The user's name.
+    pub user: String,
+    /// The name to display.
+    pub display_name: String,
+    /// The URL of the user's picture.
+    pub avatar_url: String,
+    /// Application-defined text.
+    pub data: String,
+}
+
+/// The profile of a group or a channel. Unset fields are empty.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct Heading {
+    /// The name to display.
+    pub title: String,
+    /// The description.
+    pub topic: String,
+}
+
+impl From<throng_client::Heading> for Reply {
+    fn from(found: throng_client::Heading) -> Self {
+        let (title, topic) = (found.title, found.topic);
+        Self::FoundHeading {
+            heading: Heading { title, topic },
+        }
+    }
+}
+
+pub(crate) async fn page(
+    client: &Client,
+    group: &GroupId,
+    channel: Option<String>,
+    cursor: Option<String>,
+    limit: u32,
+) -> Outcome {
+    let channel = channel.as_deref().map(ChannelId::new).transpose()?;
+    let query = MemberQuery::default().limit(limit);
+    let query = channel.into_iter().fold(query, MemberQuery::channel);
+    let query = cursor.into_iter().fold(query, MemberQuery::cursor);
+    let found = client.members(group, query).await?;
+    let page = MemberPage {
+        members: convert(found.members),
+        next: found.next,
+        count: found.count,
+    };
+    Ok(Reply::FoundMembers { page })
+}
+
+pub(crate) async fn find(client: &Client, group: &GroupId, users: &[String]) -> Outcome {
+    let members = convert(client.find_members(group, &parse(users, UserId::new)?).await?);
+    Ok(Reply::NamedMembers { members })
+}
+
+/// Returns the profiles in the order of `users`.
+pub(crate) async fn profiles(client: &Client, users: &[String]) -> Outcome {
+    let users = parse(users, UserId::new)?;
+    let mut found = client.profiles(&users).await?;
+    let profiles = users
+        .iter()
+        .filter_map(|user| found.remove(user))
+        .map(|profile| Profile {
+            user: profile.user.as_str().to_owned(),
+            display_name: profile.display_name,
+            avatar_url: profile.avatar_url,
+            data: profile.data,
+        });
+    Ok(Reply::FoundProfiles {
+        profiles: profiles.collect(),
+    })
+}
+
+pub(crate) fn profile_update(
+    display_name: Option<String>,
+    avatar_url: Option<String>,
+    data: Option<String>,
+) -> ProfileUpdate {
+    let update = display_name
+        .into_iter()
+        .fold(ProfileUpdate::default(), ProfileUpdate::display_name);
+    let update = avatar_url.into_iter().fold(update, ProfileUpdate::avatar_url);
+    data.into_iter().fold(update, ProfileUpdate::data)
+}
+
+pub(crate) fn heading_update(title: Option<String>, topic: Option<String>) -> HeadingUpdate {
+    let update = title
+        .into_iter()
+        .fold(HeadingUpdate::default(), HeadingUpdate::title);
+    topic.into_iter().fold(update, HeadingUpdate::topic)
+}

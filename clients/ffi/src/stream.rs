@@ -1,0 +1,117 @@
+//! Stream events, numbered so that none is lost when a foreign caller cancels its wait.
+//!
+//! A language may drop the result of a call that has already completed here. So a caller passes the number of the last
+//! event that it has received, and gets the latest event again if it has missed that one.
+
+use throng_client::{Position, UserId};
+
+use crate::log::LogEntry;
+use crate::types::Place;
+
+/// An event and its ordinal in the stream.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct Received {
+    /// The ordinal, starting at 1.
+    pub number: u64,
+    /// The event.
+    pub event: StreamEvent,
+}
+
+/// An event of [`Entries`](crate::Entries) or [`Notices`](crate::Notices).
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "each variant's comment covers its fields")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "UniFFI has no boxes, and most events are entries"
+)]
+pub enum StreamEvent {
+    /// A subscription's next entry.
+    Delivered { entry: LogEntry },
+    /// A subscription skips a range. History has its entries, unless retention has removed them `for_good`.
+    Skipped {
+        after: Place,
+        up_to: Place,
+        for_good: bool,
+    },
+    /// A received signal.
+    Signalled { signal: Signal },
+    /// The profiles of these users and groups, or `all` profiles, may have changed.
+    ProfilesChanged {
+        users: Vec<String>,
+        groups: Vec<String>,
+        all: bool,
+    },
+}
+
+impl StreamEvent {
+    pub(crate) fn of_subscription(event: throng_client::Event, me: Option<&UserId>) -> Self {
+        let skipped = |from: Position, to: Position, for_good| Self::Skipped {
+            after: from.into(),
+            up_to: to.into(),
+            for_good,
+        };
+        match event {
+            throng_client::Event::Delivery(delivery) => Self::Delivered {
+                entry: LogEntry::new(delivery.epoch, delivery.entry(), me),
+            },
+            throng_client::Event::Reset { from, to } => skipped(from, to, false),
+            throng_client::Event::Gone { from, to } => skipped(from, to, true),
+        }
+    }
+}
+
+/// An ephemeral event from another member.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct Signal {
+    /// The group that it was sent to.
+    pub group: String,
+    /// The channel; absent for the whole group.
+    pub channel: Option<String>,
+    /// The sender's name.
+    pub sender: String,
+    /// When the cluster accepted it, in Unix milliseconds.
+    pub sent_ms: u64,
+    /// The application-defined content type.
+    pub content_type: String,
+    /// The body, opaque.
+    pub body: Vec<u8>,
+    /// Whether it is a typing indicator.
+    pub is_typing: bool,
+}
+
+impl From<throng_client::Signalled> for Signal {
+    fn from(signal: throng_client::Signalled) -> Self {
+        Self {
+            is_typing: signal.is_typing(),
+            group: signal.group.as_str().to_owned(),
+            channel: signal.channel.map(|channel| channel.as_str().to_owned()),
+            sender: signal.sender.as_str().to_owned(),
+            sent_ms: signal.sent_ms,
+            content_type: signal.content_type,
+            body: signal.body.into(),
+        }
+    }
+}
+
+/// The latest event of a stream.
+#[derive(Debug, Default)]
+pub(crate) struct Latest(Option<Received>);
+
+impl Latest {
+    pub(crate) fn number(&self) -> u64 {
+        self.0.as_ref().map_or(0, |latest| latest.number)
+    }
+
+    /// The latest event, if a caller who has received the number `received` has missed it.
+    pub(crate) fn missed(&self, received: u64) -> Option<Received> {
+        self.0.as_ref().filter(|latest| latest.number > received).cloned()
+    }
+
+    pub(crate) fn advance(&mut self, event: StreamEvent) -> Received {
+        let number = self.number() + 1;
+        self.0.insert(Received { number, event }).clone()
+    }
+}
