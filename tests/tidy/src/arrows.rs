@@ -135,7 +135,13 @@ pub const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     // Other languages load the library, and talk to a whole system.
     (
         "throng-bindgen",
-        &["throng-ffi", "throng-cluster", "throng-tools"],
+        &[
+            "throng-client",
+            "throng-ffi",
+            "throng-cluster",
+            "throng-tools",
+            "throng-transport",
+        ],
     ),
 ];
 

@@ -2,5 +2,6 @@
 
 mod kotlin;
 mod python;
+mod rust;
 mod stage;
 mod swift;

@@ -1,0 +1,157 @@
+//! The streams and live views whose events the driver prints.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+use throng_client::{ChannelId, Chat, Client, Direction, From, GroupId, ListItem, Timeline, Ts};
+use tokio::task::JoinHandle;
+
+use crate::json::{self, Arguments};
+
+type Key = (GroupId, ChannelId);
+
+#[derive(Debug)]
+pub struct Streams {
+    client: Client,
+    subscriptions: BTreeMap<Key, JoinHandle<()>>,
+    chats: BTreeMap<Key, Arc<Chat>>,
+}
+
+impl Streams {
+    /// Starts printing signals and profile changes.
+    pub fn start(client: &Client) -> Self {
+        let (mut signals, mut changes) = (client.signals(), client.profile_changes());
+        tokio::spawn(async move {
+            while let Some(signal) = signals.recv().await {
+                let event = json!({
+                    "event": "signal",
+                    "group": signal.group.as_str(),
+                    "channel": signal.channel.as_ref().map(ChannelId::as_str),
+                    "sender": signal.sender.as_str(),
+                    "content_type": signal.content_type,
+                    "text": String::from_utf8_lossy(&signal.body),
+                    "typing": signal.is_typing(),
+                });
+                println!("{event}");
+            }
+        });
+        tokio::spawn(async move {
+            while let Some(change) = changes.recv().await {
+                let (users, groups) = (json::names(&change.users), json::names(&change.groups));
+                let event = json!({"event": "profiles", "users": users, "groups": groups, "all": change.all});
+                println!("{event}");
+            }
+        });
+        Self {
+            client: client.clone(),
+            subscriptions: BTreeMap::new(),
+            chats: BTreeMap::new(),
+        }
+    }
+
+    pub async fn subscribe(&mut self, request: Arguments<'_>) -> Result<()> {
+        let key = request.key()?;
+        let from = match request.get("from") {
+            None => From::Head,
+            Some(from) if from.0 == "head" => From::Head,
+            Some(from) if from.0 == "first" => From::Start,
+            Some(from) => match from.number("ms") {
+                Some(ms) => From::Ts(Ts::end_of_millis(ms)),
+                None => From::Position(request.position("from")?),
+            },
+        };
+        let mut entries = self.client.subscribe(&key.0, &key.1, from).await?;
+        let channel = key.clone();
+        let task = tokio::spawn(async move {
+            while let Some(delivery) = entries.recv().await {
+                print_event(
+                    "entry",
+                    &channel,
+                    "entry",
+                    json::entry(delivery.epoch, &delivery.entry()),
+                );
+            }
+            if let Some(error) = entries.ended() {
+                print_event("ended", &channel, "code", error.code_name().into());
+            }
+        });
+        self.subscriptions.insert(key, task);
+        Ok(())
+    }
+
+    pub async fn unsubscribe(&mut self, key: &Key) {
+        if let Some(task) = self.subscriptions.remove(key) {
+            task.abort();
+            // The subscription is dropped with the task.
+            let _ = task.await;
+        }
+    }
+
+    pub fn open_chat(&mut self, key: Key) -> Result<()> {
+        let chat = Arc::new(self.client.chat(&key.0, &key.1)?);
+        self.chats.insert(key.clone(), Arc::clone(&chat));
+        let messages = |timeline: &Timeline| -> Value {
+            timeline
+                .messages()
+                .map(|entry| json::entry(timeline.epoch(), entry))
+                .collect()
+        };
+        tokio::spawn(async move {
+            loop {
+                let version = chat.version();
+                print_event("chat", &key, "messages", chat.show(messages));
+                if chat.changed_since(version).await.is_err() {
+                    break;
+                }
+            }
+        });
+        Ok(())
+    }
+
+    pub async fn load(&self, key: &Key, direction: Direction) -> Result<()> {
+        let chat = self.chats.get(key).context("the chat is not open")?;
+        if let Some(gap) = chat.show(Timeline::not_loaded).first() {
+            match direction {
+                Direction::Before => chat.load_older(*gap).await?,
+                Direction::After => chat.load_newer(*gap).await?,
+            }
+        }
+        Ok(())
+    }
+
+    pub fn follow_list(&self) -> Result<()> {
+        let mut list = self.client.channel_list()?;
+        tokio::spawn(async move {
+            while list.changed().await.is_ok() {
+                let rows: Value = list.rows().into_iter().map(list_row).collect();
+                println!("{}", json!({"event": "list", "rows": rows}));
+            }
+        });
+        Ok(())
+    }
+}
+
+fn print_event(name: &str, (group, channel): &Key, field: &str, value: Value) {
+    let mut event = json!({"event": name, "group": group.as_str(), "channel": channel.as_str()});
+    event[field] = value;
+    println!("{event}");
+}
+
+fn list_row(item: ListItem<'_>) -> Value {
+    let row = item.row;
+    let content = row.last.as_ref().and_then(|last| last.content.as_ref());
+    json!({
+        "group": item.group.as_str(),
+        "channel": row.channel.as_str(),
+        "group_title": item.group_title,
+        "title": item.title,
+        "unread": row.unread,
+        "mentions": row.mentions,
+        "pinned": row.pinned,
+        "draft": row.draft,
+        "read_seq": row.read.position.seq.0,
+        "last_text": content.map(|content| String::from_utf8_lossy(&content.body)),
+    })
+}

@@ -1,0 +1,80 @@
+//! A bot that prints a channel, and answers every message that mentions it.
+//!
+//! `cargo run -p throng-client --example bot -- CLUSTER_JSON_PATH TOKEN GROUP CHANNEL`
+
+use std::{error::Error, path::Path, sync::Arc};
+
+use throng_client::{
+    ChannelId, Client, ClientConfig, Delivery, DeviceId, EntryKind, From, GroupId, OutgoingMessage,
+    RequestError, StaticToken, Trust, UserId,
+};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [cluster, token, group, channel] = &args[..] else {
+        return Err("usage: bot CLUSTER_JSON_PATH TOKEN GROUP CHANNEL".into());
+    };
+    let (group, channel) = (GroupId::new(group)?, ChannelId::new(channel)?);
+
+    let cluster: serde_json::Value = serde_json::from_slice(&std::fs::read(cluster)?)?;
+    let edges = serde_json::from_value(cluster["edges"].clone())?;
+    let trust = match cluster["ca_cert"].as_str() {
+        Some(ca) => Trust::ca_file(Path::new(ca))?,
+        None => Trust::system()?,
+    };
+    let token = Arc::new(StaticToken(token.clone()));
+    let client = Client::connect(ClientConfig::new(edges, trust, token, DeviceId::new("bot")?)).await?;
+    let (me, _) = client.user().ok_or("no session")?;
+
+    client.join(&group).await?;
+    let mut signals = client.signals();
+    let mut entries = client.subscribe(&group, &channel, From::Head).await?;
+    println!("listening as {me}");
+    loop {
+        tokio::select! {
+            entry = entries.recv() => match entry {
+                // A failed answer, as to a message that was recalled meanwhile, does not stop the bot.
+                Some(entry) => on_entry(&client, &me, &entry).await.unwrap_or_else(|error| eprintln!("{error}")),
+                None => break,
+            },
+            Some(signal) = signals.recv() => {
+                if signal.is_typing() && signal.sender != me {
+                    println!("{} is typing", display_name(&client, &signal.sender).await);
+                }
+            }
+        }
+    }
+    entries
+        .ended()
+        .map_or(Ok(()), |reason| Err(reason.clone().into()))
+}
+
+async fn on_entry(client: &Client, me: &UserId, entry: &Delivery) -> Result<(), RequestError> {
+    if entry.kind != EntryKind::Message.number() || entry.hole != 0 {
+        return Ok(());
+    }
+    let name = display_name(client, &entry.sender).await;
+    println!("{name}: {}", String::from_utf8_lossy(&entry.body));
+
+    let options = entry.qualities.as_ref();
+    if entry.sender == *me || !options.is_some_and(|options| options.mentions.users.contains(me)) {
+        return Ok(());
+    }
+    let (group, channel) = (&entry.group, &entry.channel);
+    client.react(group, channel, entry.position(), "👍").await?;
+    client.typing(group, channel).await?;
+    let reply = OutgoingMessage::new(format!("Hello, {name}!"))
+        .quote(entry.position())
+        .mention_users([entry.sender.clone()]);
+    client.send_message(group, channel, reply).await?;
+    Ok(())
+}
+
+/// The SDK caches profiles, so this rarely needs the network.
+async fn display_name(client: &Client, user: &UserId) -> String {
+    match client.profile(user).await {
+        Ok(Some(profile)) if !profile.display_name.is_empty() => profile.display_name,
+        _ => user.to_string(),
+    }
+}
