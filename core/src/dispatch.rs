@@ -31,6 +31,7 @@ mod meta;
 mod node;
 mod online;
 mod preferences;
+mod profiles;
 mod signal;
 mod unread;
 mod upgrade;
@@ -43,7 +44,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use throng_protocol::cluster::{
     Answer, Append, AppendChange, By, ChannelRequest, ErasureRequest, FenceRequest, GroupRequest,
-    MetaRequest, NodeRequest, NodesRequest, PeerId, Request, ShardRequest, Signal, UserRequest,
+    MetaRequest, NodeRequest, NodesRequest, PeerId, ProfileRequest, Request, ShardRequest, Signal,
+    UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;
@@ -73,6 +75,7 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
             NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
         ) => peer == PeerId::Admin,
         Request::Erasure(request) => erasure::permitted(peer, request),
+        Request::Profile(request) => profiles::permitted(peer, request),
         // An edge is ready when it reaches who leads.
         Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
@@ -133,7 +136,7 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Deletion { .. } => false,
         },
         Request::User(request) => !matches!(request, UserRequest::Online { .. }),
-        Request::Node(_) | Request::Erasure(_) => false,
+        Request::Node(_) | Request::Erasure(_) | Request::Profile(_) => false,
     }
 }
 
@@ -196,6 +199,7 @@ async fn execute_other(ctx: &Context, request: Request) -> Answer {
         Request::Shard { shard, request } => by_shard(ctx, shard, request).await,
         Request::User(request) => user::execute(ctx, request).await,
         Request::Erasure(request) => erasure::execute(ctx, request).await,
+        Request::Profile(request) => profiles::execute(ctx, request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }
@@ -268,6 +272,7 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
             request: request @ ShardRequest::Listed { .. },
         } => by_shard(ctx, shard, request).await,
         Request::Erasure(request @ ErasureRequest::Step { .. }) => erasure::execute(ctx, request).await,
+        Request::Profile(ProfileRequest::Settings { app }) => profiles::local_settings(ctx, app).await,
         _ => Err(refused(Code::Internal, "not a request between core nodes")),
     }
 }

@@ -137,6 +137,11 @@ impl Follower {
             |shared| async move { shared.auth.keep_keys().await },
         );
         spawn(&stop, state(), |shared| async move { shared.lists.run().await });
+        spawn(
+            &stop,
+            state(),
+            |shared| async move { shared.profiles.run().await },
+        );
         spawn(&stop, state(), |shared| async move {
             crate::erasures::follow(&shared).await
         });

@@ -33,6 +33,7 @@ mod metrics;
 mod observe;
 mod pages;
 mod presence;
+mod profiles;
 mod reads;
 mod refused;
 mod reload;

@@ -376,3 +376,16 @@ pub(crate) const LIST_NEWS_STEP: Duration = Duration::from_micros(50);
 
 /// News that wait for a client's turn, a frame each: those of a minute. Whoever has more waiting asks instead.
 pub(crate) const LIST_NEWS_WAITING_MAX: usize = 64;
+
+/// How often management shards are polled for changed profiles while sessions watch some.
+pub(crate) const PROFILE_POLL: Duration = Duration::from_secs(1);
+
+/// Time between two sessions' notices of changed profiles. Each causes a linearizable read, so the watchers of a large group's title must
+/// not come all at once: an edge notifies 5,000 a second.
+pub(crate) const PROFILE_NOTICE_STEP: Duration = Duration::from_micros(200);
+
+/// Profile writes of a session: each costs a commit and may notify every watcher. The burst covers titling the channels of a new group.
+pub(crate) const PROFILE_WRITES_RATE: Rate = Rate {
+    per_second: 2,
+    burst: 100,
+};

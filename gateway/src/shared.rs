@@ -22,6 +22,7 @@ use crate::lists::Lists;
 use crate::metrics::Metrics;
 use crate::pages::{PageStore, Pages};
 use crate::presence::Presence;
+use crate::profiles::ProfileWatches;
 use crate::reads::Reads;
 use crate::service;
 use crate::settings::GatewaySettings;
@@ -88,6 +89,7 @@ pub(crate) struct Shared {
     pub reads: Arc<Reads>,
     pub lists: Arc<Lists>,
     pub presence: Presence,
+    pub profiles: ProfileWatches,
     pub revoked_tokens: RevokedTokens,
     pub metrics: Metrics,
     pub floods: Arc<Floods>,
@@ -134,6 +136,7 @@ impl Shared {
             reads: Arc::new(Reads::new(Arc::clone(&upstream))),
             lists: Arc::new(Lists::new(Arc::clone(&upstream))),
             presence: Presence::new(clock, Arc::clone(&upstream), place),
+            profiles: ProfileWatches::new(Arc::clone(&upstream)),
             upstream,
             pages: Arc::clone(channels.pages()),
             channels,

@@ -514,6 +514,7 @@ fn changes(request: &Request) -> bool {
             UserRequest::Hide { .. } | UserRequest::Keep { .. } | UserRequest::ReadAll { .. }
         ),
         Request::Fence { .. } => true,
+        Request::Profile(request) => request.writes(),
         Request::Meta(_) | Request::Channel { .. } | Request::Node(_) | Request::Erasure(_) => false,
     }
 }

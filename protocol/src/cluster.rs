@@ -25,6 +25,7 @@ mod news;
 mod nodes;
 mod pages;
 mod presence;
+mod profile;
 mod reply;
 mod request;
 mod signal;
@@ -75,6 +76,10 @@ pub use pages::{
 pub use presence::{
     ADDRESS_BYTES_MAX, DEVICE_READS_MAX, DEVICE_READS_PER_FRAME, DeviceRead, DeviceReads, EDGE_PLACE_SINCE,
     EdgePlace, OnlineAt, PRESENCE_BEAT, PRESENCE_LANE, PresenceEvent, PresenceRequest, group_mark,
+};
+pub use profile::{
+    AppSettings, AppSettingsUpdate, ChangedProfiles, Heading, HeadingUpdate, ProfileReply, ProfileRequest,
+    UserProfile, UserProfileUpdate, user_mark,
 };
 pub use reply::{Answer, PENDING_CHANNELS_MAX, Refusal, Reply};
 pub use request::{

@@ -135,7 +135,7 @@ fn status(code: Code) -> StatusCode {
         | Code::TargetUnknown
         | Code::RoleUnknown
         | Code::UserGroupUnknown => StatusCode::NOT_FOUND,
-        Code::Forbidden | Code::Muted | Code::GroupLimit => StatusCode::FORBIDDEN,
+        Code::Forbidden | Code::Muted | Code::GroupLimit | Code::NotSupported => StatusCode::FORBIDDEN,
         Code::AlreadyExists | Code::IdempotencyConflict | Code::ExpansionFull | Code::ChannelArchived => {
             StatusCode::CONFLICT
         }

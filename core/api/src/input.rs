@@ -131,6 +131,15 @@ pub fn named<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<UserId
     UserId::deserialize(deserializer).map(Some)
 }
 
+/// Deserializes a field of a `PATCH`, in which `null` resets the value and only omitting the field keeps it.
+pub fn clearable<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: DeserializeOwned + Default,
+{
+    Ok(Some(Option::<T>::deserialize(deserializer)?.unwrap_or_default()))
+}
+
 /// Deserializes a string map and rejects duplicate keys, for which JSON defines no precedence.
 pub fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
     struct Pairs;

@@ -28,6 +28,7 @@ mod error;
 mod fields;
 mod found;
 mod groups;
+mod headings;
 mod input;
 mod key;
 mod known_keys;
@@ -43,10 +44,12 @@ mod parameters;
 mod patient;
 mod people;
 mod plain;
+mod profiles;
 mod qualities;
 mod retention;
 mod roles;
 mod serve;
+mod settings;
 mod signals;
 pub mod token;
 mod unread;
@@ -157,6 +160,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .routes(routes!(erasure::get_erasure))
         .routes(routes!(memberships::list_memberships))
         .routes(routes!(badges::count_unread))
+        .merge(profile_routes())
         .routes(routes!(openapi::read_document))
         .split_for_parts();
     let parameters = Arc::new(KnownParameters::of(&document));
@@ -173,4 +177,21 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
             parameters,
             document: openapi::rendered(document),
         })
+}
+
+/// The endpoints of profiles and app settings.
+fn profile_routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(profiles::get_profile, profiles::update_profile))
+        .routes(routes!(profiles::query_profiles))
+        .routes(routes!(profiles::update_profiles))
+        .routes(routes!(
+            headings::get_group_profile,
+            headings::update_group_profile
+        ))
+        .routes(routes!(
+            headings::get_channel_profile,
+            headings::update_channel_profile
+        ))
+        .routes(routes!(settings::get_settings, settings::update_settings))
 }

@@ -35,8 +35,11 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Grace period for in-flight requests at shutdown. The node drains concurrently, within three seconds.
 pub const GOODBYE: Duration = Duration::from_secs(2);
 
-/// Maximum concurrent user number lookups per request.
+/// Maximum concurrent user number lookups, or profile updates, per request.
 pub const LOOKUPS_AT_ONCE: usize = 32;
+
+/// Maximum profiles per request: full ones take 240 KB, which fits into a body even if JSON escapes them to four times that.
+pub const PROFILE_BATCH_MAX: usize = 100;
 
 /// Default token lifetime: an hour.
 pub const TOKEN_SECONDS: u64 = 3_600;

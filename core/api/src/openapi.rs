@@ -28,6 +28,8 @@ use crate::{Api, parameters};
         (name = "roles", description = "Roles and permissions"),
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
+        (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
+        (name = "settings", description = "Settings of the app"),
         (name = "api", description = "This document"),
     ),
 )]
@@ -92,9 +94,15 @@ pub async fn read_document(State(api): State<Api>) -> impl IntoResponse {
 }
 
 fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
-    [&mut item.get, &mut item.put, &mut item.post, &mut item.delete]
-        .into_iter()
-        .flatten()
+    [
+        &mut item.get,
+        &mut item.put,
+        &mut item.post,
+        &mut item.patch,
+        &mut item.delete,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 fn with_any(operation: &mut Operation) {

@@ -88,6 +88,7 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
             Ok(META_SHARD)
         }
         Request::Erasure(_) => Ok(META_SHARD),
+        Request::Profile(request) => super::profiles::route(ctx, request),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";
             Err(refused(Code::Forbidden, text))

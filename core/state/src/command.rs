@@ -8,7 +8,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::KeepChange;
+use throng_protocol::cluster::{AppSettingsUpdate, HeadingUpdate, KeepChange, UserProfileUpdate};
 use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId, UserId,
@@ -62,6 +62,10 @@ impl Command {
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
             Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
             Self::Meta(MetaCommand::ChangeApp { .. }) => Level::THIRD,
+            Self::Meta(MetaCommand::SetAppSettings { .. })
+            | Self::Management(ManagementCommand::SetProfile(_) | ManagementCommand::SetHeading(_)) => {
+                Level::THIRD
+            }
             _ => Level::FIRST,
         }
     }
@@ -187,6 +191,13 @@ pub enum MetaCommand {
         app: AppId,
         /// The change.
         change: throng_protocol::cluster::AppChange,
+    },
+    /// Updates an app's settings. Answer: [`Profile`](crate::reply::Reply::Profile).
+    SetAppSettings {
+        /// The app.
+        app: AppId,
+        /// The update.
+        update: AppSettingsUpdate,
     },
 }
 
@@ -399,6 +410,38 @@ pub enum ManagementCommand {
         #[serde(with = "encoding::GroupLimits")]
         limits: GroupLimits,
     },
+    /// Updates a user's profile. Answer: [`Profile`](crate::reply::Reply::Profile).
+    SetProfile(SetProfile),
+    /// Updates the title and topic of a group or a channel. Answer: [`Profile`](crate::reply::Reply::Profile).
+    SetHeading(SetHeading),
+}
+
+/// An update of a user's profile, on the shard of the user's directory entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetProfile {
+    /// The app.
+    pub app: AppId,
+    /// The user.
+    pub user: UserId,
+    /// The user's number; the directory must still have it under that name.
+    pub number: UserNumber,
+    /// The update.
+    pub update: UserProfileUpdate,
+}
+
+/// An update of the title and topic of a group or a channel.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetHeading {
+    /// The app.
+    pub app: AppId,
+    /// The group.
+    pub group: GroupId,
+    /// The channel; `None` for the group.
+    pub channel: Option<ChannelId>,
+    /// The member who writes, with the permission `manage`; `None` for the app itself.
+    pub by: Option<UserNumber>,
+    /// The update.
+    pub update: HeadingUpdate,
 }
 
 /// How long the entries of a channel are to be kept.

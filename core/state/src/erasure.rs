@@ -5,6 +5,7 @@
 //!
 //! | data | keyed by | removed by |
 //! |---|---|---|
+//! | the profile | number | [`Task::Mark`] |
 //! | memberships, roles, user groups | number | [`Task::Leave`] |
 //! | names in outbox records | – | [`Task::Flush`], which waits for their delivery |
 //! | read positions, hidden messages, drafts, pins, mention inboxes, the directory entry | name | [`Task::Release`] |
@@ -49,7 +50,7 @@ pub struct Subject {
 /// A part of an erasure that a shard completes in one or more steps. Each task first writes missing tombstones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Task {
-    /// Only writes the tombstones.
+    /// Writes the tombstones; on a management shard it also removes the profiles.
     Mark,
     /// On a management shard: ends all memberships, with fences.
     Leave,
@@ -166,6 +167,7 @@ pub(crate) fn apply(
     }
     let (batch, cursor) = (&mut batch, &step.cursor[..]);
     let next = match (step.task, plane) {
+        (Task::Mark, Plane::Management) => management::erase::remove_profiles(batch, &subjects)?,
         (Task::Mark, _) => None,
         (Task::Flush, _) => flush(view, cursor)?,
         (Task::Leave, Plane::Management) => management::erase::leave(batch, &subjects, step.proposed_ms)?,

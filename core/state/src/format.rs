@@ -144,6 +144,10 @@ records! {
     DeletedChannelsRecord: THIRD 1;
     ChannelMarkRecord: THIRD 1;
     ForgettingRecord: THIRD 1;
+    AppSettingsRecord: THIRD 1;
+    ProfileRecord: THIRD 1;
+    HeadingRecord: THIRD 1;
+    ProfileChangeRecord: THIRD 1;
 }
 
 #[cfg(test)]

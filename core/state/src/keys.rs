@@ -14,6 +14,7 @@
 //! | 0x05 | meta       | shard u32                    | `LeaseRecord`           | the last lease of a management shard |
 //! | 0x06 | meta       | app                          | `ApiKeysRecord`         | keys of the Server API |
 //! | 0x0a | meta       | app                          | `AppHistoryRecord`      | deleted apps and the ids of removed keys |
+//! | 0x0b | meta       | app                          | `AppSettingsRecord`     | app settings |
 //! | 0x0c | meta       |                              | `BackupRecord`          | the last completed backup |
 //! | 0x0e | meta       |                              | `PastNodesRecord`       | ids that core nodes have had |
 //! | 0x18 | meta       |                              | `ErasuresRecord`        | the salt of name digests, and the last notice |
@@ -38,6 +39,9 @@
 //! | 0x30 | management | app, group                   | `GoneGroupRecord`       | groups that were deleted |
 //! | 0x31 | management | user number u64, app, group  | `MembershipRecord`      | the groups of users |
 //! | 0x32 | management |                              | `MembershipsRecord`     | backfill progress of that index |
+//! | 0x38 | management | user number u64              | `ProfileRecord`         | profiles of users |
+//! | 0x39 | management | app, group, channel or empty | `HeadingRecord`         | titles and topics |
+//! | 0x3a | management | position u64                 | `ProfileChangeRecord`   | the latest changes of both, for edges |
 //! | 0x40 | message    | channel u64                  | `LogRecord`             | channels whose log is here |
 //! | 0x41 | message    | channel u64                  | `TailRecord`            | the end of a channel's log |
 //! | 0x42 | message    | channel u64, seq u64         | `EntryRecord`           | the log |
@@ -84,6 +88,7 @@ mod erasure;
 mod management;
 mod message;
 mod meta;
+mod profile;
 mod session;
 
 use bytes::Bytes;
@@ -99,6 +104,7 @@ pub use erasure::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
+pub use profile::*;
 pub use session::*;
 
 /// What people count of what a cluster holds.

@@ -193,6 +193,10 @@ pub const ERASURE_NOTICES_PAGE: usize = 1_000;
 /// Most outboxes that an erasure waits for on one shard: more than a cluster has shards.
 pub const FLUSHED_OUTBOXES_MAX: usize = 1_024;
 
+/// Profile changes that a management shard logs for edges, which poll every second; all of them make a reply of 160 KB. An edge that falls
+/// further behind fires its watches on that shard.
+pub const PROFILE_CHANGES_MAX: usize = 16_384;
+
 /// Bounds that tests make small, to come to them. Everything else applies with the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {

@@ -8,6 +8,7 @@ mod backup;
 mod bootstrap;
 mod erasure;
 mod lease;
+mod settings;
 
 use crate::View;
 use crate::command::MetaCommand;
@@ -21,6 +22,7 @@ pub(crate) fn apply(view: &dyn View, command: &MetaCommand, effects: &mut Effect
         MetaCommand::PutMap { map } => bootstrap::put_map(view, map, effects),
         MetaCommand::PutApp { app, keys } => app::put_app(view, app, keys, effects),
         MetaCommand::ChangeApp { app, change } => app_change::apply(view, app, change, effects),
+        MetaCommand::SetAppSettings { app, update } => settings::set(view, app, *update, effects),
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
         MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),

@@ -14,6 +14,7 @@ mod meta;
 mod news;
 mod outbox;
 mod past_nodes;
+mod profile;
 mod reads;
 mod unread;
 
@@ -53,6 +54,9 @@ pub use outbox::{
     OutboxStatus, Pending, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,
 };
 pub use past_nodes::past_nodes;
+pub use profile::{
+    app_settings, group_profile, heading, profile, profile_changes, profile_position, profiles,
+};
 pub use reads::{channel_read, draft, read_all};
 pub use unread::{has_changed, unread};
 

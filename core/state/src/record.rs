@@ -9,6 +9,7 @@ mod erasure;
 mod management;
 mod message;
 mod meta;
+mod profile;
 mod session;
 
 use bytes::Bytes;
@@ -30,6 +31,7 @@ pub use erasure::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
+pub use profile::*;
 pub use session::*;
 
 use crate::command::ClusterKey;

@@ -144,6 +144,8 @@ pub enum Reply {
     },
     /// To `ChangeApp`.
     App(throng_protocol::cluster::AppOutcome),
+    /// To `SetProfile`, `SetHeading` and `SetAppSettings`: the value after the update.
+    Profile(throng_protocol::cluster::ProfileReply),
 }
 
 impl Reply {

@@ -1,4 +1,4 @@
-//! Per-session state of list updates: the pending updates and when to send them.
+//! Per-session state of list updates: the pending updates and when to send them. It also wakes the session for profile notices.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use tokio::time::{Duration, Instant, sleep_until};
 
 use crate::limits::{
     LIST_ASK_STEP, LIST_CROWD_STEP, LIST_NEWS_INTERVAL, LIST_NEWS_STEP, LIST_NEWS_WAITING_MAX,
+    PROFILE_NOTICE_STEP,
 };
 
 /// What a session is to hear of the user's list. There is something only while the client wants it.
@@ -29,6 +30,8 @@ struct State {
     wanted: bool,
     /// The user was erased, which overrides all other notifications.
     erased: bool,
+    /// When the notice of fired profile watches is due.
+    profiles: Option<Instant>,
     /// When the client is told to ask.
     ask: Option<Instant>,
     /// The same with all others whom a change concerns.
@@ -64,6 +67,8 @@ pub(crate) enum Told {
     Ask,
     /// These frames.
     News(VecDeque<Bytes>),
+    /// That watched profiles have changed.
+    Profiles,
     /// That the user was erased, and the connection closes.
     Erased,
 }
@@ -74,6 +79,7 @@ pub(super) struct AllTurns {
     ask: Turns,
     crowd: Turns,
     tell: Turns,
+    profiles: Turns,
 }
 
 impl Default for AllTurns {
@@ -86,6 +92,7 @@ impl Default for AllTurns {
             ask: turns(LIST_ASK_STEP),
             crowd: turns(LIST_CROWD_STEP),
             tell: turns(LIST_NEWS_STEP),
+            profiles: turns(PROFILE_NOTICE_STEP),
         }
     }
 }
@@ -158,6 +165,12 @@ impl Watch {
         self.changed.notify_one();
     }
 
+    /// Profile watches of the session have fired. Notices are paced, because each makes a client read again.
+    pub fn profiles_changed(&self) {
+        self.state.lock().profiles = Some(self.turns.profiles.after(None));
+        self.changed.notify_one();
+    }
+
     /// Something has changed that concerns this user.
     pub fn note(&self) {
         let mut state = self.state.lock();
@@ -215,15 +228,22 @@ impl Watch {
     pub async fn next(&self) -> Told {
         loop {
             let changed = self.changed.notified();
+            let now = Instant::now();
             let due = {
-                let state = self.state.lock();
+                let mut state = self.state.lock();
                 if state.erased {
                     return Told::Erased;
                 }
-                state.ask.into_iter().chain(state.crowd).chain(state.tell).min()
+                if state.profiles.take_if(|due| *due <= now).is_some() {
+                    return Told::Profiles;
+                }
+                [state.ask, state.crowd, state.tell, state.profiles]
+                    .into_iter()
+                    .flatten()
+                    .min()
             };
             match due {
-                Some(due) if due <= Instant::now() => {
+                Some(due) if due <= now => {
                     let _no_list = self.hold().await;
                     return self.state.lock().take_due(Instant::now());
                 }

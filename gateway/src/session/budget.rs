@@ -8,7 +8,10 @@ use throng_protocol::message::Signal;
 use throng_protocol::rate::Bucket;
 use throng_protocol::session::server::ServerRequest;
 
-use crate::limits::{ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, PLACES_RATE, SIGNALS_RATE};
+use crate::limits::{
+    ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, PLACES_RATE, PROFILE_WRITES_RATE,
+    SIGNALS_RATE,
+};
 
 /// Frame types that ask for nothing but attention: ping, pong, error.
 const ATTENTION: [u8; 3] = [20, 21, 23];
@@ -19,6 +22,7 @@ pub(super) struct Budget {
     frames: Bucket,
     attention: Bucket,
     places: Bucket,
+    profile_writes: Bucket,
     signals: Bucket,
     group_signals: Bucket,
 }
@@ -34,11 +38,15 @@ impl Budget {
         wait.max(self.attention.owe(ATTENTION_RATE, now_ms, 1))
     }
 
-    /// A request came: what it subscribes and unsubscribes counts.
+    /// Charges a request: subscriptions and profile reads share one rate, and profile writes have their own.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
+            ServerRequest::ReadProfiles(_) | ServerRequest::ReadGroupProfile(_) => 1,
+            ServerRequest::SetProfile(_) | ServerRequest::SetGroupProfile(_) => {
+                return self.profile_writes.owe(PROFILE_WRITES_RATE, now_ms, 1);
+            }
             _ => return 0,
         };
         self.places.owe(PLACES_RATE, now_ms, places)
@@ -63,7 +71,7 @@ impl Budget {
 mod tests {
     use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Position, Ts, UserId};
     use throng_protocol::limits::{RESUME_POSITIONS_MAX, SUBSCRIPTIONS_MAX};
-    use throng_protocol::message::{Place, Resume, Unsubscribe};
+    use throng_protocol::message::{Place, Resume, SetProfile, Unsubscribe};
 
     use super::*;
 
@@ -108,6 +116,22 @@ mod tests {
         assert!(budget.request(0, &leave) > 0);
         let frames = (0..2 * FRAMES_RATE.burst).map(|_| budget.frame(0, 16)).max();
         assert!(frames > Some(0));
+    }
+
+    #[test]
+    fn profile_writes_are_slowed_to_their_rate() {
+        let mut budget = Budget::default();
+        let write = ServerRequest::SetProfile(SetProfile {
+            request: 1,
+            display_name: Some("Ann".to_owned()),
+            avatar_url: None,
+            data: None,
+        });
+        assert!((0..PROFILE_WRITES_RATE.burst).all(|_| budget.request(0, &write) == 0));
+        assert_eq!(
+            budget.request(0, &write),
+            1_000 / u64::from(PROFILE_WRITES_RATE.per_second)
+        );
     }
 
     #[test]

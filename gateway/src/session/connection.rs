@@ -171,6 +171,7 @@ impl Connection {
             told = news(watch) => match told {
                 Told::Ask => self.session.list_changed(),
                 Told::News(frames) => self.session.list_news(frames),
+                Told::Profiles => self.profiles_changed(),
                 Told::Erased => self.session.close(Code::TokenInvalid, "the user was erased"),
             },
             Ok(()) = self.drain.changed() => self.draining(),
@@ -252,6 +253,16 @@ impl Connection {
             self.shared.metrics.held_back.inc();
             let until = Instant::now() + Duration::from_millis(wait_ms);
             self.pause = Some(self.pause.map_or(until, |pause| pause.max(until)));
+        }
+    }
+
+    fn profiles_changed(&mut self) {
+        let session = self
+            .requests
+            .as_ref()
+            .map(|requests| requests.member.seat.session);
+        if let Some(notice) = session.and_then(|session| self.shared.profiles.take_notice(session)) {
+            self.session.profiles_changed(notice);
         }
     }
 

@@ -118,6 +118,7 @@ impl Drop for Member {
     fn drop(&mut self) {
         self.shared.presence.leave(&self.who, &self.outbox);
         self.shared.lists.leave(self.seat.session, &self.watch);
+        self.shared.profiles.leave(self.seat.session);
         for (_, channel) in self.subscriptions.get_mut().drain() {
             channel.unsubscribe(self.seat);
         }

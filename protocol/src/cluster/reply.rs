@@ -241,6 +241,8 @@ pub enum Reply {
     Erasure(super::ErasureReply),
     /// To `Apps`.
     Apps(super::AppsReply),
+    /// To `Profile`.
+    Profile(super::ProfileReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

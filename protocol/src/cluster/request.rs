@@ -61,6 +61,8 @@ pub enum Request {
     Node(NodeRequest),
     /// About the erasure of users.
     Erasure(super::ErasureRequest),
+    /// About profiles and app settings.
+    Profile(super::ProfileRequest),
 }
 
 /// What is asked of the meta shard: the cluster's map, apps and their keys.

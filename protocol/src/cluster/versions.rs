@@ -93,7 +93,7 @@ impl Request {
     /// silently gets an arm here too, for the case that the field is set.
     fn added_in(&self) -> Option<u16> {
         match self {
-            Self::Erasure(_) => Some(THIRD_LEVEL_SINCE),
+            Self::Erasure(_) | Self::Profile(_) => Some(THIRD_LEVEL_SINCE),
             Self::Channel {
                 request: ChannelRequest::Stretch { .. },
                 ..

@@ -78,6 +78,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether shards store profiles, titles, topics and app settings.
+    #[inline]
+    pub fn stores_profiles(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether a group's creator loses the creator's permissions for good when the app kicks them.
     #[inline]
     pub fn demotes_kicked_creators(self) -> bool {

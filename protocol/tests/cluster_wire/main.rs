@@ -7,6 +7,7 @@
 
 mod events;
 mod exercise;
+mod profiles;
 mod replies;
 mod requests;
 mod sample;
@@ -48,6 +49,7 @@ fn every_message_matches_its_golden_bytes() {
         let mut samples = Samples::at(version);
         requests::add(&mut samples);
         replies::add(&mut samples);
+        profiles::add(&mut samples);
         events::add(&mut samples);
         let (encoded, requests) = samples.finish();
         let mut now: BTreeMap<_, _> = encoded

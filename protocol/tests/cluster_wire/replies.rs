@@ -29,6 +29,7 @@ pub fn add(samples: &mut Samples) {
         sessions(),
         list_updates(),
         vec![Reply::Erasure(ErasureReply::Step(None))],
+        vec![Reply::Profile(ProfileReply::Heading(Heading::default()))],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));

@@ -1,8 +1,10 @@
-//! Admin requests for apps and their token keys.
+//! Admin requests for apps, their token keys and their settings.
 
 use throng_protocol::cluster::{
-    APPS_PAGE_MAX, AppChange, AppKey, AppOutcome, AppSummary, AppsReply, AppsRequest, MetaRequest, Reply,
+    APPS_PAGE_MAX, AppChange, AppKey, AppOutcome, AppSettingsUpdate, AppSummary, AppsReply, AppsRequest,
+    MetaRequest, NodeRequest, ProfileReply, ProfileRequest, Reply, Request, UpgradeReply, UpgradeRequest,
 };
+use throng_protocol::model::Level;
 
 use super::{Admin, app_id, surprise};
 use crate::cli::failure::Failure;
@@ -65,5 +67,31 @@ impl Admin {
             self.only_done(MetaRequest::PutApp { app, keys }.into()).await?;
         }
         self.app_keys(app).await
+    }
+
+    /// Lets an app's clients set profiles and titles. Does nothing below the cluster version that stores them.
+    pub async fn enable_client_profiles(&self, app: &str) -> Result<(), Failure> {
+        let level = match self
+            .ask(NodeRequest::Upgrade(UpgradeRequest::Level).into())
+            .await?
+        {
+            Reply::Upgrade(UpgradeReply::Level(level)) => Level::new(level),
+            other => return Err(surprise(&other)),
+        };
+        if level.is_some_and(|level| !level.stores_profiles()) {
+            return Ok(());
+        }
+        let update = AppSettingsUpdate {
+            clients_set_profiles: Some(true),
+            clients_set_titles: Some(true),
+        };
+        let app = app_id(app)?;
+        match self
+            .ask(Request::Profile(ProfileRequest::SetSettings { app, update }))
+            .await?
+        {
+            Reply::Profile(ProfileReply::Settings(_)) => Ok(()),
+            other => Err(surprise(&other)),
+        }
     }
 }

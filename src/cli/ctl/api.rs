@@ -14,7 +14,7 @@ pub struct ApiArgs {
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
-    /// HTTP method: GET, POST, PUT or DELETE
+    /// HTTP method: GET, POST, PUT, PATCH or DELETE
     method: Method,
     /// Request path, such as /v1/groups/town; `GET /openapi.json` lists the routes
     path: String,

@@ -22,6 +22,7 @@ pub async fn register(admin: &Admin, held: &LockedFolder, file: &mut ClusterFile
     file.follow_keys(keys.as_deref().unwrap_or_default());
     let api_key = file.api_key.as_deref().and_then(Key::parse);
     if let Some(key) = api_key.filter(|_| is_first && keys.is_some()) {
+        admin.enable_client_profiles(&file.app_id).await?;
         admin.add_api_key(&file.app_id, key.kept()).await?;
         layout::key_is_given(held)?;
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use throng_client::{
-    ChannelId, Client, Direction, Entry, EntryKind, From, GroupId, Hole, OutgoingMessage, Position, Seq,
-    State, UserId, reactions,
+    ChannelId, Client, Direction, Entry, EntryKind, From, GroupId, Hole, OutgoingMessage, Position,
+    ProfileUpdate, Seq, State, UserId, reactions,
 };
 use throng_cluster::sdk::connect;
 use throng_cluster::status::Status;
@@ -125,6 +125,28 @@ async fn converse([ann, kept, gone]: [&Client; 3], group: &GroupId, channels: &[
         .await;
 }
 
+/// Puts [`TEXT`] into a profile too.
+async fn set_profile(cluster: &Path, client: &Client) {
+    let cluster = cluster.display().to_string();
+    let allow = r#"{"clients_set_profiles": true}"#;
+    blocking(|| {
+        throng().run([
+            "ctl",
+            "api",
+            "--cluster",
+            &cluster,
+            "PATCH",
+            "/v1/settings",
+            allow,
+        ])
+    })
+    .expect("runs");
+    client
+        .set_profile(ProfileUpdate::default().data(TEXT))
+        .await
+        .expect("stored");
+}
+
 /// Only the messages of ann and of the anonymous sender are left, and ann's unread counts equal a recount.
 async fn check_channels(ann: &Client, group: &GroupId, channels: &[ChannelId]) {
     let unread = ann.unread(group, None).await.expect("answered").channels;
@@ -212,6 +234,7 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
     for _ in 0..3 {
         history(&ann, &group, &channels[0]).await;
     }
+    set_profile(&cluster, &gone).await;
     assert_eq!(in_backup(&system, [NAME, KEPT_NAME, TEXT]), [true; 3]);
     let old_number = gone.user().expect("a user").1;
 

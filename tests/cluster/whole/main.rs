@@ -37,6 +37,7 @@ mod output;
 mod package;
 mod pages;
 mod phone;
+mod profiles;
 mod python;
 mod readiness;
 mod recover;

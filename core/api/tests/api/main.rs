@@ -8,5 +8,6 @@ mod document;
 mod http;
 mod paging;
 mod private;
+mod profiles;
 mod support;
 mod wrong_values;

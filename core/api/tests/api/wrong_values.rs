@@ -48,6 +48,8 @@ fn valid_body(operation: &Operation) -> Value {
         "send_message" | "modify_message" => json!({"text": "hello"}),
         "expand_message" => json!({"set": {"key": "value"}}),
         "add_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
+        "query_profiles" => json!({"users": ["bob"]}),
+        "update_profiles" => json!({"profiles": []}),
         "mute_member" => json!({"seconds": 1}),
         "put_role" => json!({"permissions": []}),
         "assign_roles" => json!({"roles": []}),

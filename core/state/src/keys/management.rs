@@ -60,7 +60,7 @@ pub fn of_group(app: &AppId, group: &GroupId) -> Vec<(Bytes, Bytes)> {
 }
 
 /// All records of a group in a table, as a range.
-fn within_group(table: u8, app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
+pub(super) fn within_group(table: u8, app: &AppId, group: &GroupId) -> (Bytes, Bytes) {
     let start = Parts::of_group(table, app, group).0;
     // Names of groups end with a zero byte: what follows the prefix is of this group up to the next prefix of its length.
     let mut end = start.clone();

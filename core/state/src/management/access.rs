@@ -15,7 +15,7 @@ use throng_protocol::ids::{
 use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberBadge};
 
 use super::fence::{self, Target, unchanged};
-use super::{end, group, role, user_group};
+use super::{end, group, profile, role, user_group};
 use crate::effect::Effects;
 use crate::outbox::{self, Delivery, Slot};
 use crate::outcome::{Outcome, Stop};
@@ -528,6 +528,11 @@ impl Access<'_> {
         }
         effects.put(group_key, &group);
         effects.delete(key);
+        let of = GroupRef {
+            app: self.app,
+            group: self.group,
+        };
+        profile::delete_channel(self.view, of, name, effects)?;
         let listed = keys::listed_after(self.app, self.group, number, UserNumber(0));
         purge::doom(keys::doomed(self.app, self.group, version), vec![listed], effects);
         let delivery = Delivery::Delete {

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, ShardId};
+use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, GroupRef, ShardId};
 use throng_protocol::model::CHANNELS_PER_GROUP_MAX;
 
 use super::fence::{self, unchanged};
-use super::group;
+use super::{group, profile};
 use crate::effect::Effects;
 use crate::limits::PURGED_SMALL_MAX;
 use crate::outbox::{self, Delivery};
@@ -52,6 +52,11 @@ pub(super) fn delete(
     };
     effects.put(gone_key, &gone);
     let mut ranges = keys::of_group(app, name);
+    ranges.extend(profile::delete_group(
+        view,
+        GroupRef { app, group: name },
+        effects,
+    )?);
     // What channels and user groups have left is among these. It comes first, so that nothing waits for it.
     ranges.push(keys::doomed_of(app, name));
     purge::remove(view, &mut ranges, PURGED_SMALL_MAX, effects)?;

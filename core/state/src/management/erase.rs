@@ -1,4 +1,4 @@
-//! User erasure on a management shard: memberships, the directory entry, and records that outlive memberships.
+//! User erasure on a management shard: the profile, memberships, the directory entry, and records that outlive memberships.
 
 use bytes::Bytes;
 use throng_protocol::cluster::erased_user;
@@ -6,12 +6,20 @@ use throng_protocol::ids::{GroupId, UserNumber};
 use throng_protocol::model::FenceKind;
 
 use super::fence::{Change, Target};
-use super::membership;
+use super::{membership, profile};
 use crate::effect::Effects;
 use crate::erasure::{Batch, Marked, Subject, is_among};
 use crate::outcome::Outcome;
 use crate::record::{GroupRecord, UserRecord, corrupt, read};
 use crate::{View, keys};
+
+/// Removes the profiles. The tombstones prevent new ones.
+pub(crate) fn remove_profiles(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome<Option<Bytes>> {
+    for Marked { subject, .. } in subjects {
+        batch.run(|view, effects| profile::erase_user(view, subject, effects))?;
+    }
+    Ok(None)
+}
 
 /// Ends the next memberships. Makes no progress while the membership index is incomplete or an outbox is full.
 pub(crate) fn leave(batch: &mut Batch<'_>, subjects: &[Marked<'_>], now_ms: u64) -> Outcome<Option<Bytes>> {

@@ -27,7 +27,7 @@ impl<'a> Manager<'a> {
             return Err(group::unknown(of.group));
         };
         let Some(entrant) = Entrant::of(view, of, number)? else {
-            let text = format!("only members of {} decide about its channels", of.group);
+            let text = format!("only members of {} may manage it", of.group);
             return Err(Stop::refused(Code::NotMember, text));
         };
         if !role::permissions(view, of.app, of.group, &group, number)?.has(Permissions::MANAGE) {
@@ -63,6 +63,11 @@ pub(super) fn judge(
         true => Ok(()),
         false => Err(group::channel_unknown(of.group, channel)),
     }
+}
+
+/// Checks that a member has the permission `manage`. The app itself needs none.
+pub(super) fn judge_group(view: &dyn View, of: GroupRef<'_>, by: Option<UserNumber>) -> Outcome<()> {
+    by.map_or(Ok(()), |number| Manager::of(view, of, number).map(drop))
 }
 
 /// Whether somebody may make a change of access; stops also if nothing changes by it.

@@ -6,6 +6,7 @@
 mod commands;
 mod deliveries;
 mod erasure;
+mod profiles;
 mod records;
 mod words;
 

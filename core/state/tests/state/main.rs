@@ -30,6 +30,7 @@ mod meta;
 mod news;
 mod outbox;
 mod page;
+mod profiles;
 mod qualities;
 mod quotes;
 mod rebuild;

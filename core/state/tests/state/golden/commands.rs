@@ -54,6 +54,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::Erasure(JobCommand::Advance { .. }) => "advance erasure",
         MetaCommand::PutMap { .. } => "put map",
         MetaCommand::RecordBackup { .. } => "record backup",
+        MetaCommand::SetAppSettings { .. } => "set app settings",
         MetaCommand::AddApiKey { .. } => "add api key",
         MetaCommand::RemoveApiKey { .. } => "remove api key",
         MetaCommand::ChangeApp { change, .. } => match change {
@@ -88,6 +89,8 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::Access { change, .. } => return format!("access {}", access_name(change)),
         ManagementCommand::Purge => "purge",
         ManagementCommand::SetLimits { .. } => "set limits",
+        ManagementCommand::SetProfile(_) => "set profile",
+        ManagementCommand::SetHeading(_) => "set heading",
     };
     name.to_owned()
 }
@@ -135,6 +138,7 @@ pub fn all() -> Vec<(String, Command)> {
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup]);
     let commands = commands.chain(super::erasure::commands());
+    let commands = commands.chain(super::profiles::commands());
     commands.map(|command| (name(&command), command)).collect()
 }
 

@@ -71,6 +71,7 @@ fn samples() -> Vec<Sample> {
     all.extend(of_messages());
     all.extend(of_fences());
     all.extend(super::erasure::records());
+    all.extend(super::profiles::records());
     all.extend(of_users());
     all
 }

@@ -1,0 +1,186 @@
+//! The endpoints that read and update the titles and topics of groups and channels.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{self, HeadingUpdate, ProfileReply, ProfileRequest, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupId};
+use utoipa::ToSchema;
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Input, Names, clearable};
+use crate::profiles::execute;
+use crate::{Api, unexpected};
+
+/// The profile of a group or a channel. A field that is not set is empty.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Heading {
+    /// The name to show in place of the id.
+    title: String,
+    /// A description.
+    topic: String,
+}
+
+impl From<cluster::Heading> for Heading {
+    fn from(cluster::Heading { title, topic }: cluster::Heading) -> Self {
+        Self { title, topic }
+    }
+}
+
+/// An update of a title and a topic. An omitted field is kept; `null` or an empty string clears it.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HeadingPatch {
+    /// At most 256 bytes, without control characters.
+    #[serde(default, deserialize_with = "clearable")]
+    #[schema(example = "Town hall")]
+    title: Option<String>,
+    /// At most 1,024 bytes, without control characters other than newline and tab.
+    #[serde(default, deserialize_with = "clearable")]
+    topic: Option<String>,
+}
+
+/// Get the title and topic of a group
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/profile",
+    tag = "profiles",
+    params(("group" = String, Path, description = "The group")),
+    responses(
+        (status = OK, description = "The title and topic", body = Heading),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn get_group_profile(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(group): Names<GroupId>,
+) -> Result<Json<Heading>, ApiError> {
+    read(&api, caller, group, None).await
+}
+
+/// Update the title and topic of a group
+///
+/// Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/groups/{group}/profile",
+    tag = "profiles",
+    params(("group" = String, Path, description = "The group")),
+    request_body = HeadingPatch,
+    responses(
+        (status = OK, description = "The title and topic after the update", body = Heading),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn update_group_profile(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(group): Names<GroupId>,
+    Input(patch): Input<HeadingPatch>,
+) -> Result<Json<Heading>, ApiError> {
+    write(&api, caller, group, None, patch).await
+}
+
+/// Get the title and topic of a channel
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/profile",
+    tag = "profiles",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    responses(
+        (status = OK, description = "The title and topic", body = Heading),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn get_channel_profile(
+    State(api): State<Api>,
+    caller: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+) -> Result<Json<Heading>, ApiError> {
+    read(&api, caller, group, Some(channel)).await
+}
+
+/// Update the title and topic of a channel
+///
+/// Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/groups/{group}/channels/{channel}/profile",
+    tag = "profiles",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    request_body = HeadingPatch,
+    responses(
+        (status = OK, description = "The title and topic after the update", body = Heading),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn update_channel_profile(
+    State(api): State<Api>,
+    caller: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+    Input(patch): Input<HeadingPatch>,
+) -> Result<Json<Heading>, ApiError> {
+    write(&api, caller, group, Some(channel), patch).await
+}
+
+async fn read(
+    api: &Api,
+    caller: Caller,
+    group: GroupId,
+    channel: Option<ChannelId>,
+) -> Result<Json<Heading>, ApiError> {
+    let request = ProfileRequest::Group {
+        app: caller.app,
+        group: group.clone(),
+        by: None,
+        channels: channel.iter().cloned().collect(),
+    };
+    match (execute(api, request).await?, channel) {
+        (ProfileReply::Group { heading, .. }, None) => Ok(Json(heading.into())),
+        (ProfileReply::Group { mut channels, .. }, Some(channel)) => match channels.pop() {
+            Some((_, heading)) => Ok(Json(heading.into())),
+            None => {
+                let text = format!("there is no channel {channel} in {group}");
+                Err(ApiError::new(Code::ChannelUnknown, text))
+            }
+        },
+        (other, _) => Err(unexpected(&Reply::Profile(other))),
+    }
+}
+
+async fn write(
+    api: &Api,
+    caller: Caller,
+    group: GroupId,
+    channel: Option<ChannelId>,
+    HeadingPatch { title, topic }: HeadingPatch,
+) -> Result<Json<Heading>, ApiError> {
+    let update = HeadingUpdate { title, topic };
+    update
+        .check()
+        .map_err(|error| ApiError::invalid(error.to_string()))?;
+    let request = ProfileRequest::SetHeading {
+        app: caller.app,
+        group,
+        channel,
+        by: None,
+        update,
+    };
+    match execute(api, request).await? {
+        ProfileReply::Heading(heading) => Ok(Json(heading.into())),
+        other => Err(unexpected(&Reply::Profile(other))),
+    }
+}

@@ -1,0 +1,83 @@
+//! The endpoints that read and update an app's settings.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{AppSettingsUpdate, ProfileReply, ProfileRequest, Reply};
+use utoipa::ToSchema;
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Input, clearable};
+use crate::profiles::execute;
+use crate::{Api, unexpected};
+
+/// The settings of an app.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Settings {
+    /// Whether users may set their own profiles.
+    clients_set_profiles: bool,
+    /// Whether members with the permission `manage` may set titles and topics.
+    clients_set_titles: bool,
+}
+
+/// An update of the settings. An omitted field is kept; `null` restores its default.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SettingsPatch {
+    /// Whether users may set their own profiles; default `false`.
+    #[serde(default, deserialize_with = "clearable")]
+    clients_set_profiles: Option<bool>,
+    /// Whether members with the permission `manage` may set titles and topics; default `false`.
+    #[serde(default, deserialize_with = "clearable")]
+    clients_set_titles: Option<bool>,
+}
+
+/// Get the settings of the app
+#[utoipa::path(
+    get,
+    path = "/v1/settings",
+    tag = "settings",
+    responses(
+        (status = OK, description = "The settings", body = Settings),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn get_settings(State(api): State<Api>, caller: Caller) -> Result<Json<Settings>, ApiError> {
+    settings(&api, ProfileRequest::Settings { app: caller.app }).await
+}
+
+/// Update the settings of the app
+///
+/// They hold for every client request that starts after the response. Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/settings",
+    tag = "settings",
+    request_body = SettingsPatch,
+    responses(
+        (status = OK, description = "The settings after the update", body = Settings),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn update_settings(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Input(patch): Input<SettingsPatch>,
+) -> Result<Json<Settings>, ApiError> {
+    let update = AppSettingsUpdate {
+        clients_set_profiles: patch.clients_set_profiles,
+        clients_set_titles: patch.clients_set_titles,
+    };
+    settings(&api, ProfileRequest::SetSettings { app, update }).await
+}
+
+async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, ApiError> {
+    match execute(api, request).await? {
+        ProfileReply::Settings(settings) => Ok(Json(Settings {
+            clients_set_profiles: settings.clients_set_profiles,
+            clients_set_titles: settings.clients_set_titles,
+        })),
+        other => Err(unexpected(&Reply::Profile(other))),
+    }
+}

@@ -1,0 +1,126 @@
+//! Profiles of users, groups and channels. Each change also appends to the shard's change log, a ring buffer that edges poll. Nothing is
+//! written per member or per reader.
+
+use bytes::Bytes;
+use throng_protocol::cluster::{Heading, ProfileReply, UserProfile, group_mark, user_mark};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupRef};
+
+use super::{group, manage};
+use crate::command::{SetHeading, SetProfile};
+use crate::effect::Effects;
+use crate::erasure::Subject;
+use crate::limits::PROFILE_CHANGES_MAX;
+use crate::outcome::{Outcome, Stop};
+use crate::record::{HeadingRecord, ProfileChangeRecord, ProfileRecord};
+use crate::{ApplyError, Reply, View, keys, query};
+
+/// Updates a user's profile.
+pub(super) fn set_profile(view: &dyn View, set: &SetProfile, effects: &mut Effects) -> Outcome {
+    set.update.check().map_err(invalid)?;
+    // A session may outlive the erasure of its user by a moment.
+    if query::user_number(view, &set.app, &set.user)? != Some(set.number) {
+        return Err(Stop::refused(Code::Forbidden, "the user was erased"));
+    }
+    let old = query::profile(view, set.number)?;
+    let record = ProfileRecord {
+        profile: set.update.applied_to(&old),
+    };
+    if record.profile != old {
+        match record.profile == UserProfile::default() {
+            true => effects.delete(keys::profile(set.number)),
+            false => effects.put(keys::profile(set.number), &record),
+        }
+        log_change(view, user_mark(&set.app, &set.user), effects)?;
+    }
+    Ok(Reply::Profile(ProfileReply::User(record.profile)))
+}
+
+/// Updates the title and topic of a group or a channel.
+pub(super) fn set_heading(view: &dyn View, set: &SetHeading, effects: &mut Effects) -> Outcome {
+    let (app, group, channel) = (&set.app, &set.group, set.channel.as_ref());
+    let of = GroupRef { app, group };
+    set.update.check().map_err(invalid)?;
+    if view.get(&keys::group(app, group))?.is_none() {
+        return Err(group::unknown(group));
+    }
+    match channel {
+        None => manage::judge_group(view, of, set.by)?,
+        Some(channel) => {
+            manage::judge(view, of, set.by, channel)?;
+            if view.get(&keys::channel(app, group, channel))?.is_none() {
+                return Err(group::channel_unknown(group, channel));
+            }
+        }
+    }
+    let old = query::heading(view, of, channel)?;
+    let record = HeadingRecord {
+        heading: set.update.applied_to(&old),
+    };
+    if record.heading != old {
+        let key = keys::heading(app, group, channel);
+        match record.heading == Heading::default() {
+            true => effects.delete(key),
+            false => effects.put(key, &record),
+        }
+        log_change(view, group_mark(app, group), effects)?;
+    }
+    Ok(Reply::Profile(ProfileReply::Heading(record.heading)))
+}
+
+/// Removes the profile of a user who is being erased.
+pub(super) fn erase_user(view: &dyn View, subject: &Subject, effects: &mut Effects) -> Outcome<()> {
+    let key = keys::profile(subject.number);
+    if view.get(&key)?.is_some() {
+        effects.delete(key);
+        log_change(view, user_mark(&subject.app, &subject.user), effects)?;
+    }
+    Ok(())
+}
+
+/// Removes the heading of a channel that is being deleted.
+pub(super) fn delete_channel(
+    view: &dyn View,
+    GroupRef { app, group }: GroupRef<'_>,
+    channel: &ChannelId,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    let key = keys::heading(app, group, Some(channel));
+    if view.get(&key)?.is_some() {
+        effects.delete(key);
+        log_change(view, group_mark(app, group), effects)?;
+    }
+    Ok(())
+}
+
+/// Logs the deletion of a group that has headings, and returns their range for the purge. A shard below cluster version 3 has none, and
+/// so queues the same ranges as older releases.
+pub(super) fn delete_group(
+    view: &dyn View,
+    GroupRef { app, group }: GroupRef<'_>,
+    effects: &mut Effects,
+) -> Outcome<Option<(Bytes, Bytes)>> {
+    let (from, to) = keys::headings(app, group);
+    if view.scan(&from, &to, 1)?.is_empty() {
+        return Ok(None);
+    }
+    log_change(view, group_mark(app, group), effects)?;
+    Ok(Some((from, to)))
+}
+
+/// Appends to the change log, and drops the oldest entry beyond its bound. At most once per view.
+fn log_change(view: &dyn View, mark: u64, effects: &mut Effects) -> Result<(), ApplyError> {
+    let position = query::profile_position(view)?.saturating_add(1);
+    effects.put(keys::profile_change(position), &ProfileChangeRecord { mark });
+    if let Some(oldest) = position
+        .checked_sub(PROFILE_CHANGES_MAX as u64)
+        .filter(|oldest| *oldest > 0)
+    {
+        effects.delete(keys::profile_change(oldest));
+    }
+    Ok(())
+}
+
+fn invalid(error: impl std::fmt::Display) -> Stop {
+    Stop::refused(Code::InvalidField, error.to_string())
+}

@@ -1,0 +1,104 @@
+//! Queries of profiles and their change log on a management shard, and of app settings on the meta shard.
+
+use throng_protocol::cluster::{AppSettings, ChangedProfiles, Heading, ProfileReply, UserProfile};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ChannelId, GroupRef, UserId, UserNumber};
+
+use super::user_number;
+use crate::limits::PROFILE_CHANGES_MAX;
+use crate::management::access::Entrant;
+use crate::record::{
+    AppSettingsRecord, ChannelRecord, HeadingRecord, ProfileChangeRecord, ProfileRecord, Record, read,
+};
+use crate::{ApplyError, Reply, Verdict, View, keys};
+
+/// An app's settings.
+pub fn app_settings(view: &dyn View, app: &AppId) -> Result<AppSettings, ApplyError> {
+    let record = read::<AppSettingsRecord>(view, &keys::app_settings(app))?;
+    Ok(record.map(|record| record.settings).unwrap_or_default())
+}
+
+/// A user's profile; empty if there is none.
+pub fn profile(view: &dyn View, number: UserNumber) -> Result<UserProfile, ApplyError> {
+    let record = read::<ProfileRecord>(view, &keys::profile(number))?;
+    Ok(record.map(|record| record.profile).unwrap_or_default())
+}
+
+/// The profiles of some users, as [`ProfileReply::Users`]. Unknown and erased users are omitted.
+pub fn profiles(view: &dyn View, app: &AppId, users: &[UserId]) -> Result<ProfileReply, ApplyError> {
+    let mut profiles = Vec::with_capacity(users.len());
+    for user in users {
+        if let Some(number) = user_number(view, app, user)? {
+            profiles.push((user.clone(), profile(view, number)?));
+        }
+    }
+    let position = profile_position(view)?;
+    Ok(ProfileReply::Users { position, profiles })
+}
+
+/// The title and topic of a channel, or of the group itself; empty if there are none. It checks neither access nor existence.
+pub fn heading(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    channel: Option<&ChannelId>,
+) -> Result<Heading, ApplyError> {
+    let record = read::<HeadingRecord>(view, &keys::heading(of.app, of.group, channel))?;
+    Ok(record.map(|record| record.heading).unwrap_or_default())
+}
+
+/// The headings of a group and some of its channels for a member or the app, as [`ProfileReply::Group`]. Unknown and inaccessible
+/// channels are omitted alike.
+pub fn group_profile(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    by: Option<UserNumber>,
+    wanted: &[ChannelId],
+) -> Result<Verdict<ProfileReply>, ApplyError> {
+    let GroupRef { app, group } = of;
+    if view.get(&keys::group(app, group))?.is_none() {
+        let text = format!("there is no group {group}");
+        return Ok(Err(Reply::refused(Code::GroupUnknown, text)));
+    }
+    let member = match by.map(|number| Entrant::of(view, of, number)).transpose()? {
+        Some(None) => {
+            let text = format!("only members of {group} may read its profile");
+            return Ok(Err(Reply::refused(Code::NotMember, text)));
+        }
+        member => member.flatten(),
+    };
+    let mut channels = Vec::with_capacity(wanted.len());
+    for channel in wanted {
+        if let Some(record) = read::<ChannelRecord>(view, &keys::channel(app, group, channel))?
+            && member
+                .as_ref()
+                .map_or(Ok(true), |member| member.gets_into(&record))?
+        {
+            channels.push((channel.clone(), heading(view, of, Some(channel))?));
+        }
+    }
+    Ok(Ok(ProfileReply::Group {
+        position: profile_position(view)?,
+        heading: heading(view, of, None)?,
+        channels,
+    }))
+}
+
+/// The position of the shard's last profile change; 0 for none.
+pub fn profile_position(view: &dyn View) -> Result<u64, ApplyError> {
+    let (from, to) = keys::profile_changes_after(0);
+    let last = view.scan_back(&from, &to, 1)?.pop();
+    Ok(last.and_then(|(key, _)| keys::last_number(&key)).unwrap_or(0))
+}
+
+/// The changes after a position, as far as the log still has them.
+pub fn profile_changes(view: &dyn View, after: u64) -> Result<ChangedProfiles, ApplyError> {
+    let through = profile_position(view)?;
+    let mut marks = Vec::new();
+    if after < through {
+        let (from, to) = keys::profile_changes_after(after);
+        for (key, value) in view.scan(&from, &to, PROFILE_CHANGES_MAX)? {
+            marks.push(ProfileChangeRecord::decode(&key, &value)?.mark);
+        }
+    }
+    Ok(ChangedProfiles { through, marks })
+}

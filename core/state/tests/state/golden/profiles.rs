@@ -1,0 +1,69 @@
+//! The commands and records of profiles and app settings.
+
+use throng_protocol::cluster::{
+    AppSettings, AppSettingsUpdate, Heading, HeadingUpdate, UserProfile, UserProfileUpdate,
+};
+use throng_protocol::ids::UserNumber;
+use throng_state::Command;
+use throng_state::command::{ManagementCommand, MetaCommand, SetHeading, SetProfile};
+use throng_state::record::{AppSettingsRecord, HeadingRecord, ProfileChangeRecord, ProfileRecord};
+
+use super::records::{Sample, of};
+use crate::support::{app, channel, group, user};
+
+const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
+    clients_set_profiles: Some(true),
+    clients_set_titles: Some(false),
+};
+
+fn profile() -> UserProfileUpdate {
+    UserProfileUpdate {
+        display_name: Some("Ann".to_owned()),
+        avatar_url: Some("https://a.example/".to_owned()),
+        data: Some("{}".to_owned()),
+    }
+}
+
+fn heading() -> HeadingUpdate {
+    HeadingUpdate {
+        title: Some("Hall".to_owned()),
+        topic: Some("News".to_owned()),
+    }
+}
+
+pub fn commands() -> Vec<Command> {
+    vec![
+        Command::Meta(MetaCommand::SetAppSettings {
+            app: app(),
+            update: SETTINGS,
+        }),
+        Command::Management(ManagementCommand::SetProfile(SetProfile {
+            app: app(),
+            user: user(5),
+            number: UserNumber(300),
+            update: profile(),
+        })),
+        Command::Management(ManagementCommand::SetHeading(SetHeading {
+            app: app(),
+            group: group("g"),
+            channel: Some(channel("c")),
+            by: Some(UserNumber(300)),
+            update: heading(),
+        })),
+    ]
+}
+
+pub fn records() -> Vec<Sample> {
+    vec![
+        of(AppSettingsRecord {
+            settings: SETTINGS.applied_to(AppSettings::default()),
+        }),
+        of(ProfileRecord {
+            profile: profile().applied_to(&UserProfile::default()),
+        }),
+        of(HeadingRecord {
+            heading: heading().applied_to(&Heading::default()),
+        }),
+        of(ProfileChangeRecord { mark: 300 }),
+    ]
+}

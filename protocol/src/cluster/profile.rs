@@ -1,0 +1,275 @@
+//! Profiles of users, groups and channels, the app settings that let clients write them, and the change log that edges poll.
+//!
+//! The value and update types are also stored, so the order of their fields is fixed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
+use crate::limits::PROFILES_MAX;
+use crate::placement::{ClusterMap, META_SHARD, PlacementKey};
+use crate::profile::{Field, FieldError};
+
+/// A user's profile. An empty field is unset.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserProfile {
+    /// The name to show in place of the user id.
+    pub display_name: String,
+    /// The URL of a picture.
+    pub avatar_url: String,
+    /// Text that only the app interprets.
+    pub data: String,
+}
+
+/// A partial update of a [`UserProfile`]: `None` keeps a field, and an empty string clears it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserProfileUpdate {
+    /// The new display name.
+    pub display_name: Option<String>,
+    /// The new avatar URL.
+    pub avatar_url: Option<String>,
+    /// The new app data.
+    pub data: Option<String>,
+}
+
+impl UserProfileUpdate {
+    /// Validates the fields that are set.
+    pub fn check(&self) -> Result<(), FieldError> {
+        check(Field::DisplayName, self.display_name.as_deref())?;
+        check(Field::AvatarUrl, self.avatar_url.as_deref())?;
+        check(Field::Data, self.data.as_deref())
+    }
+
+    /// The profile after the update.
+    pub fn applied_to(&self, old: &UserProfile) -> UserProfile {
+        UserProfile {
+            display_name: self.display_name.as_ref().unwrap_or(&old.display_name).clone(),
+            avatar_url: self.avatar_url.as_ref().unwrap_or(&old.avatar_url).clone(),
+            data: self.data.as_ref().unwrap_or(&old.data).clone(),
+        }
+    }
+}
+
+/// The profile of a group or a channel. An empty field is unset.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heading {
+    /// The name to show in place of the id.
+    pub title: String,
+    /// A description.
+    pub topic: String,
+}
+
+/// A partial update of a [`Heading`]: `None` keeps a field, and an empty string clears it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeadingUpdate {
+    /// The new title.
+    pub title: Option<String>,
+    /// The new topic.
+    pub topic: Option<String>,
+}
+
+impl HeadingUpdate {
+    /// Validates the fields that are set.
+    pub fn check(&self) -> Result<(), FieldError> {
+        check(Field::Title, self.title.as_deref())?;
+        check(Field::Topic, self.topic.as_deref())
+    }
+
+    /// The heading after the update.
+    pub fn applied_to(&self, old: &Heading) -> Heading {
+        Heading {
+            title: self.title.as_ref().unwrap_or(&old.title).clone(),
+            topic: self.topic.as_ref().unwrap_or(&old.topic).clone(),
+        }
+    }
+}
+
+fn check(field: Field, value: Option<&str>) -> Result<(), FieldError> {
+    value.map_or(Ok(()), |value| field.check(value))
+}
+
+/// The settings that an app's back end controls. The default of each must be the behaviour from before it existed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppSettings {
+    /// Whether users may write their own profiles.
+    pub clients_set_profiles: bool,
+    /// Whether members with the permission `manage` may write titles and topics.
+    pub clients_set_titles: bool,
+}
+
+/// A partial update of [`AppSettings`]: `None` keeps a setting.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppSettingsUpdate {
+    /// See [`AppSettings::clients_set_profiles`].
+    pub clients_set_profiles: Option<bool>,
+    /// See [`AppSettings::clients_set_titles`].
+    pub clients_set_titles: Option<bool>,
+}
+
+impl AppSettingsUpdate {
+    /// The settings after the update.
+    pub fn applied_to(&self, old: AppSettings) -> AppSettings {
+        AppSettings {
+            clients_set_profiles: self.clients_set_profiles.unwrap_or(old.clients_set_profiles),
+            clients_set_titles: self.clients_set_titles.unwrap_or(old.clients_set_titles),
+        }
+    }
+}
+
+/// The hash that stands for a user in [`ChangedProfiles`]. It is independent of the [mark](super::group_mark) of a group of the same name.
+pub fn user_mark(app: &AppId, user: &UserId) -> u64 {
+    let hash = Sha256::new_with_prefix(app.as_str()).chain_update([1]);
+    let [a, b, c, d, e, f, g, h, ..] = <[u8; 32]>::from(hash.chain_update(user.as_str()).finalize());
+    u64::from_be_bytes([a, b, c, d, e, f, g, h])
+}
+
+/// A request about profiles, for the leader of [a shard](Self::shard). Writes are idempotent, and all reads but `Changes` linearizable.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProfileRequest {
+    /// The profiles of users in one shard's directory; see [`Self::users`].
+    Users {
+        /// The management shard.
+        shard: ShardId,
+        /// The app.
+        app: AppId,
+        /// At most [`PROFILES_MAX`].
+        users: Vec<UserId>,
+    },
+    /// Updates a user's profile. Answered with `User`.
+    SetUser {
+        /// The app.
+        app: AppId,
+        /// The user.
+        user: UserId,
+        /// The user's number if the user is writing. `None` for the app itself, which registers a new name; not from edges.
+        by: Option<UserNumber>,
+        /// The update.
+        update: UserProfileUpdate,
+    },
+    /// The headings of a group and of some of its channels.
+    Group {
+        /// The app.
+        app: AppId,
+        /// The group.
+        group: GroupId,
+        /// The member who reads; `None` for the app itself, not from edges.
+        by: Option<UserNumber>,
+        /// At most [`CHANNEL_PROFILES_MAX`](crate::limits::CHANNEL_PROFILES_MAX).
+        channels: Vec<ChannelId>,
+    },
+    /// Updates the heading of a group or a channel. Answered with `Heading`.
+    SetHeading {
+        /// The app.
+        app: AppId,
+        /// The group.
+        group: GroupId,
+        /// The channel; `None` for the group.
+        channel: Option<ChannelId>,
+        /// The member who writes, with the permission `manage`; `None` for the app itself, not from edges.
+        by: Option<UserNumber>,
+        /// The update.
+        update: HeadingUpdate,
+    },
+    /// The newest part of a shard's log of profile changes.
+    Changes {
+        /// The management shard.
+        shard: ShardId,
+        /// The position of the last change that is not wanted.
+        after: u64,
+    },
+    /// An app's settings. Not from edges.
+    Settings {
+        /// The app.
+        app: AppId,
+    },
+    /// Updates an app's settings. Answered with `Settings`; not from edges.
+    SetSettings {
+        /// The app.
+        app: AppId,
+        /// The update.
+        update: AppSettingsUpdate,
+    },
+}
+
+impl ProfileRequest {
+    /// The requests that read the profiles of some users, grouped by shard and without duplicate names.
+    pub fn users(map: &ClusterMap, app: &AppId, users: Vec<UserId>) -> Vec<Self> {
+        let mut shards = BTreeMap::<ShardId, BTreeSet<UserId>>::new();
+        for user in users {
+            if let Some(shard) = map.shard_of(PlacementKey::Directory(app, &user)) {
+                shards.entry(shard.id).or_default().insert(user);
+            }
+        }
+        let mut requests = Vec::new();
+        for (shard, users) in shards {
+            let users: Vec<UserId> = users.into_iter().collect();
+            requests.extend(users.chunks(PROFILES_MAX).map(|users| Self::Users {
+                shard,
+                app: app.clone(),
+                users: users.to_vec(),
+            }));
+        }
+        requests
+    }
+
+    /// The shard that executes the request; `None` if the map has no management shard.
+    pub fn shard(&self, map: &ClusterMap) -> Option<ShardId> {
+        let key = match self {
+            Self::Users { shard, .. } | Self::Changes { shard, .. } => return Some(*shard),
+            Self::Settings { .. } | Self::SetSettings { .. } => return Some(META_SHARD),
+            Self::SetUser { app, user, .. } => PlacementKey::Directory(app, user),
+            Self::Group { app, group, .. } | Self::SetHeading { app, group, .. } => {
+                PlacementKey::Group(app, group)
+            }
+        };
+        map.shard_of(key).map(|shard| shard.id)
+    }
+
+    /// Whether the request changes state.
+    pub fn writes(&self) -> bool {
+        matches!(
+            self,
+            Self::SetUser { .. } | Self::SetHeading { .. } | Self::SetSettings { .. }
+        )
+    }
+}
+
+/// The reply to a [`ProfileRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProfileReply {
+    /// To `Users`.
+    Users {
+        /// The position of the shard's last profile change at the time of the read.
+        position: u64,
+        /// The users who exist, including those whose profile is empty.
+        profiles: Vec<(UserId, UserProfile)>,
+    },
+    /// To `SetUser`: the profile after the update.
+    User(UserProfile),
+    /// To `Group`.
+    Group {
+        /// The position of the shard's last profile change at the time of the read.
+        position: u64,
+        /// The group's own heading.
+        heading: Heading,
+        /// The channels that exist and that the reader has access to.
+        channels: Vec<(ChannelId, Heading)>,
+    },
+    /// To `SetHeading`: the heading after the update.
+    Heading(Heading),
+    /// To `Changes`.
+    Changes(ChangedProfiles),
+    /// To `Settings` and `SetSettings`.
+    Settings(AppSettings),
+}
+
+/// Consecutive changes from a shard's log, whose positions count from 1. They start later than requested if the log was truncated.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangedProfiles {
+    /// The position of the shard's last change.
+    pub through: u64,
+    /// The [`user_mark`] or [`group_mark`](super::group_mark) of each change up to that one. A channel's change has its group's mark.
+    pub marks: Vec<u64>,
+}

@@ -1,0 +1,92 @@
+//! A sample of every request and reply about profiles.
+
+use throng_protocol::cluster::*;
+
+use crate::sample::Samples;
+use crate::values::*;
+
+const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
+    clients_set_profiles: Some(true),
+    clients_set_titles: Some(false),
+};
+
+pub fn add(samples: &mut Samples) {
+    samples.requests(requests(), Request::Profile);
+    samples.answers(replies(), |reply| Ok(Reply::Profile(reply)));
+}
+
+fn profile() -> UserProfileUpdate {
+    UserProfileUpdate {
+        display_name: Some("Ann".to_owned()),
+        avatar_url: Some("https://a.example/".to_owned()),
+        data: Some("{}".to_owned()),
+    }
+}
+
+fn heading() -> HeadingUpdate {
+    HeadingUpdate {
+        title: Some("Hall".to_owned()),
+        topic: Some("News".to_owned()),
+    }
+}
+
+fn requests() -> Vec<ProfileRequest> {
+    vec![
+        ProfileRequest::Users {
+            shard: SHARD,
+            app: app(),
+            users: vec![user()],
+        },
+        ProfileRequest::SetUser {
+            app: app(),
+            user: user(),
+            by: Some(NUMBER),
+            update: profile(),
+        },
+        ProfileRequest::Group {
+            app: app(),
+            group: group(),
+            by: Some(NUMBER),
+            channels: vec![channel()],
+        },
+        ProfileRequest::SetHeading {
+            app: app(),
+            group: group(),
+            channel: Some(channel()),
+            by: Some(NUMBER),
+            update: heading(),
+        },
+        ProfileRequest::Changes {
+            shard: SHARD,
+            after: 300,
+        },
+        ProfileRequest::Settings { app: app() },
+        ProfileRequest::SetSettings {
+            app: app(),
+            update: SETTINGS,
+        },
+    ]
+}
+
+fn replies() -> Vec<ProfileReply> {
+    let profile = profile().applied_to(&UserProfile::default());
+    let heading = heading().applied_to(&Heading::default());
+    vec![
+        ProfileReply::Users {
+            position: 300,
+            profiles: vec![(user(), profile.clone())],
+        },
+        ProfileReply::User(profile),
+        ProfileReply::Group {
+            position: 300,
+            heading: heading.clone(),
+            channels: vec![(channel(), heading.clone())],
+        },
+        ProfileReply::Heading(heading),
+        ProfileReply::Changes(ChangedProfiles {
+            through: 300,
+            marks: vec![7, u64::MAX],
+        }),
+        ProfileReply::Settings(SETTINGS.applied_to(AppSettings::default())),
+    ]
+}
