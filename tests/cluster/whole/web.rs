@@ -11,32 +11,7 @@ use crate::{START, throng};
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/web");
 
 /// Whether npm has put there what the scripts need, as the lock file says it.
-static PACKAGES: LazyLock<bool> = LazyLock::new(|| {
-    if !["node", "npm"].into_iter().all(throng_tools::has) {
-        return false;
-    }
-    let folder = Path::new(FOLDER);
-    let wanted = std::fs::read(folder.join("package-lock.json")).expect("package-lock.json");
-    let stamp = folder.join("node_modules/.installed");
-    if std::fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
-        return true;
-    }
-    let output = Command::new("npm")
-        .args(["ci", "--ignore-scripts"])
-        .current_dir(folder)
-        .output()
-        .expect("npm runs");
-    if !output.status.success() {
-        let why = String::from_utf8_lossy(&output.stderr);
-        throng_tools::left_out(&format!(
-            "npm cannot install the packages of clients/web: {}",
-            why.trim()
-        ));
-        return false;
-    }
-    std::fs::write(stamp, wanted).expect("written");
-    true
-});
+static PACKAGES: LazyLock<bool> = LazyLock::new(|| throng_tools::npm_packages(Path::new(FOLDER)));
 
 /// Runs a script of the client, which fails as a test does.
 fn script(args: &[&str], environment: &[(&str, &str)]) {

@@ -3,6 +3,7 @@
 //! A test without its tool holds nothing, and `ok` beside its name says otherwise. So it says on the terminal what it left out,
 //! past what `cargo test` captures; where everything is to be tested, with `CI` set, it fails.
 
+mod npm;
 mod python;
 
 use std::env;
@@ -11,6 +12,7 @@ use std::path::Path;
 use std::process::Output;
 use std::thread;
 
+pub use npm::npm_packages;
 pub use python::python;
 
 /// The output of a tool, or `None` where it is absent.
