@@ -5,3 +5,4 @@ mod python;
 mod rust;
 mod stage;
 mod swift;
+mod typescript;
