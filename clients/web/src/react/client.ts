@@ -1,7 +1,7 @@
 // The client in a React tree: its lifetime, its context, its state and its channel list.
 import { createContext, createElement, type ReactElement, type ReactNode, useContext, useEffect, useState } from 'react';
 import type { Client, Listed, State } from '../index.ts';
-import { stopAll, useSnapshot } from './store.ts';
+import { stopAll, useStore } from './store.ts';
 
 const Context = createContext<Client | undefined>(undefined);
 
@@ -41,21 +41,17 @@ export function useClient(): Client {
 /** The connection state. */
 export function useConnectionState(): State {
   const client = useClient();
-  const read = (): State => client.state;
-  return useSnapshot(read, (changed) => client.on('state', changed), [client]);
+  return useStore(() => ({ get: () => client.state, subscribe: (changed) => client.on('state', changed) }), [client]);
 }
 
 /** The signed-in user; empty until the client has connected or restored its store. */
 export function useUser(): string {
   const client = useClient();
-  const read = (): string => client.user;
-  return useSnapshot(read, (changed) => stopAll(client.on('state', changed), client.on('list', changed)), [client]);
+  return useStore(() => ({ get: () => client.user, subscribe: (changed) => stopAll(client.on('state', changed), client.on('list', changed)) }), [client]);
 }
 
 /** The visible rows of the channel list: pinned first, then by newest message. */
 export function useChannelList(): readonly Listed[] {
   const client = useClient();
-  // Copies, because the list updates rows in place, which a memoized component would miss.
-  const read = (): Listed[] => client.list.shown.map((row) => ({ ...row }));
-  return useSnapshot(read, (changed) => client.on('list', changed), [client]);
+  return useStore(() => ({ get: () => client.list.shown, subscribe: (changed) => client.on('list', changed) }), [client]);
 }

@@ -1,3 +1,8 @@
-// `@throng/client/react`: hooks for React 18 and later, and for preact/compat.
-export { type Chat, useChat, useTyping } from './chat.ts';
+/**
+ * Hooks for React 18 and later, and for preact/compat.
+ * @module @throng/client/react
+ */
+export { type ChatSnapshot, useChat, useTyping } from './chat.ts';
 export { ThrongProvider, type ThrongProviderProps, useChannelList, useClient, useConnectionState, useNewClient, useUser } from './client.ts';
+export { type MemberList, useMembers } from './members.ts';
+export { type Query, useChannelProfile, useGroupProfile, useProfile, useProfiles } from './profiles.ts';

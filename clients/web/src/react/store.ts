@@ -1,34 +1,12 @@
-// Adapts the SDK's mutable objects to React, which needs a snapshot that keeps its identity until something changes.
+// Adapts the SDK's event emitters to React's external stores.
 import { useMemo, useSyncExternalStore } from 'react';
+import type { Client } from '../index.ts';
 
-/** Starts listening, and returns a function that stops. */
-export type Listen = (changed: () => void) => () => void;
-
-/** An external store in React's sense. */
+/** An external store. Creating one starts nothing, because React may discard a render; `subscribe` may be called again after it was stopped. */
 export interface Store<T> {
-  subscribe: Listen;
+  subscribe(changed: () => void): () => void;
+  /** The snapshot, which keeps its identity until it changes. */
   get(): T;
-}
-
-/** Caches the result of `read` until `listen` reports a change. Nothing starts before `subscribe`, so a render may discard the store. */
-export function cachedStore<T>(read: () => T, listen: Listen): Store<T> {
-  let cached: { value: T } | undefined;
-  return {
-    subscribe(notify) {
-      const changed = (): void => {
-        cached = undefined;
-        notify();
-      };
-      const stop = listen(changed);
-      // Events between the render and this effect were missed.
-      changed();
-      return stop;
-    },
-    get() {
-      cached ??= { value: read() };
-      return cached.value;
-    },
-  };
 }
 
 /** Returns the snapshot of a store, which is replaced when `keys` change. */
@@ -38,14 +16,21 @@ export function useStore<T>(create: () => Store<T>, keys: readonly unknown[]): T
   return useSyncExternalStore(subscribe, get, get);
 }
 
-/** `useStore` for a store without state of its own. */
-export function useSnapshot<T>(read: () => T, listen: Listen, keys: readonly unknown[]): T {
-  return useStore(() => cachedStore(read, listen), keys);
-}
-
 /** Combines functions that stop listeners. */
 export function stopAll(...stops: (() => void)[]): () => void {
   return () => {
     for (const stop of stops) stop();
   };
+}
+
+/** Calls `gained` when a channel, or the first one of a group, enters the user's list: a refused read may now succeed. */
+export function onAccess(client: Client, group: string, channel: string | undefined, gained: () => void): () => void {
+  const { list } = client;
+  const isListed = (): boolean => (channel === undefined ? list.shown.some((row) => row.group === group) : list.get(group, channel) !== undefined);
+  let wasListed = isListed();
+  return client.on('list', () => {
+    const before = wasListed;
+    wasListed = isListed();
+    if (wasListed && !before) gained();
+  });
 }
