@@ -11,7 +11,6 @@ const directory = mkdtempSync(join(root, 'node_modules/.program-'));
 process.on('exit', () => rmSync(directory, { recursive: true }));
 const outfile = join(directory, `${name}.mjs`);
 const entryPoints = [join(root, `test/programs/${name}.ts`)];
-// `sideEffects` in package.json would drop the part of src/node.ts that installs Node's WebSocket.
-await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external', ignoreAnnotations: true });
+await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external' });
 await stop();
 await import(pathToFileURL(outfile).href);
