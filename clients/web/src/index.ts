@@ -1,4 +1,7 @@
-// The TypeScript SDK of throng.
+/**
+ * The TypeScript SDK of throng.
+ * @module @throng/client
+ */
 export type { CallOptions } from './abort.ts';
 export type { AddressOptions } from './addresses.ts';
 export type { Addresses, Edge } from './carriers.ts';
