@@ -141,6 +141,10 @@ fn an_observer_that_writes_something_else_is_named() {
 }
 
 #[test]
-fn the_lines_of_the_manual_run_with_the_packed_client() {
-    in_a_browser("manual", "the lines of the manual run");
+fn the_manual_and_the_examples_run_with_the_installed_client() {
+    if *PACKAGES && throng_tools::has("chromium") {
+        let throng = throng();
+        let binary = throng.path().to_str().expect("a path in UTF-8");
+        script(&["scripts/test.mjs", "manual"], &[("THRONG", binary)]);
+    }
 }
