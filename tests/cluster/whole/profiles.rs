@@ -169,8 +169,8 @@ async fn titles(cluster: &Path, ann: &Client, bob: &Client) {
     api(
         cluster,
         "PUT",
-        "groups/town/channels/vault",
-        &json!({"private": true}),
+        "groups/town/channels/vault?private=true",
+        &json!({}),
     );
     api(
         cluster,
