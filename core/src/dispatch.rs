@@ -24,6 +24,7 @@ pub(crate) mod list_notifier;
 mod list_updates;
 mod login;
 mod management;
+mod members;
 mod memberships;
 mod mentions;
 mod message;
@@ -103,6 +104,7 @@ fn is_for_users(request: &Request) -> bool {
             | GroupRequest::Accessible { .. }
             | GroupRequest::MemberChannels { .. }
             | GroupRequest::MembersAmong { .. }
+            | GroupRequest::ListMembers { .. }
             | GroupRequest::Membership { .. } => true,
             _ => false,
         },

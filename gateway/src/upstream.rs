@@ -499,6 +499,7 @@ fn changes(request: &Request) -> bool {
                 | GroupRequest::Accessible { .. }
                 | GroupRequest::MemberChannels { .. }
                 | GroupRequest::MembersAmong { .. }
+                | GroupRequest::ListMembers { .. }
                 | GroupRequest::Membership { .. }
         ),
         Request::Shard { request, .. } => !matches!(

@@ -22,7 +22,8 @@ use crate::{Api, unexpected};
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewRole {
-    /// `send`, `expand`, `modify_others`, `recall_others`, `delete_messages`, `create_channels`, `kick`, `mute`, `mention_all`, `manage`.
+    /// `send`, `expand`, `modify_others`, `recall_others`, `delete_messages`, `create_channels`, `kick`, `mute`, `mention_all`, `manage`,
+    /// `list_members`.
     #[schema(example = json!(["recall_others", "mute"]))]
     permissions: Vec<String>,
 }

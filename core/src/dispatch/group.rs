@@ -4,7 +4,7 @@ use throng_protocol::cluster::{Answer, GroupRequest};
 use throng_protocol::ids::{AppId, GroupId, GroupRef};
 
 use super::Context;
-use super::{access, management, memberships, mentions};
+use super::{access, management, members, memberships, mentions};
 
 pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: GroupRequest) -> Answer {
     match request {
@@ -59,5 +59,6 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
             memberships::of_group(ctx, of, number, after).await
         }
         GroupRequest::MembersAmong { users } => management::members_among(ctx, &app, &group, users).await,
+        GroupRequest::ListMembers { by, query } => members::list(ctx, &app, &group, by, &query).await,
     }
 }

@@ -125,6 +125,10 @@ pub const LAST_LOOKED_MAX: usize = 100;
 /// that the member is not in.
 pub const CHANNELS_LOOKED_MAX: usize = 500;
 
+/// Index entries after which a page of members ends, full or not: a few milliseconds. Entries of former members, and of members with
+/// other roles than a private channel's, add nobody to the page.
+pub const MEMBER_INDEX_READS_MAX: usize = 1_000;
+
 /// Most records that one purge removes of what was deleted: with the largest bodies it reads some 13 MiB.
 pub const PURGED_MAX: usize = 100;
 

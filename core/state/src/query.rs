@@ -7,6 +7,7 @@ mod erasure;
 mod feed;
 mod hidden;
 mod management;
+mod members;
 mod membership;
 mod mentions;
 mod message;
@@ -40,6 +41,7 @@ pub use management::{
     Extent, NumberStock, Standing, channel_by_name, channels, channels_on, extent, group_info, groups,
     is_private, members, members_among, number_stock, roles, standing, user_number,
 };
+pub use members::list_members;
 pub use membership::{member_since, memberships};
 pub use mentions::{MentionsWanted, inbox_mentions, mentions};
 pub use message::{

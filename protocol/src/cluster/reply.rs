@@ -243,6 +243,8 @@ pub enum Reply {
     Apps(super::AppsReply),
     /// To `Profile`.
     Profile(super::ProfileReply),
+    /// To `ListMembers`.
+    MemberPage(super::MemberPage),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

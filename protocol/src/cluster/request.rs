@@ -217,6 +217,13 @@ pub enum GroupRequest {
         /// Channels with a name after this one; `None` for the first.
         after: Option<ChannelId>,
     },
+    /// Members of a group, for a member with the permission `list_members`. Linearizable.
+    ListMembers {
+        /// The requesting member.
+        by: UserNumber,
+        /// The members to return.
+        query: super::MemberQuery,
+    },
 }
 
 impl GroupRequest {

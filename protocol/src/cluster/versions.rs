@@ -94,6 +94,10 @@ impl Request {
     fn added_in(&self) -> Option<u16> {
         match self {
             Self::Erasure(_) | Self::Profile(_) => Some(THIRD_LEVEL_SINCE),
+            Self::Group {
+                request: super::GroupRequest::ListMembers { .. },
+                ..
+            } => Some(THIRD_LEVEL_SINCE),
             Self::Channel {
                 request: ChannelRequest::Stretch { .. },
                 ..

@@ -54,6 +54,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether clients can list a group's members.
+    #[inline]
+    pub fn lists_members(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether shards track changes to users' channel lists.
     #[inline]
     pub fn tracks_lists(self) -> bool {

@@ -234,6 +234,15 @@ fn members() -> Vec<Reply> {
         Reply::KnownUser(Some(NUMBER)),
         Reply::Grant(grant()),
         Reply::Members(vec![member()]),
+        Reply::MemberPage(MemberPage {
+            members: vec![ListedMember {
+                user: user(),
+                number: NUMBER,
+                roles: member().roles,
+            }],
+            next: Some("next".to_owned()),
+            count: 7,
+        }),
         Reply::Joined { joined: 2 },
         Reply::MembersAmong {
             version: 9,

@@ -13,6 +13,9 @@ pub fn add(samples: &mut Samples) {
     samples.requests(meta(), Request::Meta);
     apps(samples);
     samples.requests(groups(), of_group);
+    samples.requests(member_queries(), |query| {
+        of_group(GroupRequest::ListMembers { by: NUMBER, query })
+    });
     samples.requests(access_questions(), |question| {
         of_group(GroupRequest::ReadAccess { question })
     });
@@ -170,6 +173,21 @@ fn groups() -> Vec<GroupRequest> {
             number,
             after: after(),
         },
+        GroupRequest::ListMembers {
+            by: number,
+            query: MemberQuery::Find(Vec::new()),
+        },
+    ]
+}
+
+fn member_queries() -> Vec<MemberQuery> {
+    vec![
+        MemberQuery::Page {
+            channel: Some(channel()),
+            cursor: Some("next".to_owned()),
+            limit: 10,
+        },
+        MemberQuery::Find(vec![NUMBER, OTHER]),
     ]
 }
 

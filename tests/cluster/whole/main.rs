@@ -24,6 +24,7 @@ mod hidden;
 mod leaders;
 mod limits;
 mod listing;
+mod members;
 mod memberships;
 mod mentions;
 mod message_options;

@@ -153,6 +153,12 @@ pub fn member_roles(app: &AppId, group: &GroupId, number: UserNumber) -> Key {
     Parts::of_group(MEMBER_ROLES, app, group).u64(number.0).done()
 }
 
+/// The roles of members with a greater number, as a range.
+pub fn member_roles_after(app: &AppId, group: &GroupId, after: UserNumber) -> (Bytes, Bytes) {
+    let key = |number| member_roles(app, group, number);
+    behind(&key(after), &key(UserNumber(u64::MAX)))
+}
+
 /// A member on the access list of a channel, at its management.
 pub fn listed(app: &AppId, group: &GroupId, channel: ChannelNumber, number: UserNumber) -> Key {
     let start = Parts::of_group(LISTED, app, group);

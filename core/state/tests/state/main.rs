@@ -21,6 +21,7 @@ mod limits;
 mod manage;
 mod management;
 mod management_model;
+mod members;
 mod memberships;
 mod mention_model;
 mod mentions;

@@ -1,0 +1,285 @@
+//! The member list for clients, with keyset pagination by user number. No query reads more records in a larger group.
+//!
+//! The members of a private channel are not stored as one list. A page is a k-way merge of the indexes that grant access: the channel's
+//! listed members, each of its user groups, and the members who have any role.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use throng_protocol::cluster::{CursorScope, ListedMember, MemberPage, MemberQuery, Refusal};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{Badge, ChannelId, GroupRef, UserNumber};
+use throng_protocol::limits::MEMBERS_MAX;
+use throng_protocol::model::Permissions;
+
+use crate::erasure::is_erased;
+use crate::limits::MEMBER_INDEX_READS_MAX;
+use crate::management::access::Entrant;
+use crate::management::role;
+use crate::record::{
+    ChannelRecord, GroupRecord, ListedRecord, MemberRecord, MemberRolesRecord, Record, RoleRecord,
+    UserGroupRecord, corrupt, read,
+};
+use crate::{ApplyError, View, keys};
+
+/// Answers a query of the member `by`, who needs the permission `list_members`.
+pub fn list_members(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    by: UserNumber,
+    query: &MemberQuery,
+) -> Result<Result<MemberPage, Refusal>, ApplyError> {
+    let GroupRef { app, group: name } = of;
+    let Some(group) = read::<GroupRecord>(view, &keys::group(app, name))? else {
+        return refuse(Code::GroupUnknown, format!("there is no group {name}"));
+    };
+    let Some(reader) = Entrant::of(view, of, by)? else {
+        let text = format!("only members of {name} may list its members");
+        return refuse(Code::NotMember, text);
+    };
+    if !role::permissions(view, app, name, &group, by)?.has(Permissions::LIST_MEMBERS) {
+        let text = format!("listing the members of {name} requires the permission `list_members`");
+        return refuse(Code::Forbidden, text);
+    }
+    let list = MemberList {
+        view,
+        of,
+        group,
+        reader,
+    };
+    match query {
+        MemberQuery::Page {
+            channel,
+            cursor,
+            limit,
+        } => list.page(channel.as_ref(), cursor.as_deref(), *limit),
+        MemberQuery::Find(users) => list.find(users),
+    }
+}
+
+type Answer = Result<Result<MemberPage, Refusal>, ApplyError>;
+
+fn refuse(code: Code, text: String) -> Answer {
+    Ok(Err(Refusal::Code { code, text }))
+}
+
+/// A group's members, for a reader who may list them.
+struct MemberList<'a> {
+    view: &'a dyn View,
+    of: GroupRef<'a>,
+    group: GroupRecord,
+    reader: Entrant<'a>,
+}
+
+impl MemberList<'_> {
+    fn find(&self, users: &[UserNumber]) -> Answer {
+        let (mut seen, mut members) = (BTreeSet::new(), Vec::new());
+        for number in users.iter().take(MEMBERS_MAX) {
+            if seen.insert(number)
+                && let Some(record) = self.member(*number)?
+            {
+                members.push(self.listed(*number, record)?);
+            }
+        }
+        Ok(Ok(MemberPage {
+            members,
+            next: None,
+            count: self.group.members,
+        }))
+    }
+
+    fn page(&self, channel: Option<&ChannelId>, cursor: Option<&str>, limit: u32) -> Answer {
+        let channel = match channel {
+            None => None,
+            Some(name) => match self.accessible(name)? {
+                Some(channel) => Some(channel),
+                None => return refuse(Code::ChannelUnknown, "the group has no such channel".to_owned()),
+            },
+        };
+        let scope = CursorScope {
+            of: self.of,
+            since: self.group.since,
+            channel: channel.as_ref().map(|channel| channel.info.number),
+        };
+        let Some(after) = cursor.map_or(Some(UserNumber(0)), |cursor| scope.decode(cursor)) else {
+            let text = "invalid cursor: use the `next` of a page of the same group and channel";
+            return refuse(Code::InvalidField, text.to_owned());
+        };
+        let limit = match limit as usize {
+            0 => MEMBERS_MAX,
+            limit => limit.min(MEMBERS_MAX),
+        };
+        let merge = Merge::new(self.view, self.indexes(channel.as_ref(), after)?)?;
+        let (members, next) = self.collect(merge, after, limit)?;
+        Ok(Ok(MemberPage {
+            members,
+            next: next.map(|after| scope.encode(after)),
+            count: self.group.members,
+        }))
+    }
+
+    /// Fills a page. Also returns the last user examined, unless the merge is exhausted.
+    fn collect(
+        &self,
+        mut merge: Merge<'_>,
+        mut last: UserNumber,
+        limit: usize,
+    ) -> Result<(Vec<ListedMember>, Option<UserNumber>), ApplyError> {
+        let (mut members, mut index_reads) = (Vec::new(), 0);
+        while let Some(number) = merge.peek() {
+            if members.len() == limit || index_reads >= MEMBER_INDEX_READS_MAX {
+                return Ok((members, Some(last)));
+            }
+            let entries = merge.take(number)?;
+            index_reads += entries.len();
+            if let Some(record) = self.admitted(number, &entries)? {
+                members.push(self.listed(number, record)?);
+            }
+            last = number;
+        }
+        Ok((members, None))
+    }
+
+    /// A channel, unless it does not exist or the reader has no access.
+    fn accessible(&self, name: &ChannelId) -> Result<Option<ChannelRecord>, ApplyError> {
+        let key = keys::channel(self.of.app, self.of.group, name);
+        Ok(match read::<ChannelRecord>(self.view, &key)? {
+            Some(channel) if self.reader.gets_into(&channel)? => Some(channel),
+            _ => None,
+        })
+    }
+
+    /// The indexes whose union contains the list. An access list still names deleted roles and user groups, which are skipped.
+    fn indexes(&self, channel: Option<&ChannelRecord>, after: UserNumber) -> Result<Vec<Index>, ApplyError> {
+        let GroupRef { app, group } = self.of;
+        let Some(ChannelRecord { info, access, .. }) = channel.filter(|channel| channel.access.private > 0)
+        else {
+            return Ok(vec![(Kind::Members, keys::members_after(app, group, after))]);
+        };
+        let mut indexes = vec![(Kind::Listed, keys::listed_after(app, group, info.number, after))];
+        for listed in &access.user_groups {
+            let key = keys::user_group(app, group, &listed.user_group);
+            if read::<UserGroupRecord>(self.view, &key)?.is_some_and(|found| found.since == listed.since) {
+                let range = keys::in_user_group_after(app, group, Badge(listed.since), after);
+                indexes.push((Kind::Listed, range));
+            }
+        }
+        let mut roles = BTreeSet::new();
+        for listed in &access.roles {
+            let key = keys::role(app, group, &listed.role);
+            if read::<RoleRecord>(self.view, &key)?.is_some_and(|found| found.since == listed.since) {
+                roles.insert(Badge(listed.since));
+            }
+        }
+        if !roles.is_empty() {
+            indexes.push((Kind::Roles(roles), keys::member_roles_after(app, group, after)));
+        }
+        Ok(indexes)
+    }
+
+    /// The record of a member whom one of these index entries puts on the list.
+    fn admitted(&self, number: UserNumber, entries: &[Admits]) -> Result<Option<MemberRecord>, ApplyError> {
+        if entries.iter().all(|entry| *entry == Admits::No) {
+            return Ok(None);
+        }
+        Ok(self.member(number)?.filter(|member| {
+            entries.contains(&Admits::Yes) || entries.contains(&Admits::Membership(member.since))
+        }))
+    }
+
+    /// A member's record. An erased user is hidden at once, although the erasure ends the membership in a later step.
+    fn member(&self, number: UserNumber) -> Result<Option<MemberRecord>, ApplyError> {
+        let key = keys::member(self.of.app, self.of.group, number);
+        Ok(match read::<MemberRecord>(self.view, &key)? {
+            Some(record) if !is_erased(self.view, number)? => Some(record),
+            _ => None,
+        })
+    }
+
+    fn listed(&self, number: UserNumber, record: MemberRecord) -> Result<ListedMember, ApplyError> {
+        let roles = role::assigned(self.view, self.of.app, self.of.group, number)?;
+        Ok(ListedMember {
+            user: record.name,
+            number,
+            roles: roles.into_iter().map(|(assigned, _)| assigned.role).collect(),
+        })
+    }
+}
+
+/// The unread key range of a table whose keys end with a user number.
+type Index = (Kind, (Bytes, Bytes));
+
+/// The type of an index's records.
+enum Kind {
+    /// [`MemberRecord`].
+    Members,
+    /// [`ListedRecord`], of a channel or a user group.
+    Listed,
+    /// [`MemberRolesRecord`], of which only those with one of these roles count.
+    Roles(BTreeSet<Badge>),
+}
+
+/// Whether an index entry puts its user on the list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Admits {
+    Yes,
+    No,
+    /// Only during the membership that began at this version: the entry outlives it.
+    Membership(u64),
+}
+
+/// Merges indexes by user number, reading one entry ahead in each.
+struct Merge<'a> {
+    view: &'a dyn View,
+    indexes: Vec<Index>,
+    /// The entries read ahead, each with the position of its index.
+    heads: BTreeMap<UserNumber, Vec<(usize, Admits)>>,
+}
+
+impl<'a> Merge<'a> {
+    fn new(view: &'a dyn View, indexes: Vec<Index>) -> Result<Self, ApplyError> {
+        let mut merge = Self {
+            view,
+            indexes,
+            heads: BTreeMap::new(),
+        };
+        (0..merge.indexes.len()).try_for_each(|index| merge.advance(index))?;
+        Ok(merge)
+    }
+
+    /// The next user.
+    fn peek(&self) -> Option<UserNumber> {
+        self.heads.keys().next().copied()
+    }
+
+    /// Consumes the entries of the next user.
+    fn take(&mut self, number: UserNumber) -> Result<Vec<Admits>, ApplyError> {
+        let heads = self.heads.remove(&number).unwrap_or_default();
+        let advance = |(index, admits)| self.advance(index).map(|()| admits);
+        heads.into_iter().map(advance).collect()
+    }
+
+    fn advance(&mut self, index: usize) -> Result<(), ApplyError> {
+        let (kind, (from, to)) = &mut self.indexes[index];
+        let Some((key, value)) = self.view.scan(from, to, 1)?.pop() else {
+            return Ok(());
+        };
+        *from = Bytes::from([&key[..], &[0]].concat());
+        let number =
+            keys::last_number(&key).ok_or_else(|| corrupt(&key, "the key is truncated".to_owned()))?;
+        let admits = match kind {
+            Kind::Members => Admits::Yes,
+            Kind::Listed => Admits::Membership(ListedRecord::decode(&key, &value)?.since),
+            Kind::Roles(wanted) => {
+                let held = MemberRolesRecord::decode(&key, &value)?.roles;
+                match held.iter().any(|role| wanted.contains(&Badge(role.since))) {
+                    true => Admits::Yes,
+                    false => Admits::No,
+                }
+            }
+        };
+        let heads = self.heads.entry(UserNumber(number)).or_default();
+        heads.push((index, admits));
+        Ok(())
+    }
+}
