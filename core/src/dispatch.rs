@@ -220,6 +220,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
             after,
             limit,
             open,
+            titles,
         } => {
             let wanted = memberships::MembershipsWanted {
                 app,
@@ -227,6 +228,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
                 after,
                 limit,
                 open,
+                titles,
             };
             memberships::of_shard(ctx, shard, wanted).await
         }

@@ -5,6 +5,7 @@
 //! of a group is encoded into one shared frame. For any other change, the client is notified to fetch its
 //! list.
 
+mod titles;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -48,6 +49,7 @@ pub(crate) struct Lists {
     groups: Mutex<HashMap<u64, Followers>>,
     turns: Arc<watch::AllTurns>,
     began: Notify,
+    titles_wanted: Notify,
     /// Counts the polls of shards that found a change.
     polls: AtomicU64,
 }
@@ -59,6 +61,7 @@ impl Lists {
             groups: Mutex::default(),
             turns: Arc::default(),
             began: Notify::new(),
+            titles_wanted: Notify::new(),
             polls: AtomicU64::new(0),
         }
     }
@@ -123,8 +126,13 @@ impl Lists {
         marks.into_iter().for_each(|mark| leave(&mut all, mark, session));
     }
 
-    /// Asks message shards what has changed while anybody wants to hear it, for ever.
+    /// Polls until dropped. The planes are polled independently, so that an election in one does not delay the updates of the other.
     pub async fn run(&self) {
+        tokio::join!(self.poll_news(), self.poll_titles());
+    }
+
+    /// Polls the message shards while any list is live.
+    async fn poll_news(&self) {
         let mut known = BTreeMap::new();
         loop {
             if self.groups.lock().is_empty() {

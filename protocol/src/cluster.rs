@@ -64,7 +64,9 @@ pub use identity::{Claim, ClusterId, ClusterIdentity, FIRST_INCARNATION, IDENTIT
 pub use leaders::{LeaderNode, LeadersStatus, TooFar};
 pub use list_version::{ListVersion, Set};
 pub use member_list::{CursorScope, ListedMember, MEMBERS_UNSUPPORTED, MemberPage, MemberQuery};
-pub use membership::{ChannelPlace, MEMBERSHIP_CHANNELS_MAX, Membership, Memberships, OpenGroup};
+pub use membership::{
+    ChannelPlace, MEMBERSHIP_CHANNELS_MAX, MEMBERSHIP_TITLE_BYTES_MAX, Membership, Memberships, OpenGroup,
+};
 pub use mention::MentionsPage;
 pub use news::{Gone, GroupNews, Whom};
 pub use nodes::{

@@ -17,6 +17,7 @@ async def row_parts(cluster, case):
     await expect_done(bob, "KeepChannel", change=1, **place)
     await send(ann, welcome, place, "8001")
     await case("rows have no unrequested parts", base_parts_only(ann, bob, welcome, place))
+    await case("titles go only to a client that requests them", titles_are_opt_in(ann, bob, place))
     await case("a request for unknown parts gets a usable list", unknown_parts_are_ignored(bob, place))
 
 
@@ -41,6 +42,21 @@ async def base_parts_only(ann, bob, welcome, place):
     _, _, news = await bob.expect(lambda _, name, fields: name == "ListNews" and fields["group"] == place["group"])
     [row] = listing.unpack_news(bytes.fromhex(news["rows"]), int(news["now_s"]))
     same((row["channel"], row["body"]), (place["channel"], b"hello"))
+
+
+async def titles_are_opt_in(ann, bob, place):
+    """Titles change neither the rows nor the version of a client that does not request them."""
+    row = await read_row(bob, place)
+    _, before = await bob.retried("ReadList")
+    await expect_done(ann, "SetGroupProfile", group=place["group"], fields=1, title="Town")
+    await expect_done(ann, "SetGroupProfile", **place, fields=1, title="Hall")
+    same(await read_row(bob, place), row)
+    _, whole = await bob.retried("ReadList")
+    same([group["title"] for group in whole["groups"]], [""])
+    _, changes = await bob.retried("ReadList", version=before["version"])
+    same(changes["groups"], [])
+    _, changes = await bob.retried("ReadList", version=before["version"], titles=True)
+    same([(group["title"], group["whole"]) for group in changes["groups"]], [("Town", True)])
 
 
 async def unknown_parts_are_ignored(client, place):

@@ -64,6 +64,7 @@ pub async fn memberships(
             after: after.clone(),
             limit,
             open,
+            titles: false,
         };
         api.ask(request.to(shard.id))
     };

@@ -1,7 +1,8 @@
 //! A user's groups, and the channels that the user may read in them.
 
 use throng_protocol::cluster::{
-    Answer, MEMBERSHIP_CHANNELS_MAX, Membership, Memberships, OpenGroup, Refusal, Reply,
+    Answer, MEMBERSHIP_CHANNELS_MAX, MEMBERSHIP_TITLE_BYTES_MAX, Membership, Memberships, OpenGroup, Refusal,
+    Reply,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserNumber};
@@ -23,6 +24,8 @@ pub(super) struct MembershipsWanted {
     pub(super) limit: u32,
     /// Whether with what the user may read there.
     pub(super) open: bool,
+    /// Whether that includes titles.
+    pub(super) titles: bool,
 }
 
 /// Groups of an app on one shard that a user is in, a page of them.
@@ -39,16 +42,21 @@ pub(super) async fn of_shard(ctx: &Context, shard: ShardId, wanted: MembershipsW
         return Err(refused(Code::Unavailable, text));
     };
     let (mut groups, mut channels, mut more) = (Vec::new(), 0, found.len() == limit);
+    let mut title_bytes = 0;
     for (group, record) in found {
-        if channels >= MEMBERSHIP_CHANNELS_MAX {
+        if channels >= MEMBERSHIP_CHANNELS_MAX || title_bytes >= MEMBERSHIP_TITLE_BYTES_MAX {
             more = true;
             break;
         }
+        let of = GroupRef { app, group: &group };
         let open = match wanted.open {
-            true => open_group(ctx, &replica, GroupRef { app, group: &group }, *number).await?,
+            true => open_group(ctx, &replica, of, *number, wanted.titles).await?,
             false => None,
         };
-        channels += open.as_ref().map_or(0, |open| open.channels.len());
+        if let Some(open) = &open {
+            channels += open.channels.len();
+            title_bytes += open.channels.iter().map(|place| place.title.len()).sum::<usize>();
+        }
         groups.push(Membership {
             group,
             since_ms: record.at_ms,
@@ -64,14 +72,27 @@ async fn open_group(
     replica: &Replica,
     of: GroupRef<'_>,
     number: UserNumber,
+    titles: bool,
 ) -> Result<Option<OpenGroup>, Refusal> {
     let Some(mut open) = empty_open_group(ctx, replica, of, number)? else {
         return Ok(None);
     };
+    if titles {
+        open.title = replica.read(|view| query::heading(view, of, None))?.title;
+    }
     let mut after = None;
     loop {
         let limit = MEMBERSHIP_CHANNELS_MAX;
-        let found = replica.read(|view| query::open_channels(view, of, number, after.as_ref(), limit))?;
+        let found = replica.read(|view| {
+            let mut found = query::open_channels(view, of, number, after.as_ref(), limit)?;
+            // In the same view as the access check, so that no title from after a loss of access is read.
+            if titles && let Some(found) = &mut found {
+                for place in &mut found.channels {
+                    place.title = query::heading(view, of, Some(&place.channel))?.title;
+                }
+            }
+            Ok(found)
+        })?;
         let Some(found) = found else { return Ok(None) };
         open.channels.extend(found.channels);
         after = found.looked;
@@ -98,6 +119,7 @@ fn empty_open_group(
     Ok(Some(OpenGroup {
         grant: granted(ctx, replica, of, &name, number, standing)?,
         channels: Vec::new(),
+        title: String::new(),
     }))
 }
 

@@ -80,7 +80,8 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
     let replica = ctx.cluster.replica_of(shard_of(ctx, request)?, plane)?;
     match request {
         // Every edge polls once a second, and a lease read costs no message.
-        ProfileRequest::Changes { .. } => replica.check_lease().await?,
+        // Edges poll for live lists at every cluster version; below 3 the log is empty.
+        ProfileRequest::Changes { .. } => return replica.check_lease().await.map(|()| replica),
         _ => replica.linearize().await?,
     }
     let level = replica.level()?;

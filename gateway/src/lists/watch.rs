@@ -28,6 +28,8 @@ struct State {
     /// The [salts](Watch::salt) of the followed groups, by their marks.
     groups: BTreeMap<u64, u64>,
     wanted: bool,
+    /// The client has requested titles in a live list.
+    titles: bool,
     /// The user was erased, which overrides all other notifications.
     erased: bool,
     /// When the notice of fired profile watches is due.
@@ -171,6 +173,18 @@ impl Watch {
         self.changed.notify_one();
     }
 
+    pub(super) fn want_titles(&self) {
+        self.state.lock().titles = true;
+    }
+
+    /// A title in a followed group may have changed.
+    pub(super) fn titles_changed(&self) {
+        let wanted = self.state.lock().titles;
+        if wanted {
+            self.note_with_crowd();
+        }
+    }
+
     /// Something has changed that concerns this user.
     pub fn note(&self) {
         let mut state = self.state.lock();
@@ -310,6 +324,16 @@ mod tests {
         watch.note();
         assert_eq!(watch.next().await, Told::Ask);
         assert!((LIST_NEWS_INTERVAL..LIST_NEWS_INTERVAL * 2).contains(&began.elapsed()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_client_that_requested_titles_is_notified_of_them() {
+        let watch = watch(&Arc::default());
+        watch.titles_changed();
+        assert_eq!(watch.next().now_or_never(), None);
+        watch.want_titles();
+        watch.titles_changed();
+        assert_eq!(watch.next().now_or_never(), Some(Told::Ask));
     }
 
     #[tokio::test(start_paused = true)]

@@ -18,6 +18,7 @@ use throng_protocol::message::{
 use throng_protocol::placement::PlacementKey;
 
 use super::counting::{Counts, open_channels};
+use super::memberships::Detail;
 use super::requests::{Answer, Requests, carry_out, done};
 use super::unread::read_up_to;
 use crate::limits::{LIST_BYTES_MAX, LIST_CONTENTS_MAX};
@@ -40,6 +41,9 @@ impl Requests {
             watch.begin();
         }
         let is_live = watch.is_wanted();
+        if is_live && read.titles {
+            self.shared.lists.follow_titles(watch);
+        }
         let _held = match is_live {
             true => Some(watch.hold().await),
             false => None,
@@ -60,7 +64,7 @@ impl Requests {
         let known = decoded.unwrap_or_default();
         let (member, lists) = (&self.member, &self.shared.lists);
         let polls = lists.polls();
-        let groups = self.all_memberships(by).await?;
+        let groups = self.all_memberships(read.titles, by).await?;
         let reads = self.reads(&groups, by).await?;
         if is_live {
             // Before the shards count: they refuse whoever has left a group by then, and tell afterwards who leaves.
@@ -138,11 +142,12 @@ impl Requests {
     }
 
     /// All groups of the user with their channels, as many as a list has.
-    async fn all_memberships(&self, by: Deadline) -> Result<Vec<Membership>, Refused> {
+    async fn all_memberships(&self, titles: bool, by: Deadline) -> Result<Vec<Membership>, Refused> {
+        let detail = if titles { Detail::Titles } else { Detail::Channels };
         let mut groups: Vec<Membership> = Vec::new();
         loop {
             let after = groups.last().map(|last| last.group.clone());
-            let found = self.memberships(after, true, LIST_GROUPS_MAX, by).await?;
+            let found = self.memberships(after, detail, LIST_GROUPS_MAX, by).await?;
             groups.extend(found.groups);
             let is_full = groups.len() >= LIST_GROUPS_MAX || open_channels(&groups).count() >= LIST_ROWS_MAX;
             if !found.more || is_full {
@@ -259,17 +264,25 @@ impl Told {
     fn new(groups: &[Membership], reads: &UserReads, counts: &Counts, same: &BTreeSet<&GroupId>) -> Self {
         let (mut told, mut number) = (Vec::new(), 0);
         for found in groups {
-            let mut rows = Vec::new();
+            let mut group = ListGroup::new(found.group.clone(), !same.contains(&found.group), Vec::new());
             for place in found.open.iter().flat_map(|open| &open.channels) {
                 if let Some(Counted::Unread(unread)) = counts.channels.get(&place.number) {
-                    rows.push(row(place, reads, number, unread));
+                    group.rows.push(row(place, reads, number, unread));
+                    if !place.title.is_empty() {
+                        group
+                            .channel_titles
+                            .insert(place.channel.clone(), place.title.clone());
+                    }
                 }
                 number += 1;
             }
-            let whole = !same.contains(&found.group);
-            if whole || !rows.is_empty() {
-                let group = found.group.clone();
-                told.push(ListGroup::new(group, whole, rows));
+            if group.whole || !group.rows.is_empty() {
+                group.title = found
+                    .open
+                    .as_ref()
+                    .map(|open| open.title.clone())
+                    .unwrap_or_default();
+                told.push(group);
             }
         }
         told.sort_by_cached_key(|group| group.rows.iter().map(rank).min());
@@ -299,18 +312,13 @@ impl Told {
     fn within(self, now_s: u64, room: usize) -> (Vec<ListGroup>, BTreeSet<GroupId>) {
         let (mut told, mut left, mut bytes, mut rows) = (Vec::new(), BTreeSet::new(), 0, 0);
         for mut group in self.groups {
-            let size =
-                pack(&group.rows, &group.channel_titles, now_s).len() + group.group.as_str().len() + 32;
+            let size = size(&group, now_s);
             if bytes + size <= room && rows + group.rows.len() <= LIST_ROWS_MAX {
                 bytes += size;
                 rows += group.rows.len();
                 told.push(group);
             } else if told.is_empty() {
-                // It has room in no answer: its newest channels do.
-                let most = (group.rows.len() * room / size / 2).min(LIST_ROWS_MAX);
-                group.rows.sort_by_cached_key(rank);
-                group.rows.truncate(most);
-                group.rows.sort_by(|one, other| one.channel.cmp(&other.channel));
+                shrink(&mut group, now_s, room);
                 told.push(group);
                 bytes = room;
             } else {
@@ -318,6 +326,39 @@ impl Told {
             }
         }
         (told, left)
+    }
+}
+
+/// The bytes of a group in a `List`.
+fn size(group: &ListGroup, now_s: u64) -> usize {
+    let title = match group.title.len() {
+        0 => 0,
+        // With its offset, length and padding.
+        bytes => bytes + 16,
+    };
+    pack(&group.rows, &group.channel_titles, now_s).len() + group.group.as_str().len() + title + 32
+}
+
+/// Reduces a group that fits in no response to its top-ranked rows. Titles never displace rows: they fill the remaining room, by rank.
+fn shrink(group: &mut ListGroup, now_s: u64, room: usize) {
+    let mut titles = std::mem::take(&mut group.channel_titles);
+    let untitled = size(group, now_s);
+    if untitled > room || group.rows.len() > LIST_ROWS_MAX {
+        let most = (group.rows.len() * room / untitled / 2).min(LIST_ROWS_MAX);
+        group.rows.sort_by_cached_key(rank);
+        group.rows.truncate(most);
+        group.rows.sort_by(|one, other| one.channel.cmp(&other.channel));
+    }
+    let mut left = room.saturating_sub(size(group, now_s));
+    let mut ranked: Vec<&ListRow> = group.rows.iter().collect();
+    ranked.sort_by_key(|row| rank(row));
+    for (channel, title) in ranked.iter().filter_map(|row| titles.remove_entry(&row.channel)) {
+        // Its length takes up to two bytes, and its flag one.
+        let Some(rest) = left.checked_sub(title.len() + 3) else {
+            break;
+        };
+        left = rest;
+        group.channel_titles.insert(channel, title);
     }
 }
 
@@ -350,5 +391,43 @@ fn row(place: &ChannelPlace, reads: &UserReads, number: usize, unread: &ChannelU
             ..read
         },
         last: last.cloned().map(LastMessage::from),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::{ChannelId, Epoch};
+    use throng_protocol::limits::TITLE_BYTES_MAX;
+
+    use super::*;
+
+    #[test]
+    fn a_group_whose_titles_exceed_a_response_keeps_all_rows_and_the_top_titles() {
+        let row = |number: usize| ListRow {
+            channel: ChannelId::new(&format!("c{number:04}")).unwrap(),
+            private: false,
+            pinned: number == 1_999,
+            hidden: false,
+            draft: false,
+            epoch: Epoch(1),
+            head: Seq(0),
+            oldest: Seq(1),
+            unread: 0,
+            mentions: 0,
+            read: ReadUpTo::default(),
+            last: None,
+        };
+        let mut group = ListGroup::new(GroupId::new("town").unwrap(), true, (0..2_000).map(row).collect());
+        let titled = |row: &ListRow| (row.channel.clone(), "t".repeat(TITLE_BYTES_MAX));
+        group.channel_titles = group.rows.iter().map(titled).collect();
+        let (groups, left) = Told { groups: vec![group] }.within(0, LIST_BYTES_MAX);
+        assert!(left.is_empty());
+        assert_eq!(groups[0].rows.len(), 2_000);
+        assert!(groups[0].channel_titles.contains_key(&row(1_999).channel));
+        let unused = LIST_BYTES_MAX.checked_sub(size(&groups[0], 0));
+        assert!(
+            unused.is_some_and(|unused| unused < TITLE_BYTES_MAX + 3),
+            "{unused:?}"
+        );
     }
 }

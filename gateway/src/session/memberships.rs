@@ -15,10 +15,22 @@ carry_out! {
     ReadGroups by read_groups,
 }
 
+/// How much of each group is fetched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    Names,
+    /// Also the grant and the accessible channels.
+    Channels,
+    /// Also the titles of the group and of those channels.
+    Titles,
+}
+
 impl Requests {
     pub(super) async fn read_groups(&self, read: ReadGroups) -> Result<Answer, Refused> {
         let by = Deadline::start();
-        let found = self.memberships(read.after, false, GROUPS_LISTED_MAX, by).await?;
+        let found = self
+            .memberships(read.after, Detail::Names, GROUPS_LISTED_MAX, by)
+            .await?;
         Ok(Message::from(Groups {
             request: read.request,
             groups: found.groups.into_iter().map(|found| found.group).collect(),
@@ -27,11 +39,11 @@ impl Requests {
         .into())
     }
 
-    /// The first groups of the user with names after one, at most `limit`, and what the user may read there if they are to be `open`.
+    /// The first groups of the user with names after one, at most `limit`.
     pub(super) async fn memberships(
         &self,
         after: Option<GroupId>,
-        open: bool,
+        detail: Detail,
         limit: usize,
         by: Deadline,
     ) -> Result<Memberships, Refused> {
@@ -45,7 +57,8 @@ impl Requests {
                     number: who.number,
                     after,
                     limit: u32::try_from(limit).unwrap_or(u32::MAX),
-                    open,
+                    open: detail != Detail::Names,
+                    titles: detail == Detail::Titles,
                 }
                 .to(shard);
                 self.shared.metrics.list_requests.inc();

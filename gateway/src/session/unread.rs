@@ -13,6 +13,7 @@ use throng_protocol::message::{
 use throng_protocol::placement::PlacementKey;
 
 use super::counting::open_channels;
+use super::memberships::Detail;
 use super::requests::{Answer, Requests, carry_out};
 use crate::directory::Granted;
 use crate::limits::ELECTION_WAIT;
@@ -153,7 +154,7 @@ impl Requests {
     /// What is unread in the user's groups.
     async fn totals(&self, read: &ReadTotals, by: Deadline) -> Result<Totals, Refused> {
         let found = self
-            .memberships(read.after.clone(), true, GROUPS_LISTED_MAX, by)
+            .memberships(read.after.clone(), Detail::Channels, GROUPS_LISTED_MAX, by)
             .await?;
         let reads = self.reads(&found.groups, by).await?;
         let counts = self.counts(group_asks(&found.groups, &reads, None), by).await?;

@@ -162,6 +162,14 @@ fn hash_of_set(membership: &Membership, salt: &[u64]) -> u32 {
     for badge in claims.iter().flat_map(GrantClaims::badges) {
         hash.update(badge.0.to_be_bytes());
     }
+    // Empty titles add nothing, so the versions of clients that do not request titles are as in older releases.
+    if let Some(open) = &membership.open {
+        let titles = std::iter::once(&open.title).chain(open.channels.iter().map(|place| &place.title));
+        for (at, title) in (0_u32..).zip(titles).filter(|(_, title)| !title.is_empty()) {
+            hash.update(at.to_be_bytes());
+            hash.update(title);
+        }
+    }
     start(hash).max(1)
 }
 
@@ -180,6 +188,7 @@ mod tests {
             shard: ShardId(1),
             private: false,
             since_ms: 0,
+            title: String::new(),
         };
         Membership {
             group: GroupId::new(name).unwrap(),
@@ -191,6 +200,7 @@ mod tests {
                     seal: [0; 32],
                 },
                 channels: channels.iter().map(place).collect(),
+                title: String::new(),
             }),
         }
     }
@@ -213,6 +223,31 @@ mod tests {
         assert!(read.has_all(std::slice::from_ref(&town)));
         assert!(!read.has_all(&[town.clone(), membership("city", 5, &[])]));
         assert!(!read.has_all(&[]));
+    }
+
+    #[test]
+    fn a_group_has_changed_when_a_title_is_set_moved_or_cleared() {
+        let titled = |titles: [&str; 3]| {
+            let mut town = membership("town", 5, &[1, 2]);
+            let open = town.open.as_mut().unwrap();
+            [open.title, open.channels[0].title, open.channels[1].title] = titles.map(str::to_owned);
+            town
+        };
+        let states = [
+            ["", "", ""],
+            ["a", "", ""],
+            ["", "a", ""],
+            ["", "", "a"],
+            ["", "", "b"],
+        ]
+        .map(titled);
+        for before in &states {
+            let mut version = ListVersion::default();
+            version.note(&before.group, Some(before));
+            for after in &states {
+                assert_eq!(version.set(after) == Set::Same, before == after);
+            }
+        }
     }
 
     #[test]

@@ -3,10 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::Grant;
+use crate::encoding::Since;
 use crate::ids::{ChannelId, ChannelNumber, GroupId, ShardId};
 
 /// Most channels that one answer names with the groups of a user; a group more is not begun then.
 pub const MEMBERSHIP_CHANNELS_MAX: usize = 10_000;
+
+/// Bytes of titles after which a reply begins no further group. The last one may add 2.5 MB, which still fits a cluster frame.
+pub const MEMBERSHIP_TITLE_BYTES_MAX: usize = 1024 * 1024;
 
 /// A group that a user is in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +30,9 @@ pub struct OpenGroup {
     pub grant: Grant,
     /// The channels that let the member in.
     pub channels: Vec<ChannelPlace>,
+    /// The group's title; empty unless it has one and titles were requested.
+    #[serde(with = "Since::<3>")]
+    pub title: String,
 }
 
 /// A channel that lets a member in, and where its log is.
@@ -42,6 +49,9 @@ pub struct ChannelPlace {
     /// When it began to let the member in, by the way that has held longest, Unix milliseconds; 0 for a public channel, and where nobody
     /// wrote it down.
     pub since_ms: u64,
+    /// Its title; empty unless it has one and titles were requested.
+    #[serde(with = "Since::<3>")]
+    pub title: String,
 }
 
 /// Groups of a user, in the order of their names.

@@ -8,7 +8,7 @@ use super::{
     GroupLimits, KeepChange, NodesRequest, PageQuestion, Permissions, Retention, Signal, UpgradeRequest,
     UserRead,
 };
-use crate::encoding::{self, As};
+use crate::encoding::{self, As, Since};
 use crate::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, NodeId, Position, RoleId, Seq, ShardId,
     UserId, UserNumber,
@@ -466,6 +466,9 @@ pub enum ShardRequest {
         limit: u32,
         /// Whether what the user may read there is wanted too.
         open: bool,
+        /// Whether `open` includes titles. An older node, which has none, ignores it.
+        #[serde(with = "Since::<3>")]
+        titles: bool,
     },
     /// Takes note up to where users have read channels, on their session shard. Idempotent.
     Read {

@@ -220,10 +220,12 @@ fn members() -> Vec<Reply> {
         shard: SHARD,
         private: true,
         since_ms: 5,
+        title: "Hall".to_owned(),
     };
     let open = Some(OpenGroup {
         grant: grant(),
         channels: vec![place],
+        title: "Town".to_owned(),
     });
     let found = FoundChannel {
         info: info(),

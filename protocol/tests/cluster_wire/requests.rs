@@ -448,6 +448,7 @@ fn shard_reads() -> Vec<ShardRequest> {
             after: Some(group()),
             limit: 10,
             open: true,
+            titles: true,
         },
         ShardRequest::Unread {
             groups: vec![GroupAsk {

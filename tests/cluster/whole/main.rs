@@ -55,6 +55,7 @@ mod slow_link;
 mod stale_rows;
 mod stopping;
 mod targets;
+mod titles;
 mod tokens;
 mod unread;
 mod user;

@@ -62,6 +62,7 @@ pub fn open_channels(
             channel: record.info.channel,
             number: record.info.number,
             shard: record.info.shard,
+            title: String::new(),
         })
     };
     let found = entered(view, of, number, after, limit, place)?;

@@ -255,6 +255,7 @@ impl State {
             number: info.number,
             shard: info.shard,
             since_ms: 0,
+            title: String::new(),
         };
         let channels = self
             .accessible(of, number, &names)
@@ -264,7 +265,11 @@ impl State {
         let membership = Membership {
             group: of.1.clone(),
             since_ms: 0,
-            open: Some(OpenGroup { grant, channels }),
+            open: Some(OpenGroup {
+                grant,
+                channels,
+                title: String::new(),
+            }),
         };
         Ok(Reply::Memberships(Memberships {
             groups: vec![membership],
