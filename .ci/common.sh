@@ -20,7 +20,7 @@ step() {
 # The tools beside Rust that tests drive: a C++ compiler and cmake for the FlatBuffers compiler,
 # Python for the client written from the specification, valgrind for the counted instructions, curl
 # for the Server API, the languages in which docs/backend/tokens.md signs tokens, two browsers for the
-# TypeScript SDK, and Java with Maven for the Kotlin library.
+# TypeScript SDK, Java with Maven for the Kotlin library, and Swift.
 tools() {
     local missing=()
     command -v cc >/dev/null || missing+=(gcc)
@@ -38,12 +38,14 @@ tools() {
     command -v firefox-esr >/dev/null || missing+=(firefox-esr)
     command -v java >/dev/null || missing+=(default-jdk-headless)
     command -v mvn >/dev/null || missing+=(maven)
+    command -v swift >/dev/null || command -v debootstrap >/dev/null || missing+=(debootstrap)
     python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3 python3-venv python3-pip)
     if [ ${#missing[@]} -gt 0 ]; then
         echo "installing ${missing[*]}"
         apt-get update -qq
         DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
     fi
+    command -v swift >/dev/null || .ci/swift-root install
     cargo --version
     cmake --version | head -n 1
     python3 --version
