@@ -1,0 +1,114 @@
+import Foundation
+internal import ThrongFFI
+
+// Subscriptions, chat views and history.
+extension Client {
+    /// Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed.
+    public func subscribe(group: String, channel: String, from start: Start = .head) async throws -> Subscription {
+        try await subscription(group, channel) { [native] in
+            try await native.subscribe(group: group, channel: channel, start: start.native)
+        }
+    }
+
+    /// Subscribes to a channel's entries that were stored after a time.
+    public func subscribe(group: String, channel: String, after date: Date) async throws -> Subscription {
+        try await subscription(group, channel) { [native] in
+            try await native.subscribeAfterTime(group: group, channel: channel, tsMs: date.unixMilliseconds())
+        }
+    }
+
+    /// Opens a live view of a channel. Messages in the store are available at once, even offline.
+    public func chat(group: String, channel: String) throws -> Chat {
+        Chat(try translated { try native.chat(group: group, channel: channel) })
+    }
+
+    /// Reads the entries before a sequence number; by default, the newest. A `limit` of 0 uses the cluster's default.
+    public func history(
+        group: String, channel: String, before seq: UInt64? = nil, limit: UInt32 = 0
+    ) async throws -> Page {
+        try await Page(submit(.history(anchor: .seq(seq: seq ?? 0), after: false, limit: limit), group, channel))
+    }
+
+    /// Reads the entries after a sequence number.
+    public func history(group: String, channel: String, after seq: UInt64, limit: UInt32 = 0) async throws -> Page {
+        try await Page(submit(.history(anchor: .seq(seq: seq), after: true, limit: limit), group, channel))
+    }
+
+    /// Reads the entries that were stored before a time.
+    public func history(group: String, channel: String, before date: Date, limit: UInt32 = 0) async throws -> Page {
+        let anchor = Anchor.time(tsMs: try date.unixMilliseconds())
+        return try await Page(submit(.history(anchor: anchor, after: false, limit: limit), group, channel))
+    }
+
+    /// Reads the entries that were stored after a time.
+    public func history(group: String, channel: String, after date: Date, limit: UInt32 = 0) async throws -> Page {
+        let anchor = Anchor.time(tsMs: try date.unixMilliseconds())
+        return try await Page(submit(.history(anchor: anchor, after: true, limit: limit), group, channel))
+    }
+
+    /// Reads the log after a position, including changes, to catch up without a subscription.
+    public func sync(group: String, channel: String, after place: Place, limit: UInt32 = 0) async throws -> Page {
+        try await Page(submit(.syncAfter(place: place.native, limit: limit), group, channel))
+    }
+
+    /// Reads the log after a time, including changes.
+    public func sync(group: String, channel: String, after date: Date, limit: UInt32 = 0) async throws -> Page {
+        try await Page(submit(.syncAfterTime(tsMs: date.unixMilliseconds(), limit: limit), group, channel))
+    }
+
+    /// Reads messages by sequence number, for example the originals of quotes.
+    public func messages(group: String, channel: String, epoch: UInt32, seqs: [UInt64]) async throws -> Page {
+        try await Page(submit(.messages(epoch: epoch, seqs: seqs), group, channel))
+    }
+
+    /// Reads the messages from `first` through `last` that have changed after the sequence number `since`.
+    ///
+    /// The range has at most 300 entries. A page may be short: continue after its last entry until a page is empty.
+    public func changes(
+        group: String, channel: String, from first: Place, through last: UInt64, since: UInt64
+    ) async throws -> Page {
+        try await Page(submit(.changes(first: first.native, last: last, since: since), group, channel))
+    }
+
+    /// Finds the blocks of 300 entries from `first` through `last` that have changed after the sequence number `since`.
+    public func versions(
+        group: String, channel: String, from first: Place, through last: UInt64, since: UInt64
+    ) async throws -> BlockVersions {
+        let reply = try await submit(.versions(first: first.native, last: last, since: since), group, channel)
+        guard case .foundVersions(let versions) = reply else { throw ThrongError.unexpected }
+        return BlockVersions(versions)
+    }
+
+    /// Hides messages for this user, permanently and on all devices.
+    public func hide(group: String, channel: String, epoch: UInt32, seqs: [UInt64]) async throws {
+        try await submit(.hide(epoch: epoch, seqs: seqs), group, channel)
+    }
+
+    /// Lists the messages that the user has hidden in a channel.
+    public func hidden(group: String, channel: String) async throws -> [Place] {
+        guard case .foundHidden(let epoch, let seqs) = try await submit(.hidden, group, channel) else {
+            throw ThrongError.unexpected
+        }
+        return seqs.map { Place(epoch: epoch, seq: $0) }
+    }
+
+    /// Reads a page of the user's mentions in a group, newest first.
+    ///
+    /// Pass each page's `next` as `cursor`: it returns older mentions while `more` is set, and new ones from then on.
+    public func mentions(group: String, cursor: String? = nil, limit: UInt32 = 0) async throws -> MentionPage {
+        try await MentionPage(submit(.readMentions(cursor: cursor ?? "", onlyNew: false, limit: limit), group))
+    }
+
+    /// Like ``mentions(group:cursor:limit:)``, but skips the older mentions that `cursor` has not reached yet.
+    public func newMentions(group: String, cursor: String? = nil, limit: UInt32 = 0) async throws -> MentionPage {
+        try await MentionPage(submit(.readMentions(cursor: cursor ?? "", onlyNew: true, limit: limit), group))
+    }
+
+    private func subscription(
+        _ group: String, _ channel: String, _ open: @escaping @Sendable () async throws -> ThrongFFI.Entries
+    ) async throws -> Subscription {
+        Subscription(try await cancellable(open)) { [delivered] place in
+            delivered.withLock { $0[group, default: [:]][channel] = place }
+        }
+    }
+}

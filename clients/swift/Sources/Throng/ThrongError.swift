@@ -1,0 +1,42 @@
+import Foundation
+internal import ThrongFFI
+
+/// A failed operation.
+public struct ThrongError: LocalizedError, Sendable {
+    /// A human-readable description.
+    public let message: String
+    /// The protocol's error code, such as `not_member`, or one of the SDK's own: `timeout`, `closed`, `untrusted`,
+    /// `no_token`, `unknown`, and `local` for the configuration and the local store. Never `nil`.
+    public let code: String?
+    /// Whether a retry may succeed.
+    public let isTemporary: Bool
+    /// Whether the operation may have taken effect despite the error.
+    public let outcomeUnknown: Bool
+
+    /// The same as ``message``.
+    public var errorDescription: String? { message }
+}
+
+extension ThrongError {
+    static let unexpected = ThrongError(code: "local", "unexpected response type")
+
+    init(code: String?, _ message: String) {
+        self.init(message: message, code: code, isTemporary: false, outcomeUnknown: false)
+    }
+
+    init(_ failure: Failure) {
+        switch failure {
+        case .Refused(let code, let isTemporary, let outcomeUnknown, let detail):
+            self.init(message: detail, code: code, isTemporary: isTemporary, outcomeUnknown: outcomeUnknown)
+        case .Closed(let code, let detail):
+            self.init(code: code, detail)
+        case .Wrong(let detail):
+            self.init(code: "local", detail)
+        }
+    }
+}
+
+/// Rethrows the library's errors as ``ThrongError``.
+func translated<T>(_ call: () throws -> T) throws -> T {
+    do { return try call() } catch let failure as Failure { throw ThrongError(failure) }
+}

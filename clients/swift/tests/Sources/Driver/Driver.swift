@@ -1,0 +1,236 @@
+import Foundation
+import Throng
+
+/// Runs on the main thread, which blocks on stdin, so events are printed by detached tasks.
+@MainActor
+final class Driver {
+    let client: Client
+    private var subscriptions: [[String]: Task<Void, any Error>] = [:]
+    private var chats: [[String]: Chat] = [:]
+
+    init(client: Client) {
+        self.client = client
+        Task.detached { [signals = client.signals()] in
+            for await signal in signals {
+                emit([
+                    "event": "signal", "group": signal.group, "channel": signal.channel, "sender": signal.sender,
+                    "content_type": signal.contentType, "text": signal.text, "typing": signal.isTyping,
+                ])
+            }
+        }
+        Task.detached { [changes = client.profileChanges()] in
+            for await change in changes {
+                emit(["event": "profiles", "users": change.users, "groups": change.groups, "all": change.all])
+            }
+        }
+    }
+
+    /// Each function passes the operations that it does not know to the next one.
+    func perform(_ a: Arguments) async throws -> Any? {
+        let op: String = a.required("op")
+        switch op {
+        case "state": return await client.state.first { @Sendable _ in true }.map(name)
+        case "groups": return try await client.groups()
+        case "mark_all_read": try await client.markAllRead()
+        case "unread_groups":
+            return try await client.unreadGroups().map {
+                ["group": $0.group, "unread": $0.unread, "mentions": $0.mentions] as Object
+            }
+        case "channel_list":
+            Task.detached { [list = client.channelList()] in
+                for try await rows in list { emit(["event": "list", "rows": rows.map(json)]) }
+            }
+        case "profile": return try await client.profile(user: a.user).map(json)
+        case "profiles": return try await client.profiles(users: a.required("users")).mapValues(json)
+        case "set_profile":
+            try await client.setProfile(displayName: a["display_name"], avatarURL: a["avatar_url"], data: a["data"])
+        default: return try await inGroup(op, a, a.group)
+        }
+        return nil
+    }
+
+    private func name(_ state: SessionState) -> String {
+        switch state {
+        case .open: "open"
+        case .waiting: "waiting"
+        case .closed: "closed"
+        }
+    }
+
+    private func inGroup(_ op: String, _ a: Arguments, _ group: String) async throws -> Any? {
+        switch op {
+        case "create_group": try await client.createGroup(group)
+        case "join": try await client.join(group)
+        case "leave": try await client.leave(group)
+        case "group_channels":
+            return try await client.groupChannels(group: group).map {
+                ["channel": $0.channel, "private": $0.isPrivate, "archived": $0.isArchived, "default": $0.isDefault]
+                    as Object
+            }
+        case "rights":
+            let rights = try await client.rights(group: group)
+            let muted = rights.mutedUntil != nil
+            return ["permissions": rights.permissions, "roles": rights.roles, "muted": muted] as Object
+        case "kick": try await client.kick(user: a.user, group: group)
+        case "mute": try await client.mute(user: a.user, group: group, for: a.required("seconds"))
+        case "unmute": try await client.unmute(user: a.user, group: group)
+        case "signal":
+            try await client.signal(
+                Data(a.text.utf8), contentType: a.required("content_type"), group: group, channel: a["channel"],
+                users: a["users"] ?? [], lowPriority: a["low_priority"] ?? false)
+        case "mentions": return json(try await client.mentions(group: group, cursor: a["cursor"]))
+        case "new_mentions": return json(try await client.newMentions(group: group, cursor: a["cursor"]))
+        case "unread_channels":
+            return try await client.unreadChannels(group: group).map {
+                ["channel": $0.channel, "unread": $0.unread, "mentions": $0.mentions] as Object
+            }
+        case "members":
+            let page = try await client.members(
+                group: group, channel: a["channel"], cursor: a["cursor"], limit: a.limit)
+            return ["members": page.members.map(json), "next": page.next, "count": page.count] as Object
+        case "member_count": return try await client.memberCount(group: group)
+        case "find_members": return try await client.findMembers(group: group, users: a.required("users")).map(json)
+        case "group_profile": return json(try await client.groupProfile(group: group))
+        case "set_group_profile": try await client.setGroupProfile(group: group, title: a["title"], topic: a["topic"])
+        default: return try await inChannel(op, a, group, a.channel)
+        }
+        return nil
+    }
+
+    private func inChannel(_ op: String, _ a: Arguments, _ group: String, _ channel: String) async throws -> Any? {
+        switch op {
+        case "create_channel": try await client.createChannel(group: group, channel: channel)
+        case "send":
+            let ack = try await client.send(
+                a.text, group: group, channel: channel, id: a["id"], contentType: a["content_type"] ?? "",
+                quote: a.quote, mentions: a.mentions ?? Mentions(), targets: a["targets"] ?? [],
+                uncounted: a["uncounted"] ?? false, lowPriority: a["low_priority"] ?? false,
+                expansion: a["expansion"] ?? [:])
+            return ["position": json(ack.place), "repeat": ack.repeat] as Object
+        case "send_cancelled":
+            let send = Task { try await client.send(a.text, group: group, channel: channel, id: a["id"]) }
+            send.cancel()
+            _ = await send.result
+        case "query_send":
+            return try await client.querySend(id: a.required("id"), group: group, channel: channel).map(json)
+        case "typing": try await client.typing(group: group, channel: channel)
+        case "hide":
+            try await client.hide(group: group, channel: channel, epoch: a.required("epoch"), seqs: a.required("seqs"))
+        case "hidden": return try await client.hidden(group: group, channel: channel).map(\.seq)
+        case "mark_read": try await client.markRead(group: group, channel: channel, upTo: a.place("position"))
+        case "mark_unread": try await client.markUnread(group: group, channel: channel, after: a.place("position"))
+        case "pin": try await client.pin(group: group, channel: channel, pinned: a.required("pinned"))
+        case "hide_channel": try await client.hideChannel(group: group, channel: channel, upTo: a.place("up_to"))
+        case "unhide_channel": try await client.unhideChannel(group: group, channel: channel)
+        case "keep_draft": try await client.keepDraft(a.text, group: group, channel: channel)
+        case "draft": return try await client.draft(group: group, channel: channel)
+        case "channel_profile": return json(try await client.channelProfile(group: group, channel: channel))
+        case "set_channel_profile":
+            try await client.setChannelProfile(group: group, channel: channel, title: a["title"], topic: a["topic"])
+        default: return try await read(op, a, group, channel)
+        }
+        return nil
+    }
+
+    private func read(_ op: String, _ a: Arguments, _ group: String, _ channel: String) async throws -> Any? {
+        switch op {
+        case "history": return json(try await history(a, group, channel))
+        case "sync":
+            if let date = a.date("after_ms") {
+                return json(try await client.sync(group: group, channel: channel, after: date, limit: a.limit))
+            }
+            return json(try await client.sync(group: group, channel: channel, after: a.place("after"), limit: a.limit))
+        case "messages":
+            let (epoch, seqs): (UInt32, [UInt64]) = (a.required("epoch"), a.required("seqs"))
+            return json(try await client.messages(group: group, channel: channel, epoch: epoch, seqs: seqs))
+        case "changes":
+            let page = try await client.changes(
+                group: group, channel: channel, from: a.place("from"), through: a.required("to"),
+                since: a.required("since"))
+            return json(page)
+        case "versions":
+            let versions = try await client.versions(
+                group: group, channel: channel, from: a.place("from"), through: a.required("to"),
+                since: a.required("since"))
+            return versions.changed.map { ["block": $0.block, "version": $0.version] }
+        case "subscribe": follow(try await subscribe(a, group, channel), group, channel)
+        case "unsubscribe":
+            let task = subscriptions.removeValue(forKey: [group, channel])
+            task?.cancel()
+            try await task?.value
+        case "chat": follow(try client.chat(group: group, channel: channel), group, channel)
+        case "load_older", "load_newer":
+            guard let chat = chats[[group, channel]] else { fatalError("\(channel) has no chat") }
+            for case .notLoaded(let after, let before) in try await chat.rows.first(where: { @Sendable _ in true })
+                ?? []
+            {
+                try await op == "load_older" ? chat.loadOlder(before: before) : chat.loadNewer(after: after)
+                break
+            }
+        default: return try await change(op, a, group, channel, a.place("target"))
+        }
+        return nil
+    }
+
+    private func change(
+        _ op: String, _ a: Arguments, _ group: String, _ channel: String, _ target: Place
+    ) async throws -> Any? {
+        switch op {
+        case "modify": try await client.modify(target, group: group, channel: channel, to: a.text, mentions: a.mentions)
+        case "recall": try await client.recall(target, group: group, channel: channel)
+        case "delete": try await client.delete(target, group: group, channel: channel)
+        case "expand":
+            try await client.expand(
+                target, group: group, channel: channel, set: a["set"] ?? [:], remove: a["remove"] ?? [])
+        case "expansion": return try await client.expansion(of: target, group: group, channel: channel).values
+        case "react": try await client.react(a.required("reaction"), to: target, group: group, channel: channel)
+        case "unreact": try await client.unreact(a.required("reaction"), to: target, group: group, channel: channel)
+        default: fatalError("unknown operation \(op)")
+        }
+        return nil
+    }
+
+    private func history(_ a: Arguments, _ group: String, _ channel: String) async throws -> Page {
+        if let date = a.date("before_ms") {
+            try await client.history(group: group, channel: channel, before: date, limit: a.limit)
+        } else if let date = a.date("after_ms") {
+            try await client.history(group: group, channel: channel, after: date, limit: a.limit)
+        } else if let seq: UInt64 = a["after"] {
+            try await client.history(group: group, channel: channel, after: seq, limit: a.limit)
+        } else {
+            try await client.history(group: group, channel: channel, before: a["before"], limit: a.limit)
+        }
+    }
+
+    private func subscribe(_ a: Arguments, _ group: String, _ channel: String) async throws -> Subscription {
+        guard let from = a.object("from") else {
+            return try await client.subscribe(
+                group: group, channel: channel, from: a["from"] == "first" ? .first : .head)
+        }
+        if let date = from.date("ms") { return try await client.subscribe(group: group, channel: channel, after: date) }
+        return try await client.subscribe(group: group, channel: channel, from: .after(place: a.place("from")))
+    }
+
+    private func follow(_ subscription: Subscription, _ group: String, _ channel: String) {
+        subscriptions[[group, channel]] = Task.detached {
+            do {
+                for try await case .entry(let entry) in subscription {
+                    emit(["event": "entry", "group": group, "channel": channel, "entry": json(entry)])
+                }
+            } catch let error as ThrongError {
+                emit(["event": "ended", "group": group, "channel": channel, "code": error.code])
+            }
+        }
+    }
+
+    private func follow(_ chat: Chat, _ group: String, _ channel: String) {
+        chats[[group, channel]] = chat
+        Task.detached {
+            for try await rows in chat.rows {
+                var messages: [Object] = []
+                for case .message(let entry) in rows { messages.append(json(entry)) }
+                emit(["event": "chat", "group": group, "channel": channel, "messages": messages])
+            }
+        }
+    }
+}

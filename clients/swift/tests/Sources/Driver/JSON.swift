@@ -1,0 +1,111 @@
+import Foundation
+import Throng
+
+typealias Object = [String: Any?]
+
+/// A JSON object with typed fields. A missing required field is a bug of the scenario, and ends the driver.
+struct Arguments {
+    private let fields: [String: Any]
+
+    init(json: Data) throws {
+        fields = try JSONSerialization.jsonObject(with: json) as? [String: Any] ?? [:]
+    }
+
+    private init(_ fields: [String: Any]) {
+        self.fields = fields
+    }
+
+    subscript<T>(name: String) -> T? { fields[name] as? T }
+
+    func required<T>(_ name: String) -> T {
+        guard let value: T = self[name] else { fatalError("\(name) is missing") }
+        return value
+    }
+
+    var group: String { required("group") }
+    var channel: String { required("channel") }
+    var user: String { required("user") }
+    var text: String { required("text") }
+    var limit: UInt32 { self["limit"] ?? 0 }
+
+    func object(_ name: String) -> Arguments? { self[name].map(Arguments.init(_:)) }
+
+    func date(_ name: String) -> Date? {
+        (self[name] as UInt64?).map { Date(timeIntervalSince1970: Double($0) / 1000) }
+    }
+
+    func place(_ name: String) -> Place {
+        let position = Arguments(required(name))
+        return Place(epoch: position.required("epoch"), seq: position.required("seq"))
+    }
+
+    var quote: Quote? { object("quote").map { Quote($0.place("position"), channel: $0["channel"]) } }
+
+    var mentions: Mentions? {
+        guard let given = object("mentions") else { return nil }
+        return Mentions(
+            users: given["users"] ?? [], roles: given["roles"] ?? [], userGroups: given["user_groups"] ?? [],
+            all: given["all"] ?? false)
+    }
+}
+
+private let output = NSLock()
+
+func emit(_ line: Object) {
+    guard let data = try? JSONSerialization.data(withJSONObject: line) else { fatalError("not JSON: \(line)") }
+    output.withLock { FileHandle.standardOutput.write(data + [UInt8(ascii: "\n")]) }
+}
+
+func failure(_ error: any Error) -> Object {
+    ["error": ["code": (error as? ThrongError)?.code, "message": error.localizedDescription] as Object]
+}
+
+func json(_ place: Place) -> Object { ["epoch": place.epoch, "seq": place.seq] }
+
+func json(_ page: Page) -> [Object] { page.entries.map(json) }
+
+func json(_ heading: Heading) -> Object { ["title": heading.title, "topic": heading.topic] }
+
+func json(_ member: Member) -> Object { ["user": member.user, "roles": member.roles] }
+
+func json(_ profile: Profile) -> Object {
+    ["display_name": profile.displayName, "avatar_url": profile.avatarURL, "data": profile.data]
+}
+
+func json(_ mentions: Mentions) -> Object {
+    ["all": mentions.all, "roles": mentions.roles, "user_groups": mentions.userGroups, "users": mentions.users]
+}
+
+func json(_ quote: Quote) -> Object { ["channel": quote.channel, "position": json(quote.place)] }
+
+func json(_ entry: Entry) -> Object {
+    let kind: String = entry.entryKind == .quoted ? "other" : "\(entry.entryKind)"
+    let gone: String? = entry.gone.map { $0 == .recalled || $0 == .deleted ? "\($0)" : "other" }
+    let reactions = Dictionary(uniqueKeysWithValues: entry.reactions.map { ($0.reaction, $0.count) })
+    let milliseconds = UInt64((entry.storedAt.timeIntervalSince1970 * 1000).rounded())
+    return [
+        "position": json(entry.place), "ts_ms": milliseconds, "kind": kind, "sender": entry.sender, "text": entry.text,
+        "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,
+        "quote": entry.quote.map(json), "mentions": json(entry.mentions), "targets": entry.targets,
+        "uncounted": entry.isUncounted, "low_priority": entry.isLowPriority, "expansion": entry.expansion,
+        "reactions": reactions,
+    ]
+}
+
+func json(_ page: MentionPage) -> Object {
+    let mentions: [Object] = page.mentions.map {
+        [
+            "channel": $0.channel, "position": json($0.place), "sender": $0.sender, "all": $0.byAll, "role": $0.byRole,
+            "user_group": $0.byUserGroup, "user": $0.byName,
+        ]
+    }
+    return ["mentions": mentions, "next": page.next, "more": page.more]
+}
+
+func json(_ row: ListedChannel) -> Object {
+    [
+        "group": row.group, "channel": row.channel, "group_title": row.groupTitle, "title": row.title,
+        "unread": row.unread, "mentions": row.mentions, "pinned": row.isPinned, "draft": row.hasDraft,
+        "read_seq": row.read.seq, "last_text": row.last?.text,
+    ]
+}

@@ -1,0 +1,195 @@
+// The behaviour that the scenario does not cover. clients/ffi/bindgen/tests/languages/swift.rs provides the cluster.
+import Foundation
+import Throng
+import XCTest
+
+final class ClientTests: XCTestCase {
+    func testCancellationEndsEveryWaitWhileOffline() async throws {
+        let client = try connect(offline: true)
+        let waits: [@Sendable () async throws -> Void] = [
+            { try await client.opened() },
+            { try await client.send("hello", group: "g", channel: "c") },
+            { _ = try await client.subscribe(group: "g", channel: "c") },
+            { _ = try await client.currentChannels() },
+        ]
+        for wait in waits {
+            let task = Task(operation: wait)
+            task.cancel()
+            guard case .failure(let error) = await task.result else { return XCTFail("no error") }
+            XCTAssert(error is CancellationError, "\(error)")
+        }
+        await client.close()
+    }
+
+    func testCancellationEndsEverySequenceAndLeavesTheClientUsable() async throws {
+        let (client, group) = try await clientWithGroup()
+        try await cancelAfterFirstElement(of: client.state)
+        try await cancelAfterFirstElement(of: client.channelList())
+        try await cancelAfterFirstElement(of: client.chat(group: group, channel: "general").rows)
+
+        let signals = Task { [signals = client.signals()] in for await _ in signals {} }
+        signals.cancel()
+        await signals.value
+
+        try await client.createChannel(group: group, channel: "other")
+        try await client.send("one", group: group, channel: "other")
+        try await cancelAfterFirstElement(of: client.subscribe(group: group, channel: "other", from: .first))
+        // A channel has one subscription at a time, so the cancelled one must have ended.
+        let again = try await client.subscribe(group: group, channel: "other")
+        try await client.send("two", group: group, channel: "other")
+        let received = try await texts(1, of: again)
+        XCTAssertEqual(received, ["two"])
+        await client.close()
+    }
+
+    func testTasksOfOneActorAreStoredInCallOrder() async throws {
+        let (client, group) = try await clientWithGroup()
+        let sends = await MainActor.run {
+            (0..<50).map { number in
+                Task { @MainActor in try await client.send("\(number)", group: group, channel: "general") }
+            }
+        }
+        var seqs: [UInt64] = []
+        for send in sends { seqs.append(try await send.value.place.seq) }
+        XCTAssertEqual(seqs, seqs.sorted())
+        await client.close()
+    }
+
+    func testTheStoreResendsMessagesAndResumesSubscriptions() async throws {
+        let store = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString)
+        try FileManager.default.createDirectory(at: store, withIntermediateDirectories: false)
+        defer { try? FileManager.default.removeItem(at: store) }
+        let file = store.appendingPathComponent("ann.db")
+
+        let (first, group) = try await clientWithGroup(store: file)
+        let subscription = try await first.subscribe(group: group, channel: "general", from: .stored)
+        try await first.send("seen", group: group, channel: "general")
+        _ = try await texts(1, of: subscription)
+        await first.close()
+
+        let offline = try connect(store: file, offline: true)
+        let send = Task {
+            try await offline.send("offline", group: group, channel: "general", contentType: "text/plain")
+        }
+        send.cancel()
+        _ = await send.result
+        await offline.close()
+
+        let last = try connect(store: file)
+        let unsent = last.unsent()
+        XCTAssertEqual(unsent.map(\.body), [Data("offline".utf8)])
+        let ack = try await XCTUnwrap(unsent.first).stored()
+        let resumed = try await last.subscribe(group: group, channel: "general", from: .stored)
+        guard case .entry(let entry) = try await resumed.first(where: { _ in true }) else { return XCTFail("no entry") }
+        XCTAssertEqual(entry.place, ack.place)
+        XCTAssertEqual(entry.contentType, "text/plain")
+        await last.close()
+    }
+
+    func testInvalidArgumentsAreRefusedWithACode() async throws {
+        let (client, group) = try await clientWithGroup()
+        for duration in [-1, .nan, .infinity] as [TimeInterval] {
+            await assertRefused("invalid_field") { try await client.mute(user: "bob", group: group, for: duration) }
+        }
+        await assertRefused("invalid_field") { try await client.join("") }
+        await assertRefused("local") { try Client(edges: ["127.0.0.1:1"], ca: URL(fileURLWithPath: "/absent")) { "" } }
+        await client.close()
+        await assertRefused("closed") { try await client.groups() }
+    }
+
+    @available(*, deprecated)
+    func testTheReleasedMethodsStillWork() async throws {
+        let (ann, group) = try await clientWithGroup()
+        let bob = try connect("bob")
+        try await ann.createChannel(group, "old")
+        try await bob.join(group)
+        let entries: Entries = try await bob.subscribe(group, "old", from: .head)
+        let first: Ack = try await ann.send(group, "old", "one", id: 7)
+        let second = try await bob.send(group, "old", Data("two".utf8))
+        try await ann.modify(group, "old", first.place, to: "edited")
+        try await ann.expand(group, "old", first.place, set: ["key": "value"])
+        let page: Page = try await ann.history(group, "old", before: second.place.seq, limit: 1)
+        let edited = Entry(
+            place: first.place, tsMs: first.tsMs, kind: 1, id: 7, sender: "ann", body: Data("edited".utf8), target: 0,
+            isGone: false, expansion: ["key": "value"])
+        XCTAssertEqual(page.entries.map(\.text), [edited.text])
+        XCTAssertEqual(page.entries.map(\.expansion), [edited.expansion])
+
+        let chat = try ann.chat(group, "old")
+        try await chat.load(before: second.place.seq)
+        let rows: Rows = chat.rows
+        _ = try await rows.first { $0.contains { if case .message(let entry) = $0 { entry.id == 7 } else { false } } }
+        try ann.hasRead(group, "old", second.place)
+        try await ann.pin(group, "old")
+        try await ann.keepDraft(group, "old", "draft")
+        let draft = try await ann.draft(group, "old")
+        XCTAssertEqual(draft, "draft")
+        let lists: ChannelLists = ann.channels
+        _ = try await lists.first { $0.contains { $0.group == group && $0.isPinned && $0.hasDraft } }
+
+        try await ann.recall(group, "old", first.place)
+        try await ann.delete(group, "old", second.place)
+        try await ann.mute(group, "bob", seconds: 60)
+        await assertRefused("muted") { try await bob.send(group, "old", "three") }
+        try await ann.mute(group, "bob", seconds: 0)
+        try await bob.send(group, "old", "three")
+        try await ann.kick(group, "bob")
+        var kinds: [UInt8] = []
+        for await entry in entries { kinds.append(entry.kind) }
+        XCTAssertEqual(kinds, [1, 1, 2, 5, 3, 4, 1])
+        let reason = await entries.ended()
+        XCTAssertNotNil(reason)
+        await ann.close()
+        await bob.close()
+    }
+}
+
+private func variable(_ name: String) throws -> String {
+    try XCTUnwrap(ProcessInfo.processInfo.environment[name], "\(name) is not set")
+}
+
+/// An offline client never gets its token, so it never has a session.
+private func connect(_ user: String = "ann", store: URL? = nil, offline: Bool = false) throws -> Client {
+    let token = try variable("THRONG_TOKEN_\(user.uppercased())")
+    return try Client(
+        edges: [variable("THRONG_EDGE")], ca: URL(fileURLWithPath: variable("THRONG_CA")), store: store, user: user
+    ) {
+        if offline { throw CancellationError() }
+        return token
+    }
+}
+
+/// Ann's client, and a new group of hers with the channel `general`.
+private func clientWithGroup(store: URL? = nil) async throws -> (Client, String) {
+    let (client, group) = (try connect(store: store), UUID().uuidString)
+    try await client.createGroup(group)
+    try await client.createChannel(group: group, channel: "general")
+    return (client, group)
+}
+
+private func texts(_ count: Int, of subscription: Subscription) async throws -> [String] {
+    var texts: [String] = []
+    for try await case .entry(let entry) in subscription.prefix(count) { texts.append(entry.text) }
+    return texts
+}
+
+/// Returns once the iteration has ended without an error.
+private func cancelAfterFirstElement(of sequence: some AsyncSequence & Sendable) async throws {
+    let (elements, continuation) = AsyncStream<Void>.makeStream()
+    let task = Task {
+        defer { continuation.finish() }
+        for try await _ in sequence { continuation.yield() }
+    }
+    for await _ in elements { task.cancel() }
+    try await task.value
+    XCTAssert(task.isCancelled)
+}
+
+private func assertRefused(_ code: String, line: UInt = #line, _ call: () async throws -> Any) async {
+    do {
+        _ = try await call()
+        XCTFail("no error", line: line)
+    } catch {
+        XCTAssertEqual((error as? ThrongError)?.code, code, "\(error)", line: line)
+    }
+}
