@@ -48,7 +48,18 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "compiles for minutes; clients/ffi/bindgen/tests/languages/kotlin.rs has Maven build the library",
     ),
     ("rustup target add aarch64-apple-ios", "changes the toolchain"),
-    ("clients/swift/build.sh", "needs a Mac"),
+    (
+        "clients/swift/package.sh",
+        "compiles for minutes; `.ci/release swift` runs it",
+    ),
+    (
+        "clients/swift/docs.sh",
+        "clients/ffi/bindgen/tests/languages/swift.rs runs it",
+    ),
+    (
+        "swift build",
+        "builds the reader's project; `.ci/release swift` builds the example so",
+    ),
     (
         "python3 tests/python/conformance.py",
         "needs packages of its own; tests/cluster/whole/python.rs runs it with them",
