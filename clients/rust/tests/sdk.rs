@@ -20,6 +20,8 @@ mod readme;
 mod reconcile;
 #[path = "sdk/server.rs"]
 mod server;
+#[path = "sdk/trust.rs"]
+mod trust;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

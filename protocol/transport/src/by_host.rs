@@ -29,7 +29,7 @@ pub(crate) fn name_of(host: &str) -> Option<String> {
 /// Compares a certificate with the name of the connection, and then with [`LOCAL`].
 #[derive(Debug)]
 struct HostOrLocal {
-    by_name: Arc<dyn ServerCertVerifier>,
+    by_name: Arc<WebPkiServerVerifier>,
     local: ServerName<'static>,
 }
 
@@ -39,9 +39,7 @@ pub(crate) fn webpki(roots: RootCertStore) -> Result<Arc<WebPkiServerVerifier>, 
 }
 
 /// Extends a verifier to accept [`LOCAL`] as well as the host.
-pub(crate) fn verifier(
-    by_name: Arc<dyn ServerCertVerifier>,
-) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+pub(crate) fn verifier(by_name: Arc<WebPkiServerVerifier>) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     Ok(Arc::new(HostOrLocal {
         by_name,
         local: ServerName::try_from(LOCAL).map_err(config_error)?,

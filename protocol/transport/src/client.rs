@@ -33,15 +33,19 @@ impl fmt::Debug for Trust {
 }
 
 impl Trust {
-    /// Trusts the system's CAs. Except on iOS, `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them if either is set.
+    /// Trusts the system's CAs. Except on iOS, `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them if either is set. Unlike
+    /// with a given CA, a certificate for `localhost` is not accepted for other hosts.
     ///
     /// Android provides its CAs only through Java: pass those of its default trust manager to [`Self::roots`].
     pub fn system() -> Result<Self, TlsError> {
-        let by_name = tls::system_verifier()?;
-        let by_host = by_host::verifier(Arc::clone(&by_name))?;
+        let crypto = Arc::new(tls::client_config_with(
+            tls::system_verifier()?,
+            &[message::ALPN],
+        )?);
         Ok(Self {
-            crypto: Arc::new(tls::client_config_with(by_name, &[message::ALPN])?),
-            by_host: Arc::new(tls::client_config_with(by_host, &[message::ALPN])?),
+            // No fallback to `localhost`: one such certificate from any installed CA could impersonate every host.
+            by_host: Arc::clone(&crypto),
+            crypto,
         })
     }
 

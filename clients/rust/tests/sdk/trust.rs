@@ -1,0 +1,32 @@
+//! Verification against the system's CAs.
+
+use std::process::Command;
+
+use throng_client::Trust;
+
+use super::*;
+
+/// The address of the edge, set for the child process that has that edge's CA in `SSL_CERT_FILE`.
+const EDGE: &str = "THRONG_TEST_EDGE";
+
+#[tokio::test]
+async fn a_system_ca_does_not_make_a_localhost_certificate_valid_for_other_hosts() {
+    if let Ok(address) = std::env::var(EDGE) {
+        let endpoint = ClientEndpoint::new(&Trust::system().unwrap()).unwrap();
+        let address = address.parse().unwrap();
+        endpoint.connect_to_host(address, "127.0.0.1").await.unwrap();
+        let refused = endpoint.connect_to_host(address, "edge.example").await;
+        let error = refused.map(drop).unwrap_err().to_string();
+        assert!(error.contains("certificate"), "{error}");
+        return;
+    }
+    let world = World::new();
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.arg("trust::a_system_ca_");
+    child
+        .env(EDGE, world.edge("edge"))
+        .env("SSL_CERT_FILE", world.ca_file());
+    let output = tokio::task::spawn_blocking(move || child.output()).await;
+    let report = String::from_utf8(output.unwrap().unwrap().stdout).unwrap();
+    assert!(report.contains("ok. 1 passed"), "{report}");
+}
