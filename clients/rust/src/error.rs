@@ -6,13 +6,17 @@ use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::message;
 use throng_protocol::session::client::{CommandError, RequestError as MachineError};
 
+/// The text of a deadline without a server error. It identifies that case: the struct is frozen, and applications
+/// recognise a client that gave up by the absence of a code.
+const TIMED_OUT: &str = "request timed out";
+
 /// A request has failed, after all retries.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct RequestError {
     /// The protocol error code, if there is one and this build knows it.
     pub code: Option<Code>,
-    /// The numeric code; 0 for a local failure without one.
+    /// The numeric code; 0 without one, as when the client gave up at its deadline.
     pub number: u16,
     /// Whether the same request may succeed later.
     pub class: Class,
@@ -27,12 +31,14 @@ pub struct RequestError {
 pub type SendError = RequestError;
 
 impl RequestError {
-    /// The name of [`Self::code`], as in all SDKs. Without a code it is `closed` for a closed client, `local` for a
-    /// failure of the local store or socket, and `unknown` for a code that this build does not know.
+    /// The name of [`Self::code`], as in all SDKs. Without a code it is `timeout` at the request deadline, `closed`
+    /// for a closed client, `local` for a failure of the local store or socket, and `unknown` for a code that this build
+    /// does not know.
     pub fn code_name(&self) -> &'static str {
         match (self.code, self.number, self.class) {
             (Some(code), _, _) => code.name(),
             (None, 0, Class::Fatal) => "closed",
+            (None, 0, _) if self.text == TIMED_OUT => Code::Timeout.name(),
             (None, 0, _) => "local",
             (None, _, _) => "unknown",
         }
@@ -90,7 +96,7 @@ impl From<MachineError> for RequestError {
                         class: Class::Retryable,
                         ..Self::from_wire(&last)
                     },
-                    None => Self::refused(Code::Timeout, "request timed out"),
+                    None => Self::local(Class::Retryable, TIMED_OUT),
                 }
             },
             other => Self::local(Class::Fatal, other.to_string()),

@@ -12,6 +12,8 @@ mod calls;
 mod moves;
 #[path = "sdk/net.rs"]
 mod net;
+#[path = "sdk/offline.rs"]
+mod offline;
 #[path = "sdk/profiles.rs"]
 mod profiles;
 #[path = "sdk/readme.rs"]

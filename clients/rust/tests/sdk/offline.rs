@@ -1,0 +1,27 @@
+//! Requests of a client that has never had a session. The clock is paused.
+
+use super::moves::client_of;
+use super::net::{Door, Net};
+use super::*;
+
+const DEADLINE: Duration = Duration::from_secs(10);
+
+fn start_offline() -> (Net, Client) {
+    let net = Net::new(&World::new());
+    let (address, edge) = net.edge("edge", 100);
+    edge.set(Door::Silent);
+    let mut config = client_of(&net, &[&address], 1);
+    config.request_deadline = DEADLINE;
+    (net, Client::start(config).unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_has_a_name_but_no_code() {
+    let (_net, client) = start_offline();
+    let error = client.groups(None).await.unwrap_err();
+    assert_eq!(
+        (error.code, error.number, error.code_name()),
+        (None, 0, "timeout")
+    );
+    assert_eq!((error.class, error.outcome_unknown), (Class::Retryable, false));
+}
