@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 
-use futures_util::FutureExt;
+use futures_util::future::{FutureExt, join};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId, Position, Seq, UserId, UserNumber};
 use throng_protocol::limits::EXPANSION_KEY_BYTES_MAX;
@@ -33,7 +33,7 @@ impl Client {
     /// Adds the user's reaction, usually an emoji, to a message. Idempotent.
     ///
     /// It is ordered like [`Self::change`]. The key contains the user's name, so a call before the client's first session
-    /// waits for that session, and is cancelled if its future is dropped meanwhile.
+    /// waits for that session. Meanwhile it keeps its order only among reactions, and dropping its future cancels it.
     pub async fn react(
         &self,
         group: &GroupId,
@@ -70,12 +70,18 @@ impl Client {
                 "a reaction must not be empty",
             ));
         }
-        let turn = self.shared.reacting.lock().await;
-        if self.user().is_none() {
+        let session = async {
             // Unlike `opened`, a request fails at the request deadline.
-            self.groups(None).await?;
-        }
-        let (user, _) = self.user().ok_or_else(RequestError::closed)?;
+            match self.user() {
+                Some(_) => None,
+                None => self.groups(None).await.err(),
+            }
+        };
+        // Together, so that the deadline runs from the call and not from its turn.
+        let (turn, error) = join(self.shared.reacting.lock(), session).await;
+        let Some((user, _)) = self.user() else {
+            return Err(error.unwrap_or_else(RequestError::closed));
+        };
         let (key, value) = set(reaction, user.as_str());
         let (set, remove) = match is_added {
             true => (vec![(key, value)], Vec::new()),

@@ -25,3 +25,14 @@ async fn a_deadline_has_a_name_but_no_code() {
     );
     assert_eq!((error.class, error.outcome_unknown), (Class::Retryable, false));
 }
+
+#[tokio::test(start_paused = true)]
+async fn queued_reactions_fail_at_one_deadline() {
+    let ((_net, client), (group, channel)) = (start_offline(), names());
+    let started = tokio::time::Instant::now();
+    let react = |reaction| client.react(&group, &channel, Position::default(), reaction);
+    for outcome in futures_util::future::join_all(["a", "b", "c"].map(react)).await {
+        assert_eq!(outcome.unwrap_err().code_name(), "timeout");
+    }
+    assert!(started.elapsed() < DEADLINE * 2, "{:?}", started.elapsed());
+}
