@@ -41,7 +41,8 @@ async function install(): Promise<void> {
   else await run('.', 'npm', ['pack', '--pack-destination', root]);
   writeManualFiles(first);
   writeFileSync(join(root, 'package.json'), JSON.stringify({ workspaces: ['examples/*'], dependencies: { preact: PREACT } }));
-  await run(root, 'npm', ['install', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund']);
+  // Only a git dependency needs scripts: they build it.
+  await run(root, 'npm', ['install', '--prefer-offline', `--ignore-scripts=${!source}`, '--no-audit', '--no-fund']);
 }
 
 before(async () => {
