@@ -90,7 +90,7 @@ async function open(context: TestContext, url: string, addresses?: object): Prom
   await page.goto(url);
   const isShown = (selector: string, text: string): boolean => [...document.querySelectorAll(selector)].some((one) => one.textContent?.includes(text));
   const shows = async (selector: string, text: string): Promise<void> => {
-    await page.waitForFunction(isShown, { polling: 'mutation' }, selector, text).catch(async () => {
+    await page.waitForFunction(isShown, { polling: 50 }, selector, text).catch(async () => {
       assert.fail(`no ${selector} with "${text}" in:\n${await page.evaluate(() => document.body.textContent)}\n${log.text}`);
     });
   };
