@@ -33,6 +33,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "what a client does as hours pass, and does not do, is what is tested; the clock is paused",
     ),
     (
+        "clients/rust/tests/sdk/profiles.rs",
+        "cache expiry and late callers are what is tested; the clock is paused",
+    ),
+    (
         "tests/cluster/whole/balancer.rs",
         "polls a health check before a deadline, as a load balancer does",
     ),
