@@ -21,6 +21,7 @@ mod records;
 mod requests;
 mod state;
 mod stream;
+mod subscriber;
 mod types;
 mod unsent;
 
@@ -42,6 +43,7 @@ pub use records::{ChannelUnread, Fence, GroupChannel, GroupUnread, Mention, Ment
 pub use requests::{Answer, Request};
 pub use state::SessionState;
 pub use stream::{Received, Signal, StreamEvent};
+pub use subscriber::Subscriber;
 pub use types::{Ack, Entry, Event, Page, Place, Unread};
 pub use unsent::Unsent;
 
