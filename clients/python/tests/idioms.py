@@ -1,0 +1,87 @@
+"""The behaviour that is specific to Python, and that the scenario of all SDKs therefore leaves out."""
+
+import asyncio
+import sys
+import time
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from typing import TypeVar
+
+from throng import Client, Error, Gone, Kind, Mentions, Status
+
+T = TypeVar("T")
+
+edge, ca, ann_token, bob_token = sys.argv[1:]
+
+
+async def cancel_wait(events: AsyncIterator[T]) -> None:
+    waiting = asyncio.ensure_future(anext(events))
+    await asyncio.sleep(0)
+    waiting.cancel()
+    await asyncio.wait([waiting])
+
+
+async def streams_survive_cancellation_and_end_when_closed(ann: Client, bob: Client) -> None:
+    # Cancelled at any of its steps, a call must not leave the channel occupied.
+    for steps in range(5):
+        subscribing = asyncio.create_task(bob.subscribe("idioms", "general"))
+        await asyncio.sleep(0)
+        time.sleep(0.2)  # noqa: ASYNC251 - the subscription opens while the event loop stands still
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        subscribing.cancel()
+        with suppress(asyncio.CancelledError):
+            await (await subscribing).close()
+    async with await bob.subscribe("idioms", "general") as entries:
+        with bob.signals() as signals:
+            await cancel_wait(signals)
+            await ann.typing("idioms", "general")
+            assert (await anext(signals)).is_typing
+        assert [signal async for signal in signals] == []
+    assert [entry async for entry in entries] == [] and entries.end_reason is None
+
+
+async def times_and_kinds_have_types(ann: Client, bob: Client) -> None:
+    ack = await ann.send("idioms", "general", "one", mentions=Mentions(users=["bob"]))
+    assert abs(datetime.now(UTC) - ack.stored_at) < timedelta(minutes=1)
+    local = ack.stored_at.astimezone().replace(tzinfo=None) - timedelta(milliseconds=1)
+    for after in (local, datetime.min.replace(tzinfo=UTC)):
+        [entry] = (await bob.history("idioms", "general", after=after)).entries
+        assert entry.mentions == Mentions(users=["bob"]) and entry.place in {ack.place}
+    await ann.recall("idioms", "general", ack.place)
+    [_, recall] = (await bob.history("idioms", "general")).entries
+    assert recall.kind is Kind.RECALLED and recall.gone is Gone.RECALLED
+    assert (await ann.mute("idioms", "bob", timedelta.max)).pending == []
+    until = (await bob.rights("idioms")).muted_until
+    assert until is not None and until.year > 2100
+
+
+async def bad_arguments_are_refused(ann: Client) -> None:
+    try:
+        await ann.send("idioms", "general", "secret", targets="bob")
+    except TypeError as error:
+        assert "['bob']" in str(error)
+    else:
+        raise AssertionError("sent to the users b, o and b")
+    try:
+        await Client([edge], "missing.pem", ann_token).connect()
+    except Error as error:
+        assert error.code == "local"
+    else:
+        raise AssertionError("connected without the CA")
+
+
+async def main() -> None:
+    async with Client([edge], ca, ann_token) as ann, Client([edge], ca, bob_token) as bob:
+        assert ann.user == "ann"
+        await ann.create_group("idioms")
+        await ann.create_channel("idioms", "general")
+        await bob.join("idioms")
+        await streams_survive_cancellation_and_end_when_closed(ann, bob)
+        await times_and_kinds_have_types(ann, bob)
+        await bad_arguments_are_refused(ann)
+    assert [(state.status, state.code) async for state in ann.states()] == [(Status.CLOSED, None)]
+
+
+asyncio.run(asyncio.wait_for(main(), 120))

@@ -1,0 +1,580 @@
+"""The client: one method for each operation of the protocol."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import partial
+from os import PathLike, fspath
+from types import TracebackType
+from typing import Any, Self
+
+from . import _convert, _native, _session
+from ._convert import ffi, native_body, native_mentions, native_names, native_place, native_quote
+from ._errors import Error, translated
+from ._fork import is_owned, owned
+from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
+from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
+from ._session import State, Status, Token, TokenSource, Unsent
+from ._streams import Chat, Entries, Stream
+from ._time import MILLISECOND, to_millis
+from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
+
+
+class Client:
+    """One user's session. `async with` waits until it is open and closes it on exit; `start` does not wait.
+
+    Requests raise `Error` when they fail. They are queued in the order in which the calls start to run. Cancelling a
+    call ends the wait, but not a request that is already queued.
+    """
+
+    def __init__(
+        self,
+        edges: Sequence[str],
+        ca: str | PathLike[str] | None = None,
+        token: Token | None = None,
+        *,
+        device: str = "python",
+        server_name: str | None = None,
+        user: str | None = None,
+        store: str | PathLike[str] | None = None,
+        send_for: int | timedelta | None = None,
+    ) -> None:
+        """
+        - `edges`: the addresses of all edges, as `HOST:PORT`.
+        - `ca`: the certificate file of the CA that signed the edges' certificates; by default, the system's CAs.
+        - `token`: required.
+        - `device`: the name of this installation.
+        - `server_name`: the name on the edges' certificates, if it differs from the hosts in `edges`.
+        - `user`: the user that the tokens are issued to; required with `store`.
+        - `store`: a local database file, one per user. It persists unacknowledged messages, subscription positions,
+          the channel list and the newest messages.
+        - `send_for`: how long (a number means seconds) a message in the `store` is retried; by default, two minutes.
+        """
+        if token is None:
+            raise TypeError("Client() needs the argument `token`")
+        self._config = _native.Config(
+            edges=native_names(edges),
+            ca="" if ca is None else fspath(ca),
+            server_name=server_name,
+            device=device,
+            store=None if store is None else fspath(store),
+            user=user,
+            sends_wait_s=int(send_for.total_seconds()) if isinstance(send_for, timedelta) else send_for,
+        )
+        #: By channel, the last entry that a subscription has yielded.
+        self._delivered: dict[tuple[str, str], Place] = {}
+        self._token = token
+        self._client: Any = None
+
+    # The session
+
+    async def connect(self) -> None:
+        """Connects and waits until the session is open."""
+        await self.start()
+        with translated():
+            await self._client.opened()
+
+    async def start(self) -> None:
+        """Starts connecting in the background. Requests wait for the connection."""
+        if self._client is None:
+            with translated():
+                tokens = TokenSource(self._token, asyncio.get_running_loop())
+                self._client = owned(_native.Client.start(self._config, tokens))
+
+    async def close(self) -> None:
+        """Closes the session and marks all delivered entries as processed."""
+        if not is_owned(self._client):
+            return
+        try:
+            with translated():
+                for (group, channel), place in self._delivered.items():
+                    self._client.has_done(group, channel, native_place(place))
+        finally:
+            await self._client.disconnect()
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self.connect()
+        except BaseException:
+            # Python skips `__aexit__`, and after a timeout the client would go on connecting.
+            await self._disconnect()
+            self._client = None
+            raise
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if kind is None:
+            await self.close()
+        else:
+            # The next run gets the entry whose handler has failed again.
+            await self._disconnect()
+
+    async def _disconnect(self) -> None:
+        # Otherwise it was never started, or its session is that of the parent process.
+        if is_owned(self._client):
+            await self._client.disconnect()
+
+    @property
+    def user(self) -> str | None:
+        """The authenticated user; until the session first opens, the argument `user`."""
+        name: str | None = self._config.user if self._client is None else self._client.user()
+        return name
+
+    async def state(self) -> State:
+        """Returns the current state of the session."""
+        return _session.state(await self._started().state(None))
+
+    async def states(self) -> AsyncIterator[State]:
+        """Yields the current state and its changes. Ends after `Status.CLOSED`."""
+        last = None
+        while True:
+            last = await self._started().state(last)
+            yield (state := _session.state(last))
+            if state.status is Status.CLOSED:
+                return
+
+    def unsent(self) -> list[Unsent]:
+        """Returns the unacknowledged messages of an earlier run, which the client resends from the `store`.
+
+        The first call returns all of them.
+        """
+        return [Unsent(unsent) for unsent in self._started().unsent()]
+
+    async def network_changed(self) -> None:
+        """Call when the OS reports a network change. Delivery resumes within a second."""
+        with translated():
+            await self._started().network_changed()
+
+    async def background(self) -> None:
+        """Notifies the edge and suspends all traffic until `foreground`."""
+        await self._started().background()
+
+    async def foreground(self) -> None:
+        """Reconnects immediately and resumes all subscriptions and sends."""
+        with translated():
+            await self._started().foreground()
+
+    # Groups and channels
+
+    async def create_group(self, group: str) -> None:
+        """Creates a group. Idempotent for its creator."""
+        await self._in_group(group, ffi.GroupCommand.CREATE())
+
+    async def join(self, group: str) -> None:
+        """Joins a group."""
+        await self._in_group(group, ffi.GroupCommand.JOIN())
+
+    async def leave(self, group: str) -> None:
+        """Leaves a group."""
+        await self._in_group(group, ffi.GroupCommand.LEAVE())
+
+    async def groups(self) -> list[str]:
+        """Lists the user's groups."""
+        return list((await self._request(ffi.Command.GROUPS())).names)
+
+    async def create_channel(self, group: str, channel: str) -> None:
+        """Creates a channel in a group."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.CREATE())
+
+    async def group_channels(self, group: str) -> list[GroupChannel]:
+        """Lists the channels of a group that the user can access."""
+        reply = await self._in_group(group, ffi.GroupCommand.LIST_CHANNELS())
+        return [_convert.group_channel(one) for one in reply.channels]
+
+    async def channels(self, group: str) -> list[str]:
+        """Returns the names of `group_channels`."""
+        return [one.channel for one in await self.group_channels(group)]
+
+    # Rights and moderation
+
+    async def rights(self, group: str) -> Rights:
+        """Returns the user's permissions, roles and mute in a group."""
+        return _convert.rights((await self._in_group(group, ffi.GroupCommand.READ_RIGHTS())).rights)
+
+    async def kick(self, group: str, user: str) -> Fence:
+        """Removes a user from a group."""
+        return _convert.fence((await self._in_group(group, ffi.GroupCommand.KICK(user))).fence)
+
+    async def mute(self, group: str, user: str, seconds: int | timedelta) -> Fence:
+        """Stops a user from sending for a time; 0 unmutes."""
+        ms = seconds // MILLISECOND if isinstance(seconds, timedelta) else seconds * 1000
+        command = ffi.GroupCommand.MUTE(user, min(ms, 2**64 - 1)) if ms else ffi.GroupCommand.UNMUTE(user)
+        return _convert.fence((await self._in_group(group, command)).fence)
+
+    async def unmute(self, group: str, user: str) -> Fence:
+        """Ends a user's mute."""
+        return await self.mute(group, user, 0)
+
+    # Sending and changing messages
+
+    async def send(
+        self,
+        group: str,
+        channel: str,
+        body: str | bytes,
+        *,
+        id: int | None = None,
+        content_type: str = "",
+        quote: Place | Quote | None = None,
+        mentions: Mentions | None = None,
+        targets: Iterable[str] = (),
+        uncounted: bool = False,
+        low_priority: bool = False,
+        expansion: Mapping[str, str] | None = None,
+    ) -> Ack:
+        """Sends a message. Returns once a quorum of replicas has it on disk.
+
+        Messages to one channel are stored in the order in which the calls start to run: the argument order of
+        `asyncio.gather`, or the creation order of tasks.
+
+        - `id`: an idempotency key; the same `id` and message are stored once.
+        - `content_type`: the format of the body, defined by the app.
+        - `quote`: the message that this one replies to.
+        - `targets`: makes the message visible only to these users and the sender.
+        - `uncounted`: leaves it out of unread counts.
+        - `low_priority`: lets an overloaded channel delay it first.
+        - `expansion`: its initial key-value extensions.
+        """
+        outgoing = _native.Outgoing(
+            body=native_body(body),
+            id=id,
+            content_type=content_type,
+            quote=None if quote is None else native_quote(quote),
+            mentions=native_mentions(mentions or Mentions()),
+            targets=native_names(targets),
+            uncounted=uncounted,
+            low_priority=low_priority,
+            expansion=dict(expansion or {}),
+        )
+        return _convert.ack((await self._in_channel(group, channel, ffi.ChannelCommand.SEND(outgoing))).ack)
+
+    async def query_send(self, group: str, channel: str, id: int) -> Place | None:
+        """Returns the position of the user's message with this idempotency key, or `None` if none is stored."""
+        place = (await self._in_channel(group, channel, ffi.ChannelCommand.QUERY_SEND(id))).place
+        return None if place is None else _convert.place(place)
+
+    async def modify(
+        self, group: str, channel: str, target: Place, body: str | bytes, *, mentions: Mentions | None = None
+    ) -> Ack:
+        """Edits a message. `mentions` replaces its mentions; by default they stay."""
+        command = ffi.MessageCommand.MODIFY(native_body(body), None if mentions is None else native_mentions(mentions))
+        return await self._change(group, channel, target, command)
+
+    async def recall(self, group: str, channel: str, target: Place) -> Ack:
+        """Recalls (unsends) a message."""
+        return await self._change(group, channel, target, ffi.MessageCommand.RECALL())
+
+    async def delete(self, group: str, channel: str, target: Place) -> Ack:
+        """Deletes another member's message for everyone."""
+        return await self._change(group, channel, target, ffi.MessageCommand.DELETE())
+
+    async def expand(
+        self, group: str, channel: str, target: Place, set: Mapping[str, str] | None = None, remove: Sequence[str] = ()
+    ) -> Ack:
+        """Sets and removes key-value extensions of a message."""
+        command = ffi.MessageCommand.EXPAND(dict(set or {}), native_names(remove))
+        return await self._change(group, channel, target, command)
+
+    async def expansion(self, group: str, channel: str, target: Place) -> Expansion:
+        """Reads all key-value extensions of a message; see `Entry.expansion_incomplete`."""
+        reply = await self._on_message(group, channel, target, ffi.MessageCommand.READ_EXPANSION())
+        return Expansion(values=reply.expansion, reactions=_convert.reactions(reply.reactions))
+
+    async def react(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
+        """Adds the user's reaction, usually an emoji, to a message."""
+        return await self._change(group, channel, target, ffi.MessageCommand.REACT(reaction))
+
+    async def unreact(self, group: str, channel: str, target: Place, reaction: str) -> Ack:
+        """Removes the user's reaction from a message."""
+        return await self._change(group, channel, target, ffi.MessageCommand.UNREACT(reaction))
+
+    # Reading
+
+    async def history(
+        self,
+        group: str,
+        channel: str,
+        *,
+        before: int | datetime | None = None,
+        after: int | datetime | None = None,
+        limit: int = 0,
+    ) -> Page:
+        """Reads a page of entries before or after a sequence number or a time; by default, the newest.
+
+        `after` takes precedence over `before`. A `limit` of 0 uses the cluster's default.
+        """
+        at = after if after is not None else before or 0
+        anchor = ffi.Anchor.TIME(to_millis(at)) if isinstance(at, datetime) else ffi.Anchor.SEQ(at)
+        return await self._page(group, channel, ffi.ChannelCommand.HISTORY(anchor, after is not None, limit))
+
+    async def sync(self, group: str, channel: str, after: Place | datetime, *, limit: int = 0) -> Page:
+        """Reads the page that follows a saved position or a time, to catch up without a subscription."""
+        if isinstance(after, datetime):
+            return await self._page(group, channel, ffi.ChannelCommand.SYNC_AFTER_TIME(to_millis(after), limit))
+        return await self._page(group, channel, ffi.ChannelCommand.SYNC_AFTER(native_place(after), limit))
+
+    async def messages(self, group: str, channel: str, epoch: int, seqs: Iterable[int]) -> Page:
+        """Reads up to 300 messages by ascending sequence numbers, such as the originals of quotes."""
+        return await self._page(group, channel, ffi.ChannelCommand.MESSAGES(epoch, list(seqs)))
+
+    async def changes(self, group: str, channel: str, first: Place, last: int, *, since: int) -> Page:
+        """Reads the messages from `first` to `last` (at most 300) that changed after the sequence number `since`."""
+        return await self._page(group, channel, ffi.ChannelCommand.CHANGES(native_place(first), last, since))
+
+    async def versions(self, group: str, channel: str, first: Place, last: int, *, since: int) -> BlockVersions:
+        """Finds the blocks of a long range in which `changes` would return messages."""
+        reply = await self._in_channel(group, channel, ffi.ChannelCommand.VERSIONS(native_place(first), last, since))
+        return _convert.versions(reply.versions)
+
+    async def hide(self, group: str, channel: str, epoch: int, seqs: Iterable[int]) -> None:
+        """Hides messages for this user, permanently and on all devices."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.HIDE(epoch, list(seqs)))
+
+    async def hidden(self, group: str, channel: str) -> Hidden:
+        """Lists the messages that the user has hidden. Chat views omit them; pages and subscriptions do not."""
+        reply = await self._in_channel(group, channel, ffi.ChannelCommand.HIDDEN())
+        return Hidden(epoch=reply.epoch, seqs=reply.seqs)
+
+    # Live events
+
+    async def subscribe(
+        self,
+        group: str,
+        channel: str,
+        *,
+        after: Place | datetime | None = None,
+        first: bool = False,
+        stored: bool = False,
+    ) -> Entries:
+        """Subscribes to a channel, by default from its head. No entry committed after this returns is missed.
+
+        `after` resumes after a position or a time, `first` starts at the first entry, and `stored` resumes where an
+        earlier run with the same `store` stopped.
+        """
+        subscriber = owned(_native.Subscriber(self._started()))
+        try:
+            with translated():
+                if isinstance(after, datetime):
+                    await subscriber.open_after_time(group, channel, to_millis(after))
+                else:
+                    await subscriber.open(group, channel, _start(after, first=first, stored=stored))
+        except BaseException:
+            # The traceback keeps the subscriber alive, and with it a subscription that has just opened.
+            subscriber.take()
+            raise
+        self._delivered.pop((group, channel), None)
+        return Entries(subscriber.take(), partial(self._delivered.__setitem__, (group, channel)))
+
+    def chat(self, group: str, channel: str) -> Chat:
+        """Opens a live view of a channel. Messages in the `store` are available at once, even offline."""
+        with translated():
+            return Chat(self._started().chat(group, channel))
+
+    async def signal(
+        self,
+        group: str,
+        channel: str | None,
+        body: str | bytes = b"",
+        *,
+        content_type: str = "",
+        users: Iterable[str] = (),
+        low_priority: bool = False,
+    ) -> None:
+        """Sends an ephemeral event of up to 1 KB to the current subscribers of a channel, or (`None`) of the group.
+
+        `users` limits the recipients. Without a channel, they need no subscription.
+        """
+        names = native_names(users)
+        command = ffi.GroupCommand.SEND_SIGNAL(channel, content_type, native_body(body), names, low_priority)
+        await self._in_group(group, command)
+
+    async def typing(self, group: str, channel: str) -> None:
+        """Signals that the user is typing. Call it at every keystroke: at most one signal is sent every 3 seconds."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.TYPING())
+
+    def signals(self) -> Stream[Signal]:
+        """Listens for signals to the user and in subscribed channels, including typing notices."""
+        return Stream(self._started().signals(), _convert.signal)
+
+    # Mentions and unread counts
+
+    async def mentions(self, group: str, *, cursor: str | None = None, limit: int = 0) -> MentionPage:
+        """Reads a page of the user's mentions in a group. `cursor` is the `next` of the preceding page."""
+        reply = await self._in_group(group, ffi.GroupCommand.READ_MENTIONS(cursor or "", False, limit))
+        return _convert.mention_page(reply.page)
+
+    async def new_mentions(self, group: str, cursor: str, *, limit: int = 0) -> MentionPage:
+        """Reads the mentions that have arrived since the page whose `next` is `cursor`, and skips older ones."""
+        reply = await self._in_group(group, ffi.GroupCommand.READ_MENTIONS(cursor, True, limit))
+        return _convert.mention_page(reply.page)
+
+    def has_read(self, group: str, channel: str, place: Place) -> None:
+        """Advances the user's read position in the background. Call it for every message that is displayed."""
+        with translated():
+            self._started().has_read(group, channel, native_place(place))
+
+    async def mark_read(self, group: str, channel: str, place: Place) -> None:
+        """Advances the user's read position, and waits until it is stored."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.MARK_READ(native_place(place)))
+
+    async def mark_unread(self, group: str, channel: str, place: Place) -> None:
+        """Moves the read position back: `place` is the last entry that stays read."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.MARK_UNREAD(native_place(place)))
+
+    async def mark_all_read(self) -> None:
+        """Marks all channels of all groups as read."""
+        await self._request(ffi.Command.MARK_ALL_READ())
+
+    async def unread_channels(self, group: str) -> list[ChannelUnread]:
+        """Returns the unread counts and read positions of a group's channels."""
+        reply = await self._in_group(group, ffi.GroupCommand.UNREAD_CHANNELS())
+        return [_convert.channel_unread(one) for one in reply.channels]
+
+    async def unread(self, group: str) -> dict[str, int]:
+        """Returns the counts of `unread_channels`, by channel."""
+        return {one.channel: one.unread for one in await self.unread_channels(group)}
+
+    async def unread_groups(self) -> list[GroupUnread]:
+        """Returns the unread counts of the user's groups."""
+        return [_convert.group_unread(one) for one in (await self._request(ffi.Command.UNREAD_GROUPS())).groups]
+
+    # The channel list
+
+    async def channel_list(self, *, include_hidden: bool = False) -> AsyncIterator[list[Listed]]:
+        """Yields the user's channel list: pinned channels first, then by newest message, then hidden ones.
+
+        The first value comes from the `store`, and each change yields a full snapshot. Raises `Error` with the code
+        `closed` when the client closes.
+        """
+        channels = owned(self._started().channels())
+        version = None
+        while True:
+            with translated():
+                view = await channels.next(version)
+            version = view.version
+            yield _convert.listed(view, include_hidden=include_hidden)
+
+    def listed(self) -> AsyncIterator[list[Listed]]:
+        """The same as `channel_list`."""
+        return self.channel_list()
+
+    async def current_channels(self) -> list[Listed]:
+        """Fetches the current channel list from the cluster."""
+        channels = owned(self._started().channels())
+        with translated():
+            await channels.refresh()
+            return _convert.listed(await channels.next(None), include_hidden=False)
+
+    async def pin(self, group: str, channel: str, *, pinned: bool = True) -> None:
+        """Pins a channel to the top of the list, or unpins it."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.PIN(pinned))
+
+    async def hide_channel(self, group: str, channel: str, up_to: Place) -> None:
+        """Hides a channel from the list until a message follows `up_to`, usually the row's `head`."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.HIDE_CHANNEL(native_place(up_to)))
+
+    async def unhide_channel(self, group: str, channel: str) -> None:
+        """Returns a hidden channel to the list."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.UNHIDE_CHANNEL())
+
+    async def keep_draft(self, group: str, channel: str, text: str) -> None:
+        """Saves a draft for all devices; an empty text clears it."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.KEEP_DRAFT(text.encode()))
+
+    async def draft(self, group: str, channel: str) -> str:
+        """Returns the saved draft; empty if there is none."""
+        body: bytes = (await self._in_channel(group, channel, ffi.ChannelCommand.READ_DRAFT())).body
+        return body.decode(errors="replace")
+
+    # Members
+
+    async def members(
+        self, group: str, *, channel: str | None = None, cursor: str | None = None, limit: int = 0
+    ) -> MemberPage:
+        """Reads a page of up to 100 members of a group or a private channel. Needs the permission `list_members`."""
+        reply = await self._in_group(group, ffi.GroupCommand.MEMBERS(channel, cursor, limit))
+        return _convert.member_page(reply.page)
+
+    async def member_count(self, group: str) -> int:
+        """Returns the number of members of a group. Needs the permission `list_members`."""
+        return int((await self._in_group(group, ffi.GroupCommand.MEMBER_COUNT())).count)
+
+    async def find_members(self, group: str, users: Iterable[str]) -> list[Member]:
+        """Returns those of `users` who are members, with their roles. Needs the permission `list_members`."""
+        reply = await self._in_group(group, ffi.GroupCommand.FIND_MEMBERS(native_names(users)))
+        return [_convert.member(one) for one in reply.members]
+
+    # Profiles
+
+    async def profile(self, user: str) -> Profile | None:
+        """Returns a user's profile, if there is one. Lookups are cached, and concurrent ones are batched."""
+        return (await self.profiles([user])).get(user)
+
+    async def profiles(self, users: Iterable[str]) -> dict[str, Profile]:
+        """Returns the profiles of those `users` who have one, by user."""
+        reply = await self._request(ffi.Command.PROFILES(native_names(users)))
+        return {one.user: _convert.profile(one) for one in reply.profiles}
+
+    async def set_profile(
+        self, *, display_name: str | None = None, avatar_url: str | None = None, data: str | None = None
+    ) -> None:
+        """Changes the given fields of the user's profile, if the app allows it. An empty string clears a field."""
+        await self._request(ffi.Command.SET_PROFILE(display_name, avatar_url, data))
+
+    async def group_profile(self, group: str) -> Heading:
+        """Returns the title and topic of a group."""
+        return _convert.heading((await self._in_group(group, ffi.GroupCommand.READ_PROFILE())).heading)
+
+    async def channel_profile(self, group: str, channel: str) -> Heading:
+        """Returns the title and topic of a channel."""
+        return _convert.heading((await self._in_channel(group, channel, ffi.ChannelCommand.READ_PROFILE())).heading)
+
+    async def set_group_profile(self, group: str, *, title: str | None = None, topic: str | None = None) -> None:
+        """Changes the given fields of a group's profile, if the app allows it. Needs the permission `manage`."""
+        await self._in_group(group, ffi.GroupCommand.SET_PROFILE(title, topic))
+
+    async def set_channel_profile(
+        self, group: str, channel: str, *, title: str | None = None, topic: str | None = None
+    ) -> None:
+        """Changes the given fields of a channel's profile, if the app allows it. Needs the permission `manage`."""
+        await self._in_channel(group, channel, ffi.ChannelCommand.SET_PROFILE(title, topic))
+
+    def profile_changes(self) -> Stream[ProfileChange]:
+        """Listens for changes to the profiles that the client has read."""
+        return Stream(self._started().profile_changes(), _convert.profile_change)
+
+    # Calls of the native library
+
+    def _started(self) -> Any:
+        if self._client is None:
+            raise Error("the client is not connected: use `async with`, or call `connect`", "closed")
+        return self._client
+
+    async def _request(self, command: Any) -> Any:
+        with translated():
+            return await owned(self._started().submit(command)).reply()
+
+    async def _in_group(self, group: str, command: Any) -> Any:
+        return await self._request(ffi.Command.IN_GROUP(group, command))
+
+    async def _in_channel(self, group: str, channel: str, command: Any) -> Any:
+        return await self._request(ffi.Command.IN_CHANNEL(group, channel, command))
+
+    async def _on_message(self, group: str, channel: str, target: Place, command: Any) -> Any:
+        return await self._request(ffi.Command.ON_MESSAGE(group, channel, native_place(target), command))
+
+    async def _change(self, group: str, channel: str, target: Place, command: Any) -> Ack:
+        return _convert.ack((await self._on_message(group, channel, target, command)).ack)
+
+    async def _page(self, group: str, channel: str, command: Any) -> Page:
+        return _convert.page((await self._in_channel(group, channel, command)).page)
+
+
+def _start(after: Place | None, *, first: bool, stored: bool) -> Any:
+    if after is not None:
+        return ffi.Start.AFTER(native_place(after))
+    if first:
+        return ffi.Start.FIRST()
+    return ffi.Start.STORED() if stored else ffi.Start.HEAD()

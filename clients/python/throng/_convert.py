@@ -1,0 +1,217 @@
+"""Conversions between the SDK's types and those of the generated bindings, which applications never see."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from . import _native
+from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
+from ._messages import (
+    Ack,
+    BlockVersions,
+    Entry,
+    Event,
+    Gone,
+    Kind,
+    Mentions,
+    Missing,
+    NotLoaded,
+    Page,
+    Place,
+    Quote,
+    Reaction,
+    Row,
+    Signal,
+)
+from ._time import from_millis
+from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
+
+#: The bindings, for their enums: the variants are attached at run time, where a type checker cannot follow.
+ffi: Any = _native
+
+_KINDS = {kind.value: kind for kind in Kind}
+
+
+def native_body(body: str | bytes) -> bytes:
+    return body.encode() if isinstance(body, str) else body
+
+
+def native_names(names: Iterable[str]) -> list[str]:
+    # A type checker accepts a string here, and each of its letters would become a name.
+    if isinstance(names, str):
+        raise TypeError(f"expected a list of names, such as [{names!r}]")
+    return list(names)
+
+
+def native_place(of: Place) -> _native.Place:
+    return _native.Place(epoch=of.epoch, seq=of.seq)
+
+
+def native_quote(of: Place | Quote) -> _native.Quote:
+    quote = of if isinstance(of, Quote) else Quote(of)
+    return _native.Quote(channel=quote.channel, place=native_place(quote.place))
+
+
+def native_mentions(of: Mentions) -> _native.Mentions:
+    return _native.Mentions(
+        all=of.all, roles=native_names(of.roles), user_groups=native_names(of.user_groups), users=native_names(of.users)
+    )
+
+
+def place(of: _native.Place) -> Place:
+    return Place(of.epoch, of.seq)
+
+
+def ack(of: _native.Ack) -> Ack:
+    return Ack(place=place(of.place), ts_ms=of.ts_ms, repeat=of.repeat)
+
+
+def reactions(of: list[_native.Reaction]) -> dict[str, Reaction]:
+    return {one.reaction: Reaction(count=one.count, users=one.users, is_mine=one.is_mine) for one in of}
+
+
+def entry(of: _native.LogEntry) -> Entry:
+    named = of.mentions
+    return Entry(
+        place=place(of.place),
+        ts_ms=of.ts_ms,
+        kind=_KINDS.get(of.kind_number, Kind.OTHER),
+        id=of.id,
+        sender=of.sender,
+        body=of.body,
+        target=of.target,
+        is_gone=of.gone is not None,
+        expansion=of.expansion,
+        gone=None if of.gone is None else Gone[of.gone.name],
+        version=of.version,
+        content_type=of.content_type,
+        quote=None if of.quote is None else Quote(place(of.quote.place), of.quote.channel),
+        mentions=Mentions(users=named.users, roles=named.roles, user_groups=named.user_groups, all=named.all),
+        targets=of.targets,
+        uncounted=of.uncounted,
+        low_priority=of.low_priority,
+        removed_keys=of.removed_keys,
+        expansion_incomplete=of.expansion_incomplete,
+        reactions=reactions(of.reactions),
+    )
+
+
+def page(of: _native.EntryPage) -> Page:
+    return Page(entries=[entry(one) for one in of.entries], head=place(of.head), oldest=of.oldest)
+
+
+def versions(of: _native.BlockVersions) -> BlockVersions:
+    changed = {one.block: one.version for one in of.changed}
+    return BlockVersions(changed=changed, through=of.through, head=place(of.head), oldest=of.oldest)
+
+
+def event(of: Any) -> Event:
+    if isinstance(of, ffi.StreamEvent.DELIVERED):
+        return entry(of.entry)
+    return Missing(place(of.after), place(of.up_to), for_good=of.for_good)
+
+
+def signal(event: Any) -> Signal:
+    of: _native.Signal = event.signal
+    return Signal(
+        group=of.group,
+        channel=of.channel,
+        sender=of.sender,
+        sent_at=from_millis(of.sent_ms),
+        content_type=of.content_type,
+        body=of.body,
+        is_typing=of.is_typing,
+    )
+
+
+def profile_change(event: Any) -> ProfileChange:
+    return ProfileChange(users=event.users, groups=event.groups, all=event.all)
+
+
+def row(of: Any) -> Row:
+    return entry(of.entry) if isinstance(of, ffi.ChatRow.LOADED) else NotLoaded(of.after, of.before)
+
+
+def listed(view: _native.ListView, *, include_hidden: bool) -> list[Listed]:
+    return [
+        Listed(
+            group=of.group,
+            channel=of.channel,
+            unread=of.unread,
+            mentions=of.mentions,
+            is_private=of.is_private,
+            is_pinned=of.is_pinned,
+            has_draft=of.has_draft,
+            last=None if of.last is None else _last_message(of.last),
+            group_title=of.group_title,
+            title=of.title,
+            is_hidden=of.is_hidden,
+            head=place(of.head),
+            read=place(of.read),
+        )
+        for of in view.rows
+        if include_hidden or not of.is_hidden
+    ]
+
+
+def _last_message(of: _native.Preview) -> LastMessage:
+    return LastMessage(
+        seq=of.seq, at_s=of.at_s, is_gone=of.is_gone, sender=of.sender, body=of.body, content_type=of.content_type
+    )
+
+
+def channel_unread(of: _native.ChannelUnread) -> ChannelUnread:
+    return ChannelUnread(
+        channel=of.channel, unread=of.unread, mentions=of.mentions, head=place(of.head), read=place(of.read)
+    )
+
+
+def group_unread(of: _native.GroupUnread) -> GroupUnread:
+    return GroupUnread(group=of.group, unread=of.unread, mentions=of.mentions)
+
+
+def mention_page(of: _native.MentionPage) -> MentionPage:
+    return MentionPage(mentions=[_mention(one) for one in of.mentions], next=of.next, more=of.more, missing=of.missing)
+
+
+def _mention(of: _native.Mention) -> Mention:
+    return Mention(
+        channel=of.channel,
+        place=place(of.place),
+        mentioned_at=from_millis(of.ts_ms),
+        sender=of.sender,
+        by_name=of.by_name,
+        by_role=of.by_role,
+        by_user_group=of.by_user_group,
+        by_all=of.by_all,
+    )
+
+
+def group_channel(of: _native.GroupChannel) -> GroupChannel:
+    return GroupChannel(
+        channel=of.channel, is_private=of.is_private, is_archived=of.is_archived, is_default=of.is_default
+    )
+
+
+def rights(of: _native.Rights) -> Rights:
+    muted_until = None if of.muted_until_ms is None else from_millis(of.muted_until_ms)
+    return Rights(permissions=of.permissions, roles=of.roles, muted_until=muted_until)
+
+
+def fence(of: _native.Fence) -> Fence:
+    return Fence(pending=of.pending, more=of.more)
+
+
+def member(of: _native.Member) -> Member:
+    return Member(user=of.user, roles=of.roles)
+
+
+def member_page(of: _native.MemberPage) -> MemberPage:
+    return MemberPage(members=[member(one) for one in of.members], next=of.next, count=of.count)
+
+
+def profile(of: _native.Profile) -> Profile:
+    return Profile(user=of.user, display_name=of.display_name, avatar_url=of.avatar_url, data=of.data)
+
+
+def heading(of: _native.Heading) -> Heading:
+    return Heading(title=of.title, topic=of.topic)

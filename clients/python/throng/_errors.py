@@ -1,0 +1,41 @@
+"""The SDK's exception, and the translation of the native library's failures into it."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from . import _native
+
+
+class Error(Exception):
+    """A failed operation. The message is for people; programs branch on `code`."""
+
+    def __init__(
+        self, text: str, code: str | None = None, *, temporary: bool = False, outcome_unknown: bool = False
+    ) -> None:
+        super().__init__(text)
+        self.code = code
+        """Always set by the SDK: an error code of the protocol, such as `not_member`, or `closed`, `untrusted`,
+        `no_token`, `unknown` or `local` (a bad configuration or a failure of the local store)."""
+        self.temporary = temporary
+        """Whether a retry may succeed."""
+        self.outcome_unknown = outcome_unknown
+        """Whether the operation may have taken effect despite the error."""
+
+
+@contextmanager
+def translated() -> Iterator[None]:
+    """Raises a failure of the native library as an `Error`."""
+    try:
+        yield
+    except _native.Failure as failure:
+        raise from_failure(failure) from None
+
+
+def from_failure(failure: Any) -> Error:
+    return Error(
+        failure.detail,
+        getattr(failure, "code", "local"),
+        temporary=getattr(failure, "is_temporary", False),
+        outcome_unknown=getattr(failure, "outcome_unknown", False),
+    )

@@ -1,0 +1,85 @@
+"""The types of a session: its token source, its state and the messages left over from an earlier run."""
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any, TypeAlias
+
+from . import _convert, _native
+from ._convert import ffi
+from ._errors import translated
+from ._fork import owned
+from ._messages import Ack
+
+Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
+"""A token, or a function (optionally `async`) that returns one. The function is called for each connection."""
+
+
+class TokenSource(_native.Tokens):
+    """Fetches tokens, on a thread of the native library."""
+
+    def __init__(self, token: Token, loop: asyncio.AbstractEventLoop) -> None:
+        self._token = token
+        self._loop = loop
+
+    def token(self) -> str:
+        try:
+            if isinstance(self._token, str):
+                return self._token
+            token = self._token()
+            if inspect.isawaitable(token):
+
+                async def wait() -> str:
+                    return await token
+
+                return asyncio.run_coroutine_threadsafe(wait(), self._loop).result()
+            return token
+        except Exception as error:
+            raise ffi.NoToken.Because(str(error) or type(error).__name__) from error
+
+
+class Status(Enum):
+    """Whether a session serves requests."""
+
+    WAITING = "waiting"
+    """Requests are queued while the client retries."""
+    OPEN = "open"
+    CLOSED = "closed"
+    """Closed permanently."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class State:
+    """The state of a session."""
+
+    status: Status
+    why: str | None = None
+    """The human-readable reason why the session is closed, or why the last attempt to connect failed."""
+    code: str | None = None
+    """The reason why the session is closed, as an `Error.code`; `None` if the application has closed it."""
+
+
+def state(of: Any) -> State:
+    if isinstance(of, ffi.SessionState.WAITING):
+        return State(status=Status.WAITING, why=of.why)
+    if isinstance(of, ffi.SessionState.CLOSED):
+        return State(status=Status.CLOSED, why=of.why, code=of.code)
+    return State(status=Status.OPEN)
+
+
+class Unsent:
+    """An unacknowledged message from an earlier run. The client resends it automatically."""
+
+    def __init__(self, unsent: Any) -> None:
+        """@private"""
+        self._unsent = owned(unsent)
+        self.group: str = unsent.group()
+        self.channel: str = unsent.channel()
+        self.body: bytes = unsent.body()
+
+    async def stored(self) -> Ack:
+        """Waits for the ack."""
+        with translated():
+            return _convert.ack(await self._unsent.stored())

@@ -1,0 +1,163 @@
+"""Async iterators over live data. Cancelling a wait loses no event."""
+
+from collections.abc import AsyncIterator, Callable
+from typing import Any, Generic, Self, TypeVar
+
+from . import _convert, _native
+from ._errors import Error, from_failure, translated
+from ._fork import owned
+from ._messages import Entry, Event, NotLoaded, Place, Row
+
+T = TypeVar("T")
+
+
+class Entries:
+    """A subscription: a channel's entries in order, without gaps or duplicates. Iterate with `async for`.
+
+    Iteration ends when the subscription or the client is closed, or when the user loses access to the channel.
+    `async with` closes it on exit.
+    """
+
+    def __init__(self, entries: Any, on_delivery: Callable[[Place], None]) -> None:
+        """@private"""
+        self._entries = owned(entries)
+        self._on_delivery = on_delivery
+        #: The number of the last event that was handed over.
+        self._received = 0
+        self.start: Place = _convert.place(entries.start())
+        """The start position: every later entry is delivered."""
+        self.end_reason: Error | None = None
+        """Once iteration has ended: the error with which the cluster ended the subscription, if it did."""
+
+    async def __aiter__(self) -> AsyncIterator[Entry]:
+        async for event in self.events():
+            if isinstance(event, Entry):
+                yield event
+
+    async def events(self) -> AsyncIterator[Event]:
+        """Yields the entries, and a `Missing` for each gap."""
+        while (found := await self._receive()) is not None:
+            self._received = found.number
+            event = _convert.event(found.event)
+            self._on_delivery(event.place if isinstance(event, Entry) else event.up_to)
+            yield event
+
+    async def _receive(self) -> Any:
+        try:
+            return await self._entries.receive(self._received)
+        except _native.Failure as failure:
+            self.end_reason = from_failure(failure)
+            return None
+
+    async def ended(self) -> str | None:
+        """Returns the message of `end_reason`."""
+        text: str | None = await self._entries.ended()
+        return text
+
+    async def close(self) -> None:
+        """Unsubscribes."""
+        await self._entries.end()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class Stream(Generic[T]):
+    """The events since the stream was created. Iterate with `async for`.
+
+    Iteration ends when the stream or the client is closed. `with` closes it on exit.
+    """
+
+    def __init__(self, notices: Any, convert: Callable[[Any], T]) -> None:
+        """@private"""
+        self._notices = owned(notices)
+        self._convert = convert
+        self._received = 0
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> T:
+        found = await self._notices.receive(self._received)
+        if found is None:
+            raise StopAsyncIteration
+        self._received = found.number
+        return self._convert(found.event)
+
+    def close(self) -> None:
+        """Stops listening."""
+        self._notices.end()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Chat:
+    """A live view of a channel, for a UI. `async for rows in chat` yields the rows to display, oldest first.
+
+    The first value comes from the local store, and each change yields a full snapshot. An `Error` ends the updates.
+    `with` closes the view on exit.
+    """
+
+    def __init__(self, chat: Any) -> None:
+        """@private"""
+        self._chat = owned(chat)
+
+    def __aiter__(self) -> AsyncIterator[list[Row]]:
+        return _Rows(self._chat)
+
+    async def load_older(self, gap: NotLoaded) -> None:
+        """Loads the newest messages of an unloaded range. Call it when the user scrolls up to the range."""
+        with translated():
+            await self._chat.load(gap.before, False)
+
+    async def load_newer(self, gap: NotLoaded) -> None:
+        """Loads the oldest messages of an unloaded range. Call it when the user scrolls down to the range."""
+        with translated():
+            await self._chat.load(gap.after, True)
+
+    async def load(self, missing: NotLoaded) -> None:
+        """The same as `load_older`."""
+        await self.load_older(missing)
+
+    async def hide(self, message: Place) -> None:
+        """Hides a message for this user, permanently and on all devices."""
+        with translated():
+            await self._chat.hide(_convert.native_place(message))
+
+    def close(self) -> None:
+        """Closes the view and ends its iterators."""
+        self._chat.end()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class _Rows:
+    """One loop over a chat. Unlike a generator, it releases the chat as soon as the loop ends."""
+
+    def __init__(self, chat: Any) -> None:
+        self._chat = chat
+        self._version: int | None = None
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> list[Row]:
+        try:
+            view = await self._chat.next(self._version)
+        except _native.Failure as failure:
+            if self._chat.is_closed():
+                raise StopAsyncIteration from None
+            raise from_failure(failure) from None
+        self._version = view.version
+        return [_convert.row(row) for row in view.rows]
