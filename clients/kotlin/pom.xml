@@ -115,6 +115,7 @@
             <configuration>
               <sourceDirs>
                 <sourceDir>${project.basedir}/src/test/kotlin</sourceDir>
+                <sourceDir>${project.basedir}/examples/bot/src/main/kotlin</sourceDir>
                 <!-- The program of the library's page, when the tests of the workspace run. -->
                 <sourceDir>${throng.build}/page</sourceDir>
               </sourceDirs>
@@ -144,6 +145,18 @@
             <configuration><outputDirectory>${throng.build}/libraries</outputDirectory></configuration>
           </execution>
         </executions>
+      </plugin>
+      <plugin>
+        <!-- `mvn dokka:dokka` writes the API reference. It needs no native library, because no public signature uses the bindings. -->
+        <groupId>org.jetbrains.dokka</groupId>
+        <artifactId>dokka-maven-plugin</artifactId>
+        <version>2.2.0</version>
+        <configuration>
+          <sourceDirectories><dir>${project.basedir}/src/main/kotlin</dir></sourceDirectories>
+          <outputDir>${throng.build}/dokka</outputDir>
+          <offlineMode>true</offlineMode>
+          <failOnWarning>true</failOnWarning>
+        </configuration>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
@@ -179,6 +192,7 @@
               </sourceRoots>
               <testSourceRoots>
                 <testSourceRoot>${project.basedir}/src/test/kotlin</testSourceRoot>
+                <testSourceRoot>${project.basedir}/examples/bot/src/main/kotlin</testSourceRoot>
               </testSourceRoots>
             </configuration>
           </plugin>

@@ -39,14 +39,6 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "fuzz/run.sh",
         "ten minutes for each target; tests/fuzz replays what was found",
     ),
-    (
-        "pip install ./clients/python",
-        "compiles for minutes; clients/ffi/bindgen/tests/languages/python.rs uses the package",
-    ),
-    (
-        "mvn -f clients/kotlin install",
-        "compiles for minutes; clients/ffi/bindgen/tests/languages/kotlin.rs has Maven build the library",
-    ),
     ("rustup target add aarch64-apple-ios", "changes the toolchain"),
     (
         "clients/swift/package.sh",

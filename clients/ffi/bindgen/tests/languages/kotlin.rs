@@ -1,46 +1,76 @@
-//! The Kotlin library: its own tests and style, the program of its page as it stands, and a replay in which it is killed.
+//! The Kotlin library against a whole system: the program of its page, its example and its own tests. Also its style.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
-use crate::stage::{self, ROOT, Stage, built, first_program, said};
+use crate::example;
+use crate::stage::{Observer, ROOT, Stage, built, first_program, said};
 
-/// Has Maven build and test the library, with the page's program beside its tests.
-fn build(into: &Path) {
-    let page = into.join("page");
-    fs::create_dir_all(&page).expect("a folder");
-    fs::write(page.join("Program.kt"), first_program("kotlin")).expect("written");
-    let given = |name: &str, path: &Path| format!("-Dthrong.{name}={}", path.display());
-    let mut maven = Command::new("mvn");
-    maven
-        .args(["--quiet", "--batch-mode", "-Pstyle", "--file"])
-        .arg(format!("{ROOT}/clients/kotlin/pom.xml"))
-        .arg(given("build", into))
-        .arg(given("library", &built("libthrong_ffi.so")))
-        .arg(given("bindgen", Path::new(env!("CARGO_BIN_EXE_throng-bindgen"))))
-        .arg("verify")
-        .env("THRONG", built("throng"));
-    said(&mut maven);
+/// JVM options: the optimizing JIT compiler and the parallel collector cost a short run more than they save.
+const SHORT_RUN: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// The directory in which Maven has built the library, its tests, the example and the page's program.
+static BUILD: LazyLock<PathBuf> = LazyLock::new(|| {
+    let into = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kotlin");
+    fs::create_dir_all(into.join("page")).expect("a directory");
+    fs::write(into.join("page/Program.kt"), first_program("kotlin")).expect("written");
+    said(maven(&into).args(["-Pstyle", "-DskipTests", "verify"]));
+    into
+});
+
+fn is_installed() -> bool {
+    ["mvn", "java"].into_iter().all(throng_tools::has)
 }
 
-#[test]
-fn the_kotlin_library_passes_its_tests_and_its_page_runs_as_it_stands() {
-    if !["mvn", "java"].into_iter().all(throng_tools::has) {
+fn maven(build: &Path) -> Command {
+    let property = |name: &str, path: &Path| format!("-Dthrong.{name}={}", path.display());
+    let mut maven = Command::new("mvn");
+    maven
+        .args(["--quiet", "--batch-mode", "--file"])
+        .arg(format!("{ROOT}/clients/kotlin/pom.xml"))
+        .arg(property("build", build))
+        .arg(property("library", &built("libthrong_ffi.so")))
+        .arg(property(
+            "bindgen",
+            Path::new(env!("CARGO_BIN_EXE_throng-bindgen")),
+        ))
+        .env("JAVA_TOOL_OPTIONS", SHORT_RUN.join(" "));
+    maven
+}
+
+fn java(main: &str) -> Command {
+    let classes =
+        ["test-classes", "classes", "libraries/*"].map(|part| BUILD.join(part).display().to_string());
+    let mut java = Command::new("java");
+    java.args(SHORT_RUN).args(["-cp", &classes.join(":"), main]);
+    java
+}
+
+/// The scenario's driver, without its arguments.
+pub fn driver() -> Option<Command> {
+    is_installed().then(|| java("throng.driver.DriverKt"))
+}
+
+/// The replay's observer.
+pub fn observer() -> Option<Observer> {
+    let command = "sh clients/kotlin/observer.sh".to_owned();
+    is_installed().then(|| (command, vec![("THRONG_KOTLIN", BUILD.clone())]))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_page_the_example_and_the_tests_of_the_library_run() {
+    if !is_installed() {
         return;
     }
-    let built = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("kotlin");
-    build(&built);
-
     let stage = Stage::set();
-    let classes =
-        ["test-classes", "classes", "libraries/*"].map(|part| built.join(part).display().to_string());
-    let mut program = Command::new("java");
-    program.args(["-cp", &classes.join(":"), "ProgramKt"]);
-    program.args([&stage.edge, &stage.ca, &stage.token("ann")]);
-    let said = said(&mut program);
-    assert!(said.ends_with(" ann hello\n"), "{said}");
+    let output = said(java("ProgramKt").args([&stage.edge, &stage.ca, &stage.token("ann")]));
+    assert!(output.ends_with(" ann hello\n"), "{output}");
 
-    let report = stage::replay("sh clients/kotlin/observer.sh", &[("THRONG_KOTLIN", &built)]);
-    assert_eq!(report["chaos"]["observer-kill"]["done"], 2);
+    let mut tests = maven(&BUILD);
+    tests.env("THRONG", built("throng"));
+    tests.env("THRONG_CLUSTER", stage.cluster_file());
+    said(tests.args(["surefire:test", "-DfailIfNoTests"]));
+    example::answers_a_mention(&stage, java("bot.BotKt")).await;
 }

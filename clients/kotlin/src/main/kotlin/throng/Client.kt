@@ -1,35 +1,47 @@
 package throng
 
+import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
-import throng.ffi.Answer
+import kotlinx.coroutines.withContext
+import throng.ffi.Anchor
+import throng.ffi.ChannelCommand
+import throng.ffi.Command
 import throng.ffi.Config
-import throng.ffi.NoToken
-import throng.ffi.Request
-import throng.ffi.Start
-import throng.ffi.Tokens
+import throng.ffi.GroupCommand
+import throng.ffi.MessageCommand
+import throng.ffi.Notices
+import throng.ffi.Outgoing
+import throng.ffi.Reply
+import throng.ffi.SessionState
+import throng.ffi.StreamEvent
+import throng.ffi.Subscriber
 import java.nio.file.Path
+import java.time.Instant
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.days
 
 /**
  * One user's session. It starts connecting at once, fails over between edges and retries unacknowledged requests.
  *
+ * Requests throw [ThrongException] when they fail. A request is queued before its function first suspends, so requests keep their
+ * call order. Cancelling the caller ends the wait, but not a request that is already queued.
+ *
  * @param edges the addresses of all edges, as `HOST:PORT`
- * @param ca the certificate file of the CA that signed the edges' certificates
+ * @param ca the certificate file of the CA that signed the edges' certificates; by default, the operating system's CAs
  * @param device the name of this installation
  * @param store a local database file, one per user, which persists unacknowledged messages, the channel list and the newest messages
- * @param user the user that the tokens are issued to; required with [store]
- * @param serverName the name on the edges' certificates, if it differs from the hosts in [edges]
- * @param sendFor how long a message in the [store] is retried, including time offline
+ * @param user the user that the tokens are issued to; required with `store`
+ * @param serverName the name on the edges' certificates, if it differs from the hosts in `edges`
+ * @param sendFor how long a message in the `store` is retried, including time offline
  * @param token fetches a token; called for each connection
  */
 class Client(
     edges: List<String>,
-    ca: Path,
+    ca: Path? = null,
     device: String = "kotlin",
     store: Path? = null,
     user: String? = null,
@@ -38,276 +50,454 @@ class Client(
     token: suspend () -> String,
 ) : AutoCloseable {
     private val native =
-        translated {
-            val config = Config(edges, ca.toString(), serverName, device, store?.toString(), user, sendFor.inWholeSeconds.toULong())
-            throng.ffi.Client.start(config, Source(token))
-        }
+        startSession(Config(edges, ca?.toString().orEmpty(), serverName, device, store?.toString(), user, sendFor.inWholeSeconds.toULong()), token)
 
     @Volatile
     private var isClosed = false
 
+    // The session
+
+    /** The authenticated user; until the session first opens, the constructor's argument. */
+    val user: String? get() = native.user()
+
     /** The session state and its changes. Completes after [State.Closed]. */
     val state: Flow<State> =
         flow {
-            var last: throng.ffi.SessionState? = null
+            var last: SessionState? = null
             do {
                 val now = awaited { native.state(last) }
                 last = now
                 emit(now.translated())
-            } while (last !is throng.ffi.SessionState.Closed)
-        }
-
-    /**
-     * The user's channel list in display order: first from the [store], then a full snapshot after each change. Completes when
-     * the client is closed.
-     */
-    val channels: Flow<List<ListedChannel>> =
-        flow {
-            native.channels().use { list ->
-                do {
-                    emit(list.rows().map { it.translated() })
-                } while (untilClosed { list.changed() })
-            }
-        }
-
-    /** Fetches the current channel list from the cluster, for example after a push notification has woken the app. */
-    suspend fun currentChannels(): List<ListedChannel> =
-        native.channels().use { list ->
-            awaited { list.refresh() }
-            list.rows().map { it.translated() }
+            } while (last !is SessionState.Closed)
         }
 
     /** Waits until the session is open. Fails if it is closed permanently. */
-    suspend fun opened() = awaited { native.opened() }
+    suspend fun opened(): Unit = awaited { native.opened() }
+
+    /** The unacknowledged messages of an earlier run, which the client resends from the [store][Client]. The first call returns all of them. */
+    fun unsent(): List<UnsentMessage> = native.unsent().map(::UnsentMessage)
+
+    /** Call when the OS reports a network change. Delivery resumes within a second. */
+    suspend fun networkChanged(): Unit = awaited { native.networkChanged() }
+
+    /** Call when the app enters the background. Notifies the edge and suspends all traffic until [foreground]. */
+    suspend fun background(): Unit = awaited { native.background() }
+
+    /** Call when the app returns to the foreground or receives a push notification. Reconnects immediately. */
+    suspend fun foreground(): Unit = awaited { native.foreground() }
+
+    /** Closes the session, waiting at most half a second to notify the edge. Later requests fail. Works in a cancelled coroutine too. */
+    suspend fun disconnect() {
+        isClosed = true
+        withContext(NonCancellable) { awaited { native.disconnect() } }
+    }
+
+    /** The blocking form of [disconnect], for `use`. Do not call it on a UI thread. */
+    override fun close() {
+        isClosed = true
+        runBlocking { native.disconnect() }
+    }
+
+    // Groups and channels
 
     /** Creates a group. Idempotent for its creator. */
-    suspend fun createGroup(group: String) = ask(Request.CreateGroup(group))
-
-    /** Creates a channel in a group. */
-    suspend fun createChannel(
-        group: String,
-        channel: String,
-    ) = ask(Request.CreateChannel(group, channel))
+    suspend fun createGroup(group: String): Unit = perform(group, GroupCommand.Create)
 
     /** Joins a group. */
-    suspend fun join(group: String) = ask(Request.Join(group))
+    suspend fun join(group: String): Unit = perform(group, GroupCommand.Join)
 
     /** Leaves a group. */
-    suspend fun leave(group: String) = ask(Request.Leave(group))
+    suspend fun leave(group: String): Unit = perform(group, GroupCommand.Leave)
+
+    /** Lists the user's groups. */
+    suspend fun groups(): List<String> = (request(Command.Groups) as Reply.Names).names
+
+    /** Creates a channel in a group. */
+    suspend fun createChannel(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.Create)
+
+    /** Lists the channels of a group that the user can access. */
+    suspend fun groupChannels(group: String): List<GroupChannel> =
+        (request(group, GroupCommand.ListChannels) as Reply.FoundChannels).channels.map { it.translated() }
+
+    // Rights and moderation
+
+    /** Returns the user's permissions, roles and mute in a group. */
+    suspend fun rights(group: String): Rights = (request(group, GroupCommand.ReadRights) as Reply.FoundRights).rights.translated()
+
+    /** Removes a user from a group. */
+    suspend fun kick(group: String, user: String): Unit = kick(group, user) {}
+
+    /** Removes a user from a group. Calls [onPending] if that is not yet in effect in all channels. */
+    suspend fun kick(group: String, user: String, onPending: (Fence) -> Unit): Unit = moderate(group, GroupCommand.Kick(user), onPending)
+
+    /** Stops a user from sending for a time; [Duration.ZERO] unmutes. */
+    suspend fun mute(group: String, user: String, time: Duration): Unit = mute(group, user, time) {}
+
+    /** Stops a user from sending for a time. Calls [onPending] if that is not yet in effect in all channels. */
+    suspend fun mute(group: String, user: String, time: Duration, onPending: (Fence) -> Unit) {
+        val ms = time.inWholeMilliseconds.unsigned("time")
+        moderate(group, if (ms == 0UL) GroupCommand.Unmute(user) else GroupCommand.Mute(user, ms), onPending)
+    }
+
+    /** Ends a user's mute. */
+    suspend fun unmute(group: String, user: String): Unit = mute(group, user, Duration.ZERO)
+
+    // Sending and changing messages
 
     /**
-     * Sends a message. Returns once a quorum of replicas has it on disk.
+     * Sends a message. Returns once a quorum of replicas has it on disk. Messages to one channel are stored in call order. With a
+     * [store][Client], a message is sent even if the app is killed meanwhile.
      *
-     * Messages to one channel are stored in call order: the message is queued before this function first suspends. With a
-     * [store][Client], it is sent even if the caller is cancelled. [id] is an idempotency key: the same [id] and body are stored
-     * once.
+     * @param id an idempotency key; the same key and message are stored once
+     * @param contentType the format of the body, defined by the app
+     * @param quote the message that this one replies to
+     * @param targets makes the message visible only to these users and the sender
+     * @param uncounted leaves it out of unread counts
+     * @param lowPriority lets an overloaded channel delay it first
+     * @param expansion its initial key-value extensions
      */
     suspend fun send(
         group: String,
         channel: String,
         body: ByteArray,
         id: Long? = null,
-    ): Ack = stored(Request.Send(group, channel, body, id?.toULong()))
+        contentType: String = "",
+        quote: Quote? = null,
+        mentions: Mentions = Mentions(),
+        targets: List<String> = emptyList(),
+        uncounted: Boolean = false,
+        lowPriority: Boolean = false,
+        expansion: Map<String, String> = emptyMap(),
+    ): Ack {
+        val outgoing = Outgoing(body, id?.toULong(), contentType, quote?.native(), mentions.native(), targets, uncounted, lowPriority, expansion)
+        return (request(group, channel, ChannelCommand.Send(outgoing)) as Reply.Stored).ack.translated()
+    }
 
-    /** Sends a text message. */
+    /** Sends a text message, with the same options as a binary one. */
     suspend fun send(
         group: String,
         channel: String,
         text: String,
         id: Long? = null,
-    ): Ack = send(group, channel, text.toByteArray(), id)
+        contentType: String = "",
+        quote: Quote? = null,
+        mentions: Mentions = Mentions(),
+        targets: List<String> = emptyList(),
+        uncounted: Boolean = false,
+        lowPriority: Boolean = false,
+        expansion: Map<String, String> = emptyMap(),
+    ): Ack = send(group, channel, text.toByteArray(), id, contentType, quote, mentions, targets, uncounted, lowPriority, expansion)
 
-    /** Edits a message. */
-    suspend fun modify(
-        group: String,
-        channel: String,
-        target: Place,
-        body: ByteArray,
-    ): Ack = stored(Request.Modify(group, channel, target.native(), body))
+    /** Returns the position of the user's message with this idempotency key, or null if none is stored. */
+    suspend fun querySend(group: String, channel: String, id: Long): Place? =
+        (request(group, channel, ChannelCommand.QuerySend(id.toULong())) as Reply.FoundPlace).place?.translated()
+
+    /** Edits a message. [mentions] replaces its mentions; by default they stay. */
+    suspend fun modify(group: String, channel: String, target: Place, body: ByteArray, mentions: Mentions? = null): Ack =
+        change(group, channel, target, MessageCommand.Modify(body, mentions?.native()))
 
     /** Edits a text message. */
-    suspend fun modify(
-        group: String,
-        channel: String,
-        target: Place,
-        text: String,
-    ): Ack = modify(group, channel, target, text.toByteArray())
+    suspend fun modify(group: String, channel: String, target: Place, text: String, mentions: Mentions? = null): Ack =
+        modify(group, channel, target, text.toByteArray(), mentions)
 
-    /** Recalls a message. */
-    suspend fun recall(
-        group: String,
-        channel: String,
-        target: Place,
-    ): Ack = stored(Request.Recall(group, channel, target.native()))
+    /** Recalls (unsends) a message. */
+    suspend fun recall(group: String, channel: String, target: Place): Ack = change(group, channel, target, MessageCommand.Recall)
 
     /** Deletes another member's message for everyone. */
-    suspend fun delete(
-        group: String,
-        channel: String,
-        target: Place,
-    ): Ack = stored(Request.Delete(group, channel, target.native()))
+    suspend fun delete(group: String, channel: String, target: Place): Ack = change(group, channel, target, MessageCommand.Delete)
 
-    /** Sets and removes key-value extensions of a message, such as reactions or pins. */
+    /** Sets and removes key-value extensions of a message. */
     suspend fun expand(
         group: String,
         channel: String,
         target: Place,
         set: Map<String, String> = emptyMap(),
         remove: List<String> = emptyList(),
-    ): Ack = stored(Request.Expand(group, channel, target.native(), set, remove))
+    ): Ack = change(group, channel, target, MessageCommand.Expand(set, remove))
 
-    /** Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. */
-    fun chat(
-        group: String,
-        channel: String,
-    ): Chat = Chat(translated { native.chat(group, channel) }, ::untilClosed)
+    /** Reads all key-value extensions of a message; see [Entry.isExpansionIncomplete]. */
+    suspend fun expansion(group: String, channel: String, target: Place): Expansion {
+        val reply = request(Command.OnMessage(group, channel, target.native(), MessageCommand.ReadExpansion)) as Reply.FoundExpansion
+        return Expansion(reply.expansion, reply.reactions.translated())
+    }
 
-    /** Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed. */
-    suspend fun subscribe(
-        group: String,
-        channel: String,
-        from: From = From.Now,
-    ): Subscription = Subscription(awaited { native.subscribe(group, channel, from.native()) })
+    /** Adds the user's reaction, usually an emoji, to a message. */
+    suspend fun react(group: String, channel: String, target: Place, reaction: String): Ack =
+        change(group, channel, target, MessageCommand.React(reaction))
+
+    /** Removes the user's reaction from a message. */
+    suspend fun unreact(group: String, channel: String, target: Place, reaction: String): Ack =
+        change(group, channel, target, MessageCommand.Unreact(reaction))
+
+    // Reading
 
     /** Reads entries before or after a sequence number; by default, the newest. A [limit] of 0 uses the cluster's default. */
-    suspend fun history(
-        group: String,
-        channel: String,
-        before: Long? = null,
-        after: Long? = null,
-        limit: Int = 0,
-    ): Page {
-        val anchor = (after ?: before ?: 0).toULong()
-        val answer = answer(Request.History(group, channel, anchor, after != null, limit.toUInt()))
-        return (answer as Answer.Read).page.translated()
+    suspend fun history(group: String, channel: String, before: Long? = null, after: Long? = null, limit: Int = 0): Page =
+        page(group, channel, ChannelCommand.History(Anchor.Seq((after ?: before ?: 0).toULong()), after != null, limit.unsigned("limit")))
+
+    /** Reads the entries that precede a time. */
+    suspend fun historyBefore(group: String, channel: String, time: Instant, limit: Int = 0): Page =
+        page(group, channel, ChannelCommand.History(Anchor.Time(time.native()), false, limit.unsigned("limit")))
+
+    /** Reads the entries that follow a time. */
+    suspend fun historyAfter(group: String, channel: String, time: Instant, limit: Int = 0): Page =
+        page(group, channel, ChannelCommand.History(Anchor.Time(time.native()), true, limit.unsigned("limit")))
+
+    /** Reads the page that follows a saved position, to catch up without a subscription. */
+    suspend fun sync(group: String, channel: String, after: Place, limit: Int = 0): Page =
+        page(group, channel, ChannelCommand.SyncAfter(after.native(), limit.unsigned("limit")))
+
+    /** Reads the page that follows a time, to catch up without a subscription. */
+    suspend fun sync(group: String, channel: String, after: Instant, limit: Int = 0): Page =
+        page(group, channel, ChannelCommand.SyncAfterTime(after.native(), limit.unsigned("limit")))
+
+    /** Reads up to 300 messages by ascending sequence numbers, such as the originals of quotes. */
+    suspend fun messages(group: String, channel: String, epoch: Int, seqs: List<Long>): Page =
+        page(group, channel, ChannelCommand.Messages(epoch.toUInt(), seqs.map { it.unsigned("seq") }))
+
+    /** Reads the messages from [first] to [last] (at most 300) that changed after the sequence number [since]. */
+    suspend fun changes(group: String, channel: String, first: Place, last: Long, since: Long): Page =
+        page(group, channel, ChannelCommand.Changes(first.native(), last.unsigned("last"), since.unsigned("since")))
+
+    /** Finds the blocks of a long range in which [changes] would return messages. */
+    suspend fun versions(group: String, channel: String, first: Place, last: Long, since: Long): BlockVersions {
+        val command = ChannelCommand.Versions(first.native(), last.unsigned("last"), since.unsigned("since"))
+        return (request(group, channel, command) as Reply.FoundVersions).versions.translated()
     }
 
-    /** Lists the user's groups. */
-    suspend fun groups(): List<String> =
-        buildList {
-            do {
-                val answer = answer(Request.Groups(lastOrNull())) as Answer.Names
-                addAll(answer.names)
-            } while (answer.more && answer.names.isNotEmpty())
-        }
+    /** Hides messages for this user, permanently and on all devices. */
+    suspend fun hide(group: String, channel: String, epoch: Int, seqs: List<Long>): Unit =
+        perform(group, channel, ChannelCommand.Hide(epoch.toUInt(), seqs.map { it.unsigned("seq") }))
 
-    /** Advances the user's read position in a channel and syncs it to all devices. Does not block. */
-    fun hasRead(
-        group: String,
-        channel: String,
-        place: Place,
-    ) = translated { native.hasRead(group, channel, place.native()) }
+    /** Lists the messages that the user has hidden. Chat views omit them; pages and subscriptions do not. */
+    suspend fun hidden(group: String, channel: String): Hidden {
+        val reply = request(group, channel, ChannelCommand.Hidden) as Reply.FoundHidden
+        return Hidden(reply.epoch.toInt(), reply.seqs.map { it.toLong() })
+    }
 
-    /** Pins a channel to the top of [channels], or unpins it. */
-    suspend fun pin(
-        group: String,
-        channel: String,
-        pinned: Boolean = true,
-    ) = ask(Request.Pin(group, channel, pinned))
+    // Live events
 
-    /** Saves a draft for all devices; an empty text clears it. Call it when the user pauses typing. */
-    suspend fun keepDraft(
-        group: String,
-        channel: String,
-        text: String,
-    ) = ask(Request.KeepDraft(group, channel, text.toByteArray()))
+    /** Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed. */
+    suspend fun subscribe(group: String, channel: String, from: From = From.Now): Subscription =
+        subscription { it.open(group, channel, from.native()) }
 
-    /** Returns the saved draft; empty if there is none. */
-    suspend fun draft(
-        group: String,
-        channel: String,
-    ): String = (answer(Request.ReadDraft(group, channel)) as Answer.Draft).body.decodeToString()
+    /** Subscribes to a channel's entries, starting with those that follow a time. */
+    suspend fun subscribe(group: String, channel: String, after: Instant): Subscription =
+        subscription { it.openAfterTime(group, channel, after.native()) }
 
-    /** Removes a user from a group. */
-    suspend fun kick(
-        group: String,
-        user: String,
-    ) = ask(Request.Kick(group, user))
-
-    /** Mutes a user for a duration; [Duration.ZERO] unmutes. */
-    suspend fun mute(
-        group: String,
-        user: String,
-        time: Duration,
-    ) = ask(Request.Mute(group, user, time.inWholeSeconds.toULong()))
+    /** Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. */
+    fun chat(group: String, channel: String): Chat = Chat(translated { native.chat(group, channel) }) { isClosed }
 
     /**
-     * The unacknowledged messages of an earlier run, which the client resends from the [store][Client]. The first call returns
-     * all of them.
+     * Sends an ephemeral event of up to 1 KB to the current subscribers of a channel or, if [channel] is null, of the group.
+     * [users] limits the recipients; without a channel, they need no subscription.
      */
-    fun unsent(): List<UnsentMessage> = native.unsent().map(::UnsentMessage)
+    suspend fun signal(
+        group: String,
+        channel: String?,
+        body: ByteArray,
+        contentType: String = "",
+        users: List<String> = emptyList(),
+        lowPriority: Boolean = false,
+    ): Unit = perform(group, GroupCommand.SendSignal(channel, contentType, body, users, lowPriority))
 
-    /** Call when the OS reports a network change. Delivery resumes within a second. */
-    suspend fun networkChanged() = awaited { native.networkChanged() }
+    /** Sends a signal with a text, with the same options as a binary one. */
+    suspend fun signal(
+        group: String,
+        channel: String?,
+        text: String = "",
+        contentType: String = "",
+        users: List<String> = emptyList(),
+        lowPriority: Boolean = false,
+    ): Unit = signal(group, channel, text.toByteArray(), contentType, users, lowPriority)
 
-    /** Call when the app enters the background. Notifies the edge and suspends all traffic until [foreground]. */
-    suspend fun background() = awaited { native.background() }
+    /** Signals that the user is typing. Call it at every keystroke: at most one signal is sent every 3 seconds. */
+    suspend fun typing(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.Typing)
 
-    /** Call when the app returns to the foreground or receives a push notification. Reconnects immediately. */
-    suspend fun foreground() = awaited { native.foreground() }
+    /** The signals to the user and in subscribed channels, including typing notices, from the start of collection until the client closes. */
+    val signals: Flow<Signal> = notices(native::signals) { Signal((it as StreamEvent.Signalled).signal) }
 
-    /** Closes the session, waiting at most half a second to notify the edge. Later requests fail. */
-    override fun close() {
-        isClosed = true
-        runBlocking { native.disconnect() }
-    }
+    // Mentions and unread counts
 
-    /** Waits for a change; false if there is none because the client was closed. */
-    private suspend fun untilClosed(change: suspend () -> Unit): Boolean =
-        try {
-            awaited { change() }
-            true
-        } catch (failure: ThrongException) {
-            if (!isClosed) throw failure
-            false
+    /** Reads a page of the user's mentions in a group. [cursor] is the `next` of the preceding page. */
+    suspend fun mentions(group: String, cursor: String? = null, limit: Int = 0): MentionPage = mentionPage(group, cursor.orEmpty(), false, limit)
+
+    /** Reads the mentions that have arrived since the page whose `next` is [cursor], and skips older ones. */
+    suspend fun newMentions(group: String, cursor: String, limit: Int = 0): MentionPage = mentionPage(group, cursor, true, limit)
+
+    /** Advances the user's read position in the background. Call it for every message that is displayed. Does not block. */
+    fun hasRead(group: String, channel: String, place: Place): Unit = translated { native.hasRead(group, channel, place.native()) }
+
+    /** Advances the user's read position, and waits until it is stored. */
+    suspend fun markRead(group: String, channel: String, place: Place): Unit = perform(group, channel, ChannelCommand.MarkRead(place.native()))
+
+    /** Moves the read position back: [place] is the last entry that stays read. */
+    suspend fun markUnread(group: String, channel: String, place: Place): Unit = perform(group, channel, ChannelCommand.MarkUnread(place.native()))
+
+    /** Marks all channels of all groups as read. */
+    suspend fun markAllRead(): Unit = perform(Command.MarkAllRead)
+
+    /** Returns the unread counts and read positions of a group's channels. */
+    suspend fun unreadChannels(group: String): List<ChannelUnread> =
+        (request(group, GroupCommand.UnreadChannels) as Reply.ChannelCounts).channels.map { it.translated() }
+
+    /** Returns the unread counts of the user's groups. */
+    suspend fun unreadGroups(): List<GroupUnread> = (request(Command.UnreadGroups) as Reply.GroupCounts).groups.map { it.translated() }
+
+    // The channel list
+
+    /**
+     * The user's channel list: pinned channels first, then by newest message, then hidden ones. The first value comes from the
+     * [store][Client], and each change emits a full snapshot. Completes when the client is closed.
+     */
+    fun channelList(includeHidden: Boolean = false): Flow<List<ListedChannel>> =
+        flow {
+            native.channels().use { list ->
+                var version: ULong? = null
+                while (true) {
+                    val view = awaitedUnless({ isClosed }) { list.next(version) } ?: break
+                    version = view.version
+                    emit(view.translated(includeHidden))
+                }
+            }
         }
 
+    /** The same as [channelList]. */
+    val channels: Flow<List<ListedChannel>> = channelList()
+
+    /** Fetches the current channel list from the cluster, for example after a push notification has woken the app. */
+    suspend fun currentChannels(): List<ListedChannel> =
+        native.channels().use { list ->
+            awaited {
+                list.refresh()
+                list.next(null).translated(includeHidden = false)
+            }
+        }
+
+    /** Pins a channel to the top of the list, or unpins it. */
+    suspend fun pin(group: String, channel: String, pinned: Boolean = true): Unit = perform(group, channel, ChannelCommand.Pin(pinned))
+
+    /** Hides a channel from the list until a message follows [upTo], usually the row's `head`. */
+    suspend fun hideChannel(group: String, channel: String, upTo: Place): Unit = perform(group, channel, ChannelCommand.HideChannel(upTo.native()))
+
+    /** Returns a hidden channel to the list. */
+    suspend fun unhideChannel(group: String, channel: String): Unit = perform(group, channel, ChannelCommand.UnhideChannel)
+
+    /** Saves a draft for all devices; an empty text clears it. Call it when the user pauses typing. */
+    suspend fun keepDraft(group: String, channel: String, text: String): Unit = perform(group, channel, ChannelCommand.KeepDraft(text.toByteArray()))
+
+    /** Returns the saved draft; empty if there is none. */
+    suspend fun draft(group: String, channel: String): String =
+        (request(group, channel, ChannelCommand.ReadDraft) as Reply.FoundDraft).body.decodeToString()
+
+    // Members
+
+    /** Reads a page of up to 100 members of a group or a private channel. Needs the permission `list_members`. */
+    suspend fun members(group: String, channel: String? = null, cursor: String? = null, limit: Int = 0): MemberPage =
+        (request(group, GroupCommand.Members(channel, cursor, limit.unsigned("limit"))) as Reply.FoundMembers).page.translated()
+
+    /** Returns the number of members of a group. Needs the permission `list_members`. */
+    suspend fun memberCount(group: String): Long = (request(group, GroupCommand.MemberCount) as Reply.Counted).count.toLong()
+
+    /** Returns those of [users] who are members, with their roles. Needs the permission `list_members`. */
+    suspend fun findMembers(group: String, users: Collection<String>): List<Member> =
+        (request(group, GroupCommand.FindMembers(users.toList())) as Reply.NamedMembers).members.map { it.translated() }
+
+    // Profiles
+
+    /** Returns a user's profile, if there is one. Lookups are cached, and concurrent ones are batched. */
+    suspend fun profile(user: String): Profile? = profiles(listOf(user))[user]
+
+    /** Returns the profiles of those [users] who have one, by user. */
+    suspend fun profiles(users: Collection<String>): Map<String, Profile> =
+        (request(Command.Profiles(users.toList())) as Reply.FoundProfiles).profiles.associate { it.user to it.translated() }
+
+    /** Changes the given fields of the user's profile, if the app allows it. An empty string clears a field. */
+    suspend fun setProfile(displayName: String? = null, avatarUrl: String? = null, data: String? = null): Unit =
+        perform(Command.SetProfile(displayName, avatarUrl, data))
+
+    /** Returns the title and topic of a group. */
+    suspend fun groupProfile(group: String): Heading = (request(group, GroupCommand.ReadProfile) as Reply.FoundHeading).heading.translated()
+
+    /** Returns the title and topic of a channel. */
+    suspend fun channelProfile(group: String, channel: String): Heading =
+        (request(group, channel, ChannelCommand.ReadProfile) as Reply.FoundHeading).heading.translated()
+
+    /** Changes the given fields of a group's profile, if the app allows it. Needs the permission `manage`. */
+    suspend fun setGroupProfile(group: String, title: String? = null, topic: String? = null): Unit =
+        perform(group, GroupCommand.SetProfile(title, topic))
+
+    /** Changes the given fields of a channel's profile, if the app allows it. Needs the permission `manage`. */
+    suspend fun setChannelProfile(group: String, channel: String, title: String? = null, topic: String? = null): Unit =
+        perform(group, channel, ChannelCommand.SetProfile(title, topic))
+
+    /** The changes to profiles that the client has read, from the start of collection until the client closes. */
+    val profileChanges: Flow<ProfileChange> =
+        notices(native::profileChanges) { (it as StreamEvent.ProfilesChanged).run { ProfileChange(users, groups, all) } }
+
+    // Released signatures
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun send(group: String, channel: String, body: ByteArray, id: Long? = null): Ack = send(group, channel, body, id, "")
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun send(group: String, channel: String, text: String, id: Long? = null): Ack = send(group, channel, text, id, "")
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun modify(group: String, channel: String, target: Place, body: ByteArray): Ack = modify(group, channel, target, body, null)
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun modify(group: String, channel: String, target: Place, text: String): Ack = modify(group, channel, target, text, null)
+
+    // Calls of the native library
+
     /** Queues the request on the caller's thread, before the first suspension: after it, calls run on a pool in any order. */
-    private suspend fun answer(request: Request): Answer {
+    private suspend fun request(command: Command): Reply {
         currentCoroutineContext().ensureActive()
-        return native.begin(request).use { call -> awaited { call.answer() } }
+        return native.submit(command).use { call -> awaited { call.reply() } }
     }
 
-    private suspend fun ask(request: Request) {
-        answer(request)
+    private suspend fun request(group: String, command: GroupCommand) = request(Command.InGroup(group, command))
+
+    private suspend fun request(group: String, channel: String, command: ChannelCommand) = request(Command.InChannel(group, channel, command))
+
+    private suspend fun perform(command: Command) {
+        request(command)
     }
 
-    private suspend fun stored(request: Request): Ack = (answer(request) as Answer.Stored).ack.translated()
-}
+    private suspend fun perform(group: String, command: GroupCommand) = perform(Command.InGroup(group, command))
 
-/** The start position of a subscription. */
-sealed interface From {
-    /** At the head of the channel: new entries only. */
-    data object Now : From
+    private suspend fun perform(group: String, channel: String, command: ChannelCommand) = perform(Command.InChannel(group, channel, command))
 
-    /** At the first entry. */
-    data object First : From
+    private suspend fun change(group: String, channel: String, target: Place, command: MessageCommand): Ack =
+        (request(Command.OnMessage(group, channel, target.native(), command)) as Reply.Stored).ack.translated()
 
-    /** After a saved position. */
-    data class After(
-        val place: Place,
-    ) : From
+    private suspend fun page(group: String, channel: String, command: ChannelCommand): Page =
+        (request(group, channel, command) as Reply.FoundEntries).page.translated()
 
-    /** After the last entry processed in an earlier run with the same store. After a crash, the last second is redelivered. */
-    data object Stored : From
-}
+    private suspend fun mentionPage(group: String, cursor: String, onlyNew: Boolean, limit: Int): MentionPage =
+        (request(group, GroupCommand.ReadMentions(cursor, onlyNew, limit.unsigned("limit"))) as Reply.FoundMentions).page.translated()
 
-private fun From.native(): Start =
-    when (this) {
-        From.Now -> Start.Head
-        From.First -> Start.First
-        is From.After -> Start.After(place.native())
-        From.Stored -> Start.Stored
+    private suspend fun moderate(group: String, command: GroupCommand, onPending: (Fence) -> Unit) {
+        val fence = (request(group, command) as Reply.Fenced).fence
+        if (fence.pending.isNotEmpty()) onPending(Fence(fence.pending, fence.more.toInt()))
     }
 
-/** Called on a thread that may wait. */
-private class Source(
-    private val token: suspend () -> String,
-) : Tokens {
-    override fun token(): String =
-        try {
-            runBlocking { token.invoke() }
-        } catch (failure: Exception) {
-            throw NoToken.Because(failure.message ?: failure.toString())
+    private suspend fun subscription(open: suspend (Subscriber) -> Unit): Subscription =
+        Subscriber(native).use { subscriber ->
+            awaited { open(subscriber) }
+            Subscription(checkNotNull(subscriber.take()))
+        }
+
+    private fun <T> notices(listen: () -> Notices, convert: (StreamEvent) -> T): Flow<T> =
+        flow {
+            listen().use { notices ->
+                var received = 0UL
+                while (true) {
+                    val next = awaited { notices.receive(received) } ?: break
+                    received = next.number
+                    emit(convert(next.event))
+                }
+            }
         }
 }

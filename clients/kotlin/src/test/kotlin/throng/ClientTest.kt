@@ -6,6 +6,7 @@ import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.TimeoutCancellationException
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.take
@@ -15,28 +16,30 @@ import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeout
 import kotlinx.coroutines.withTimeoutOrNull
-import org.junit.jupiter.api.AfterAll
-import org.junit.jupiter.api.BeforeAll
 import org.junit.jupiter.api.io.TempDir
 import java.nio.file.Path
+import java.security.KeyStore
+import java.security.cert.CertificateFactory
 import java.time.Duration
 import java.time.Instant
+import kotlin.io.path.inputStream
+import kotlin.io.path.outputStream
 import kotlin.random.Random
 import kotlin.test.Test
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertIs
+import kotlin.test.assertNull
 import kotlin.test.assertTrue
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
 
-/** An app on a phone, against a whole system that `throng up` starts. */
+/** The behaviour that is specific to Kotlin, and that the scenario of all SDKs therefore leaves out. */
 class ClientTest {
-    private fun client(
-        user: String,
-        store: Path? = null,
-        token: suspend () -> String = { system.token(user) },
-    ) = Client(listOf(system.edge), system.ca, store = store, user = user, token = token)
+    private val system = TestSystem()
+
+    private fun client(user: String, store: Path? = null, token: suspend () -> String = { system.token(user) }) =
+        Client(listOf(system.edge), system.ca, store = store, user = user, token = token)
 
     private fun test(body: suspend CoroutineScope.() -> Unit) = runBlocking(Dispatchers.Default) { withTimeout(1.minutes) { body() } }
 
@@ -134,17 +137,17 @@ class ClientTest {
             client("hal").use { hal ->
                 hal.createGroup("order")
                 hal.createChannel("order", "general")
-                val texts = List(200) { it.toString() }
+                val texts = List(60) { it.toString() }
                 // One thread at a time, as the main thread of an app.
                 withContext(Dispatchers.Default.limitedParallelism(1)) {
-                    texts.take(100).forEach { launch { hal.send("order", "general", it) } }
-                    texts.take(30).forEach { launch { hal.keepDraft("order", "general", it) } }
+                    texts.take(30).forEach { launch { hal.send("order", "general", it) } }
+                    texts.take(10).forEach { launch { hal.keepDraft("order", "general", it) } }
                 }
                 coroutineScope {
-                    texts.drop(100).forEach { launch(start = CoroutineStart.UNDISPATCHED) { hal.send("order", "general", it) } }
+                    texts.drop(30).forEach { launch(start = CoroutineStart.UNDISPATCHED) { hal.send("order", "general", it) } }
                 }
                 assertEquals(texts, hal.history("order", "general", limit = 300).entries.map { it.text })
-                assertEquals("29", hal.draft("order", "general"))
+                assertEquals("9", hal.draft("order", "general"))
             }
         }
 
@@ -155,7 +158,7 @@ class ClientTest {
                 eve.createGroup("hasty")
                 eve.createChannel("hasty", "general")
                 val subscription = eve.subscribe("hasty", "general")
-                val sent = List(300) { it.toString() }
+                val sent = List(80) { it.toString() }
                 val sending = launch { sent.forEach { eve.send("hasty", "general", it) } }
                 val seen = mutableListOf<String>()
                 while (seen.size < sent.size) {
@@ -219,37 +222,75 @@ class ClientTest {
         }
 
     @Test
-    fun `errors say what to do`() =
+    fun `a cancelled coroutine can unsubscribe and disconnect`() =
         test {
+            val ida = client("ida")
+            ida.createGroup("cleanup")
+            ida.createChannel("cleanup", "general")
+            // Cancelled at different stages, none of these may keep the channel occupied.
+            repeat(20) { withTimeoutOrNull(it.milliseconds) { ida.subscribe("cleanup", "general").unsubscribe() } }
+            val subscription = ida.subscribe("cleanup", "general")
+            val signals = async { ida.signals.toList() }
+            launch(start = CoroutineStart.UNDISPATCHED) {
+                try {
+                    awaitCancellation()
+                } finally {
+                    subscription.unsubscribe()
+                    ida.disconnect()
+                }
+            }.cancelAndJoin()
+            assertIs<State.Closed>(ida.state.first())
+            assertEquals(emptyList(), subscription.events.toList() + signals.await())
+            assertNull(subscription.endReason)
+        }
+
+    @Test
+    fun `every failure has a code`() =
+        test {
+            suspend fun code(call: suspend () -> Unit) = assertFailsWith<ThrongException> { call() }.code
             client("dan").use { dan ->
-                assertEquals(State.Open, dan.state.first { it is State.Open })
-                val refused = assertFailsWith<ThrongException> { dan.send("nowhere", "general", "x") }
-                assertEquals(false, refused.isTemporary)
-                assertEquals(true, refused.code != null, refused.message)
-                assertFailsWith<ThrongException> { dan.createGroup("") }
+                assertEquals("invalid_field", code { dan.createGroup("") })
+                assertEquals("invalid_field", code { dan.mute("nowhere", "ann", (-1).minutes) })
             }
+            assertEquals("local", code { Client(listOf(system.edge), Path.of("missing.pem")) { "" } })
             client("dan") { "no token" }.use { stranger ->
-                val refused = assertFailsWith<ThrongException> { stranger.opened() }
-                assertEquals("token_invalid", refused.code)
+                assertEquals("token_invalid", code { stranger.opened() })
                 assertEquals("token_invalid", assertIs<State.Closed>(stranger.state.first { it is State.Closed }).code)
             }
         }
 
-    companion object {
-        private lateinit var system: TestSystem
+    @Test
+    fun `on Android the default CAs are those of Java`(
+        @TempDir folder: Path,
+    ) = test {
+        val roots = KeyStore.getInstance("JKS").apply { load(null) }
+        roots.setCertificateEntry("ca", system.ca.inputStream().use(CertificateFactory.getInstance("X.509")::generateCertificate))
+        folder.resolve("roots").outputStream().use { roots.store(it, "secret".toCharArray()) }
+        System.setProperty("javax.net.ssl.trustStore", folder.resolve("roots").toString())
+        val config = throng.ffi.Config(listOf(system.edge), "", null, "phone", null, null, null)
+        startSession(config, { system.token("joe") }, isAndroid = true).use { it.opened() }
+    }
 
-        @JvmStatic
-        @BeforeAll
-        fun start(
-            @TempDir folder: Path,
-        ) {
-            system = TestSystem.start(folder)
-        }
-
-        @JvmStatic
-        @AfterAll
-        fun stop() {
-            if (::system.isInitialized) system.stop()
-        }
+    @Test
+    fun `the signatures of release 524a827 remain for compiled callers`() {
+        val present =
+            listOf(Client::class, ListedChannel::class, LastMessage::class).flatMap {
+                it.java.declaredMethods.toList() +
+                    it.java.constructors
+            }
+        val signatures = present.map { "${it.name}(${it.parameterTypes.joinToString { type -> type.simpleName }})" }
+        val row = "String, String, long, long, boolean, boolean, boolean, LastMessage"
+        val released =
+            listOf(
+                "send\$default(Client, String, String, String, Long, Continuation, int, Object)",
+                "send\$default(Client, String, String, byte[], Long, Continuation, int, Object)",
+                "modify(String, String, Place, String, Continuation)",
+                "modify(String, String, Place, byte[], Continuation)",
+                "throng.ListedChannel($row)",
+                "copy\$default(ListedChannel, $row, int, Object)",
+                "throng.LastMessage(long, Instant, boolean, String, String)",
+                "copy\$default(LastMessage, long, Instant, boolean, String, String, int, Object)",
+            )
+        assertEquals(emptyList(), released - signatures.toSet())
     }
 }

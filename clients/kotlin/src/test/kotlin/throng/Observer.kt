@@ -36,11 +36,7 @@ fun main() {
     }
 }
 
-private suspend fun watch(
-    client: Client,
-    group: String,
-    channel: String,
-) {
+private suspend fun watch(client: Client, group: String, channel: String) {
     // One that was killed goes on where it was.
     val subscription = client.subscribe(group, channel, From.Stored)
     tell {

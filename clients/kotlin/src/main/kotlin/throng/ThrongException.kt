@@ -1,0 +1,53 @@
+package throng
+
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.withContext
+import throng.ffi.Failure
+
+/** A failed operation. The message is for people; programs branch on [code]. */
+class ThrongException internal constructor(
+    message: String,
+    /**
+     * An error code of the protocol, such as `not_member`, or `closed`, `untrusted`, `no_token`, `unknown` or `local` (a bad
+     * configuration or a failure of the local store).
+     */
+    val code: String,
+    /** Whether a retry may succeed. */
+    val isTemporary: Boolean = false,
+    /** Whether the operation may have taken effect despite the error. */
+    val outcomeUnknown: Boolean = false,
+) : Exception(message)
+
+/** Throws a failure of the native library as a [ThrongException]. */
+internal inline fun <T> translated(call: () -> T): T =
+    try {
+        call()
+    } catch (failure: Failure) {
+        throw failure.translated()
+    }
+
+internal fun Failure.translated(): ThrongException =
+    when (this) {
+        is Failure.Refused -> ThrongException(detail, code ?: "unknown", isTemporary, outcomeUnknown)
+        is Failure.Closed -> ThrongException(detail, code ?: "closed")
+        is Failure.Wrong -> ThrongException(detail, "local")
+    }
+
+/**
+ * Awaits the native library. The caller resumes on one of Kotlin's threads even if it has no dispatcher: the library's own thread
+ * serves all clients, and application code must not block it.
+ */
+internal suspend fun <T> awaited(call: suspend () -> T): T = withContext(Dispatchers.Default) { translated { call() } }
+
+/** Refuses an argument as the cluster would. */
+internal fun requireField(isValid: Boolean, message: String) {
+    if (!isValid) throw ThrongException(message, "invalid_field")
+}
+
+/** Awaits the next value of a view. A failure after the application has closed the view is its regular end: null. */
+internal suspend fun <T : Any> awaitedUnless(isClosed: () -> Boolean, next: suspend () -> T): T? =
+    try {
+        awaited(next)
+    } catch (failure: ThrongException) {
+        if (isClosed()) null else throw failure
+    }

@@ -1,0 +1,330 @@
+// The Kotlin driver of the SDK scenario (clients/ffi/bindgen/tests/languages): maps JSON lines to the public API.
+
+package throng.driver
+
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.cancelAndJoin
+import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.catch
+import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.onCompletion
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.withContext
+import kotlinx.serialization.json.Json
+import kotlinx.serialization.json.JsonArray
+import kotlinx.serialization.json.JsonElement
+import kotlinx.serialization.json.JsonNull
+import kotlinx.serialization.json.JsonObject
+import kotlinx.serialization.json.JsonPrimitive
+import kotlinx.serialization.json.jsonObject
+import kotlinx.serialization.json.jsonPrimitive
+import throng.Ack
+import throng.ChannelUnread
+import throng.Chat
+import throng.Client
+import throng.Entry
+import throng.From
+import throng.Gone
+import throng.GroupChannel
+import throng.GroupUnread
+import throng.Heading
+import throng.Kind
+import throng.ListedChannel
+import throng.Member
+import throng.MemberPage
+import throng.Mention
+import throng.MentionPage
+import throng.Mentions
+import throng.Page
+import throng.Place
+import throng.Profile
+import throng.Quote
+import throng.Rights
+import throng.Row
+import throng.State
+import throng.Subscription
+import throng.ThrongException
+import java.nio.file.Path
+import java.time.Instant
+import kotlin.io.path.readText
+import kotlin.system.exitProcess
+import kotlin.time.Duration.Companion.seconds
+
+fun main(args: Array<String>) {
+    val (file, user, token) = args
+    val cluster = Arguments.parse(Path.of(file).readText())
+    val ca = Path.of(cluster.text("ca_cert")).takeUnless { System.getenv("THRONG_SYSTEM_CA") == "1" }
+    val input = System.`in`.bufferedReader()
+    try {
+        runBlocking {
+            val client = Client(cluster.list("edges"), ca, user = user) { token }
+            client.opened()
+            val driver = Driver(client, this)
+            report("ready" to true)
+            while (true) {
+                val request = Arguments.parse(withContext(Dispatchers.IO) { input.readLine() } ?: break)
+                try {
+                    report("ok" to driver.handle(request))
+                } catch (failure: ThrongException) {
+                    report("error" to failure)
+                }
+            }
+            client.disconnect()
+        }
+    } catch (failure: ThrongException) {
+        report("error" to failure)
+        exitProcess(1)
+    }
+}
+
+/** Runs on the single thread of `runBlocking`. */
+private class Driver(
+    private val client: Client,
+    private val scope: CoroutineScope,
+) {
+    private val subscriptions = mutableMapOf<Pair<String, String>, Subscription>()
+    private val chats = mutableMapOf<Pair<String, String>, Chat>()
+    private val gaps = mutableMapOf<Pair<String, String>, Row.NotLoaded?>()
+
+    init {
+        follow(client.signals) {
+            val source = arrayOf("group" to it.group, "channel" to it.channel, "sender" to it.sender)
+            report("event" to "signal", *source, "content_type" to it.contentType, "text" to it.text, "typing" to it.isTyping)
+        }
+        follow(client.profileChanges) { report("event" to "profiles", "users" to it.users, "groups" to it.groups, "all" to it.all) }
+    }
+
+    private fun <T> follow(events: Flow<T>, handle: (T) -> Unit) {
+        scope.launch(start = CoroutineStart.UNDISPATCHED) { events.catch { if (it !is ThrongException) throw it }.collect(handle) }
+    }
+
+    suspend fun handle(request: Arguments): Any? =
+        with(request) {
+            when (text("op")) {
+                "create_group" -> client.createGroup(group)
+                "join" -> client.join(group)
+                "leave" -> client.leave(group)
+                "groups" -> client.groups()
+                "group_channels" -> client.groupChannels(group)
+                "rights" -> client.rights(group)
+                "kick" -> client.kick(group, text("user"))
+                "mute" -> client.mute(group, text("user"), number("seconds").seconds)
+                "unmute" -> client.unmute(group, text("user"))
+                "signal" -> client.signal(group, optional("channel"), body, contentType, list("users"), flag("low_priority"))
+                "mentions" -> client.mentions(group, optional("cursor"))
+                "new_mentions" -> client.newMentions(group, optional("cursor").orEmpty())
+                "unread_channels" -> client.unreadChannels(group)
+                "unread_groups" -> client.unreadGroups()
+                "channel_list" -> follow(client.channelList()) { report("event" to "list", "rows" to it) }
+                "mark_all_read" -> client.markAllRead()
+                "state" -> client.state.first()
+                "members" -> client.members(group, optional("channel"), optional("cursor"), limit)
+                "member_count" -> client.memberCount(group)
+                "find_members" -> client.findMembers(group, list("users"))
+                "profile" -> client.profile(text("user"))
+                "profiles" -> client.profiles(list("users"))
+                "set_profile" -> client.setProfile(optional("display_name"), optional("avatar_url"), optional("data"))
+                "group_profile" -> client.groupProfile(group)
+                "set_group_profile" -> client.setGroupProfile(group, optional("title"), optional("topic"))
+                else -> inChannel(text("channel"))
+            }
+        }
+
+    private suspend fun Arguments.inChannel(channel: String): Any? =
+        when (val op = text("op")) {
+            "create_channel" -> client.createChannel(group, channel)
+            "send" -> send(channel)
+            "send_cancelled" -> scope.launch(start = CoroutineStart.UNDISPATCHED) { send(channel) }.cancelAndJoin()
+            "query_send" -> client.querySend(group, channel, number("id"))
+            "modify" -> client.modify(group, channel, place("target"), body, mentions).let {}
+            "recall" -> client.recall(group, channel, place("target")).let {}
+            "delete" -> client.delete(group, channel, place("target")).let {}
+            "expand" -> client.expand(group, channel, place("target"), map("set"), list("remove")).let {}
+            "expansion" -> client.expansion(group, channel, place("target")).values
+            "react" -> client.react(group, channel, place("target"), text("reaction")).let {}
+            "unreact" -> client.unreact(group, channel, place("target"), text("reaction")).let {}
+            "history" -> history(channel)
+            "sync" -> time("after_ms")?.let { client.sync(group, channel, it, limit) } ?: client.sync(group, channel, place("after"), limit)
+            "messages" -> client.messages(group, channel, number("epoch").toInt(), seqs)
+            "changes" -> client.changes(group, channel, place("from"), number("to"), number("since"))
+            "versions" -> versions(channel)
+            "subscribe" -> subscribe(channel)
+            "unsubscribe" -> subscriptions.remove(group to channel)?.unsubscribe()
+            "chat" -> chat(group, channel)
+            "load_older" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadOlder(it) }
+            "load_newer" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadNewer(it) }
+            "typing" -> client.typing(group, channel)
+            "hide" -> client.hide(group, channel, number("epoch").toInt(), seqs)
+            "hidden" -> client.hidden(group, channel).seqs
+            "has_read" -> client.hasRead(group, channel, place("position"))
+            "mark_read" -> client.markRead(group, channel, place("position"))
+            "mark_unread" -> client.markUnread(group, channel, place("position"))
+            "pin" -> client.pin(group, channel, flag("pinned"))
+            "hide_channel" -> client.hideChannel(group, channel, place("up_to"))
+            "unhide_channel" -> client.unhideChannel(group, channel)
+            "keep_draft" -> client.keepDraft(group, channel, body)
+            "draft" -> client.draft(group, channel)
+            "channel_profile" -> client.channelProfile(group, channel)
+            "set_channel_profile" -> client.setChannelProfile(group, channel, optional("title"), optional("topic"))
+            else -> error("unknown op $op")
+        }
+
+    private suspend fun Arguments.send(channel: String) =
+        client.send(
+            group,
+            channel,
+            body,
+            id = optional("id")?.toULong()?.toLong(),
+            contentType = contentType,
+            quote = nested("quote")?.run { Quote(place("position"), optional("channel")) },
+            mentions = mentions ?: Mentions(),
+            targets = list("targets"),
+            uncounted = flag("uncounted"),
+            lowPriority = flag("low_priority"),
+            expansion = map("expansion"),
+        )
+
+    private suspend fun Arguments.history(channel: String) =
+        time("before_ms")?.let { client.historyBefore(group, channel, it, limit) }
+            ?: time("after_ms")?.let { client.historyAfter(group, channel, it, limit) }
+            ?: client.history(group, channel, optional("before")?.toLong(), optional("after")?.toLong(), limit)
+
+    private suspend fun Arguments.versions(channel: String): Any {
+        val versions = client.versions(group, channel, place("from"), number("to"), number("since"))
+        return versions.changed.map { (block, version) -> mapOf("block" to block, "version" to version) }
+    }
+
+    private suspend fun Arguments.subscribe(channel: String) {
+        val time = nested("from")?.time("ms")
+        val subscription =
+            when {
+                time != null -> client.subscribe(group, channel, after = time)
+                nested("from") != null -> client.subscribe(group, channel, From.After(place("from")))
+                else -> client.subscribe(group, channel, if (optional("from") == "first") From.First else From.Now)
+            }
+        subscriptions[group to channel] = subscription
+        val source = arrayOf("group" to group, "channel" to channel)
+        val entries = subscription.entries.onCompletion { subscription.endReason?.let { report("event" to "ended", *source, "code" to it.code) } }
+        follow(entries) { report("event" to "entry", *source, "entry" to it) }
+    }
+
+    private fun chat(group: String, channel: String) {
+        val chat = client.chat(group, channel)
+        chats[group to channel] = chat
+        follow(chat.rows) { rows ->
+            gaps[group to channel] = rows.filterIsInstance<Row.NotLoaded>().firstOrNull()
+            report("event" to "chat", "group" to group, "channel" to channel, "messages" to rows.filterIsInstance<Row.Message>().map { it.entry })
+        }
+    }
+}
+
+private class Arguments(
+    private val json: JsonObject,
+) {
+    val group get() = text("group")
+    val body get() = optional("text").orEmpty()
+    val contentType get() = optional("content_type").orEmpty()
+    val limit get() = optional("limit")?.toInt() ?: 0
+    val seqs get() = list("seqs").map { it.toLong() }
+    val mentions get() = nested("mentions")?.run { Mentions(list("users"), list("roles"), list("user_groups"), flag("all")) }
+
+    fun optional(key: String) = (json[key] as? JsonPrimitive)?.takeIf { it != JsonNull }?.content
+
+    fun text(key: String) = requireNotNull(optional(key)) { "$key is missing in $json" }
+
+    fun number(key: String) = text(key).toULong().toLong()
+
+    fun flag(key: String) = optional(key).toBoolean()
+
+    fun time(key: String) = optional(key)?.let { Instant.ofEpochMilli(it.toLong()) }
+
+    fun list(key: String) = (json[key] as? JsonArray).orEmpty().map { it.jsonPrimitive.content }
+
+    fun map(key: String) = (json[key] as? JsonObject).orEmpty().mapValues { it.value.jsonPrimitive.content }
+
+    fun nested(key: String) = (json[key] as? JsonObject)?.let(::Arguments)
+
+    fun place(key: String) = requireNotNull(nested(key)) { "$key is missing in $json" }.run { Place(number("epoch").toInt(), number("seq")) }
+
+    companion object {
+        fun parse(text: String) = Arguments(Json.parseToJsonElement(text).jsonObject)
+    }
+}
+
+private fun report(vararg fields: Pair<String, Any?>) {
+    System.out.write("${encode(fields.toMap())}\n".toByteArray())
+    System.out.flush()
+}
+
+private fun encode(value: Any?): JsonElement =
+    when (value) {
+        null, Unit -> JsonNull
+        is String -> JsonPrimitive(value)
+        is Number -> JsonPrimitive(value)
+        is Boolean -> JsonPrimitive(value)
+        is List<*> -> JsonArray(value.map(::encode))
+        is Map<*, *> -> JsonObject(value.entries.associate { it.key as String to encode(it.value) })
+        else -> encode(value.plain())
+    }
+
+private fun Any.plain(): Any =
+    when (this) {
+        is ThrongException -> mapOf("code" to code, "message" to message)
+        is Place -> mapOf("epoch" to epoch, "seq" to seq)
+        is Ack -> mapOf("position" to place, "repeat" to isRepeat)
+        is Page -> entries
+        is Entry -> fields()
+        is Quote -> mapOf("channel" to channel, "position" to place)
+        is Mentions -> mapOf("all" to all, "roles" to roles, "user_groups" to userGroups, "users" to users)
+        is GroupChannel -> mapOf("channel" to channel, "private" to isPrivate, "archived" to isArchived, "default" to isDefault)
+        is Rights -> mapOf("permissions" to permissions, "roles" to roles, "muted" to (mutedUntil != null))
+        is MentionPage -> mapOf("mentions" to mentions, "next" to next, "more" to more)
+        is Mention -> fields()
+        is ChannelUnread -> mapOf("channel" to channel, "unread" to unread, "mentions" to mentions)
+        is GroupUnread -> mapOf("group" to group, "unread" to unread, "mentions" to mentions)
+        is ListedChannel -> fields()
+        is State.Open -> "open"
+        is State.Waiting -> "waiting"
+        is State.Closed -> "closed"
+        is MemberPage -> mapOf("members" to members, "next" to next, "count" to count)
+        is Member -> mapOf("user" to user, "roles" to roles)
+        is Profile -> mapOf("display_name" to displayName, "avatar_url" to avatarUrl, "data" to data)
+        is Heading -> mapOf("title" to title, "topic" to topic)
+        else -> error("cannot encode $this")
+    }
+
+private val KINDS =
+    mapOf(Kind.MESSAGE to "message", Kind.MODIFIED to "modify", Kind.RECALLED to "recall", Kind.DELETED to "delete", Kind.EXPANDED to "expand")
+
+private val GONE = mapOf(Gone.RECALLED to "recalled", Gone.DELETED to "deleted")
+
+private fun Entry.fields() =
+    mapOf(
+        "position" to place,
+        "ts_ms" to storedAt.toEpochMilli(),
+        "kind" to (KINDS[kind] ?: "other"),
+        "sender" to sender,
+        "text" to text,
+        "target" to (target ?: 0),
+        "version" to version,
+        "gone" to gone?.let { GONE[it] ?: "other" },
+        "content_type" to contentType,
+        "quote" to quote,
+        "mentions" to mentions,
+        "targets" to targets,
+        "uncounted" to isUncounted,
+        "low_priority" to isLowPriority,
+        "expansion" to expansion,
+        "reactions" to reactions.mapValues { it.value.count },
+    )
+
+private fun Mention.fields() =
+    mapOf("channel" to channel, "position" to place, "sender" to sender) +
+        mapOf("all" to byAll, "role" to byRole, "user_group" to byUserGroup, "user" to byName)
+
+private fun ListedChannel.fields() =
+    mapOf("group" to group, "channel" to channel, "group_title" to groupTitle, "title" to title, "unread" to unread, "mentions" to mentions) +
+        mapOf("pinned" to isPinned, "draft" to hasDraft, "read_seq" to read.seq, "last_text" to last?.text)
