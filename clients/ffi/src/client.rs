@@ -132,7 +132,7 @@ impl Client {
         roots: Vec<Vec<u8>>,
         tokens: Arc<dyn Tokens>,
     ) -> Result<Self, Failure> {
-        Self::start_with(config, Trust::roots(roots)?, tokens)
+        Self::start_with(config, Trust::system_roots(roots)?, tokens)
     }
 
     /// Returns the authenticated user; before the first session, that of the configuration.

@@ -36,17 +36,23 @@ impl Trust {
     /// Trusts the system's CAs. Except on iOS, `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them if either is set. Unlike
     /// with a given CA, a certificate for `localhost` is not accepted for other hosts.
     ///
-    /// Android provides its CAs only through Java: pass those of its default trust manager to [`Self::roots`].
+    /// Android provides its CAs only through Java: pass those of its default trust manager to [`Self::system_roots`].
     pub fn system() -> Result<Self, TlsError> {
-        let crypto = Arc::new(tls::client_config_with(
-            tls::system_verifier()?,
-            &[message::ALPN],
-        )?);
-        Ok(Self {
-            // No fallback to `localhost`: one such certificate from any installed CA could impersonate every host.
+        let crypto = tls::client_config_with(tls::system_verifier()?, &[message::ALPN])?;
+        Ok(Self::exact(Arc::new(crypto)))
+    }
+
+    /// Like [`Self::system`], with the system's CA certificates given in DER.
+    pub fn system_roots(certificates: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, TlsError> {
+        Ok(Self::exact(Self::roots(certificates)?.crypto))
+    }
+
+    /// Without the fallback to `localhost`: one such certificate from any installed CA could impersonate every host.
+    fn exact(crypto: Arc<QuicClientConfig>) -> Self {
+        Self {
             by_host: Arc::clone(&crypto),
             crypto,
-        })
+        }
     }
 
     /// Trusts the CA certificates of a PEM file, and no others.

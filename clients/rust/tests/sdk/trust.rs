@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use throng_client::Trust;
 
 use super::*;
@@ -12,12 +14,19 @@ const EDGE: &str = "THRONG_TEST_EDGE";
 #[tokio::test]
 async fn a_system_ca_does_not_make_a_localhost_certificate_valid_for_other_hosts() {
     if let Ok(address) = std::env::var(EDGE) {
-        let endpoint = ClientEndpoint::new(&Trust::system().unwrap()).unwrap();
         let address = address.parse().unwrap();
-        endpoint.connect_to_host(address, "127.0.0.1").await.unwrap();
-        let refused = endpoint.connect_to_host(address, "edge.example").await;
-        let error = refused.map(drop).unwrap_err().to_string();
-        assert!(error.contains("certificate"), "{error}");
+        let pem = std::fs::read_to_string(std::env::var("SSL_CERT_FILE").unwrap()).unwrap();
+        let base64: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
+        for trust in [
+            Trust::system(),
+            Trust::system_roots([STANDARD.decode(base64).unwrap()]),
+        ] {
+            let endpoint = ClientEndpoint::new(&trust.unwrap()).unwrap();
+            endpoint.connect_to_host(address, "127.0.0.1").await.unwrap();
+            let refused = endpoint.connect_to_host(address, "edge.example").await;
+            let error = refused.map(drop).unwrap_err().to_string();
+            assert!(error.contains("certificate"), "{error}");
+        }
         return;
     }
     let world = World::new();
