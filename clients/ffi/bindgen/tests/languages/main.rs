@@ -3,7 +3,9 @@
 mod example;
 mod kotlin;
 mod python;
+mod replay;
 mod rust;
+mod scenario;
 mod stage;
 mod swift;
 mod typescript;

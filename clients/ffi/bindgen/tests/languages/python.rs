@@ -12,7 +12,7 @@ const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../python");
 
 /// A directory with the package as a wheel installs it.
 static INSTALLED: LazyLock<PathBuf> = LazyLock::new(|| {
-    let into = Path::new(env!("CARGO_TARGET_TMPDIR")).join("python");
+    let into = Path::new(env!("CARGO_TARGET_TMPDIR")).join("python-sdk");
     if into.exists() {
         fs::remove_dir_all(&into).expect("the previous copy is removed");
     }

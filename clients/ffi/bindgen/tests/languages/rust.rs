@@ -8,13 +8,10 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use serde_json::Value;
-use throng_client::{
-    ChannelId, Client, ClientConfig, Code, DeviceId, From, GroupId, OutgoingMessage, Position, ProfileUpdate,
-    StaticToken, Trust, UserId, reactions,
-};
-use throng_cluster::process::Running;
+use throng_client::{ChannelId, Client, ClientConfig, Code, DeviceId, From, GroupId, StaticToken, Trust};
 use throng_ffi::{Answer, Config, Event, Failure, NoToken, Request, Row, Start, Tokens};
 
+use crate::example;
 use crate::stage::{Stage, built};
 
 /// How long the checks may take together on a busy machine.
@@ -43,10 +40,11 @@ async fn the_example_system_cas_paging_and_the_released_ffi_work() {
         );
         let ann = Client::start(config).unwrap();
         all_pages_are_read(&ann).await;
-        the_bot_answers_a_mention(&stage, &ann).await;
+        a_channel_has_one_subscription(&ann).await;
         released_entry_points_work(&stage).await;
     };
     tokio::time::timeout(TIMEOUT, checks).await.expect("in time");
+    example::answers_a_mention(&stage, Command::new(built("examples/bot"))).await;
 }
 
 fn town() -> (GroupId, ChannelId) {
@@ -94,38 +92,12 @@ async fn all_pages_are_read(ann: &Client) {
     assert!(counted.iter().map(|of| &of.channel).eq(&names));
 }
 
-async fn the_bot_answers_a_mention(stage: &Stage, ann: &Client) {
+async fn a_channel_has_one_subscription(ann: &Client) {
     let (group, channel) = &town();
-    let profile = ProfileUpdate::default().display_name("Ann Lee");
-    ann.set_profile(profile).await.expect("a profile");
-    let mut bot = Command::new(built("examples/bot"));
-    bot.arg(stage.cluster_file())
-        .args([&stage.token("bot"), "town", "c000"]);
-    let mut bot = Running::start(&mut bot).expect("it starts");
-    bot.wait_for_line("listening as bot", TIMEOUT)
-        .expect("it listens");
-
-    let mut signals = ann.signals();
-    let mut entries = ann.subscribe(group, channel, From::Head).await.expect("entries");
+    let _first = ann.subscribe(group, channel, From::Head).await.expect("entries");
     let second = ann.subscribe(group, channel, From::Head).await;
-    assert_eq!(
-        second.expect_err("one per channel").code,
-        Some(Code::AlreadyExists)
-    );
-    ann.typing(group, channel).await.expect("typing");
-    bot.wait_for_line("Ann Lee is typing", TIMEOUT).expect("a notice");
-    let mention = OutgoingMessage::new("hi").mention_users([UserId::new("bot").expect("a name")]);
-    ann.send_message(group, channel, mention).await.expect("sent");
-    bot.wait_for_line("Ann Lee: hi", TIMEOUT).expect("the message");
-
-    let asked: Position = entries.recv().await.expect("the mention").position();
-    let reaction = entries.recv().await.expect("a reaction");
-    assert_eq!(reaction.expansion, [reactions::set("👍", "bot")]);
-    let reply = entries.recv().await.expect("a reply").qualities.expect("options");
-    assert_eq!(reply.quote.map(|quote| quote.position), Some(asked));
-    assert_eq!(reply.mentions.users, [UserId::new("ann").expect("a name")]);
-    let typing = signals.recv().await.expect("a signal");
-    assert!(typing.is_typing() && typing.sender.as_str() == "bot");
+    assert_eq!(second.expect_err("refused").code, Some(Code::AlreadyExists));
+    ann.send(group, channel, "hi").await.expect("sent");
 }
 
 struct Token(String);

@@ -51,27 +51,6 @@ pub fn first_program(language: &str) -> String {
     program.to_owned()
 }
 
-/// What a replay reports with an observer that is a command, and is killed twice.
-pub fn replay(command: &str, environment: &[(&str, &Path)]) -> serde_json::Value {
-    let observer = format!("{command}=1");
-    let mut replay = Command::new(built("throng"));
-    replay
-        .args([
-            "replay",
-            "docs/sample-trace.jsonl",
-            "--embedded",
-            "--limit",
-            "600",
-        ])
-        .args(["--observers", "1", "--observer", &observer])
-        .args(["--chaos", "observer-kill=2", "--json"])
-        .envs(environment.iter().copied())
-        .current_dir(ROOT);
-    let report: serde_json::Value = serde_json::from_str(&said(&mut replay)).expect("JSON");
-    assert_eq!(report["delivered"], report["expected"]);
-    report
-}
-
 /// A system of its own.
 pub struct Stage {
     pub edge: String,

@@ -1,19 +1,12 @@
 //! The Swift package: its bindings, tests, style and API docs, the program of its page, and its example.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::LazyLock;
-use std::time::Duration;
 
-use serde_json::{Value, json};
-use throng_cluster::process::Running;
-
-use crate::stage::{ROOT, Stage, built, first_program, said};
-
-/// How long a program may take to react on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::example;
+use crate::stage::{Observer, ROOT, Stage, built, first_program, said};
 
 /// The directory of the one build that all tests share.
 static BUILD: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -58,7 +51,7 @@ pub fn driver() -> Option<Command> {
 }
 
 /// The command of the replay observer, and its environment.
-pub fn observer() -> Option<(String, Vec<(&'static str, PathBuf)>)> {
+pub fn observer() -> Option<Observer> {
     has_swift().then(|| {
         LazyLock::force(&BUILD);
         ("sh clients/swift/observer.sh".to_owned(), environment())
@@ -101,8 +94,8 @@ fn the_sources_pass_the_linter_and_the_api_docs_build() {
     assert!(docs.join("documentation/throng/client/index.html").exists());
 }
 
-#[test]
-fn the_package_passes_its_tests_and_its_first_program_and_example_run() {
+#[tokio::test(flavor = "multi_thread")]
+async fn the_package_passes_its_tests_and_its_first_program_and_example_run() {
     if !has_swift() {
         return;
     }
@@ -118,47 +111,11 @@ fn the_package_passes_its_tests_and_its_first_program_and_example_run() {
     let printed = said(program("FirstProgram").args([&stage.edge, &stage.ca, &stage.token("ann")]));
     assert!(printed.ends_with(" ann hello\n"), "{printed}");
 
-    the_example_answers_a_mention(&stage, program("bot"));
+    example::answers_a_mention(&stage, program("bot")).await;
     // `.ci/release swift` names the copies that it has installed outside the checkout.
     for installed in std::env::var("THRONG_SWIFT_BOTS").unwrap_or_default().lines() {
         let mut bot = script("toolchain.sh");
         bot.arg(installed);
-        the_example_answers_a_mention(&stage, bot);
+        example::answers_a_mention(&stage, bot).await;
     }
-}
-
-/// In the channel that the first program has created.
-fn the_example_answers_a_mention(stage: &Stage, mut bot: Command) {
-    let cluster = stage.folder().join("cluster/cluster.json");
-    bot.arg(&cluster).args([&stage.token("bot"), "lobby", "general"]);
-    let mut bot = Running::start(&mut bot).expect("the bot starts");
-    let ann = |mut request: Value| {
-        (request["group"], request["channel"]) = (json!("lobby"), json!("general"));
-        let mut driver = program("Driver");
-        driver.arg(&cluster).args(["ann", &stage.token("ann")]);
-        let driver = driver.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut driver = driver.spawn().expect("the driver starts");
-        writeln!(driver.stdin.take().expect("stdin"), "{request}").expect("written");
-        let output = driver.wait_with_output().expect("the driver ends").stdout;
-        let lines = serde_json::Deserializer::from_slice(&output).into_iter::<Value>();
-        let reply = lines.flatten().find_map(|line| line.get("ok").cloned());
-        reply.unwrap_or_else(|| panic!("{}", String::from_utf8_lossy(&output)))
-    };
-    let mut prints = |line: &str| drop(bot.wait_for_line(line, PATIENCE).expect("the bot's output"));
-
-    prints("listening as bot");
-    ann(json!({"op": "set_profile", "display_name": "Ann Lee"}));
-    ann(json!({"op": "typing"}));
-    prints("Ann Lee is typing");
-    let sent = ann(json!({"op": "send", "text": "hi", "mentions": {"users": ["bot"]}}));
-    prints("Ann Lee: hi");
-    prints("bot: Hello, Ann Lee!");
-
-    let history = ann(json!({"op": "history"}));
-    let entries = history.as_array().expect("entries");
-    let mention = entries.iter().find(|entry| entry["position"] == sent["position"]);
-    assert_eq!(mention.expect("the mention")["reactions"], json!({"👍": 1}));
-    let answer = entries.last().expect("the answer");
-    assert_eq!(answer["quote"]["position"], sent["position"]);
-    assert_eq!(answer["mentions"]["users"], json!(["ann"]));
 }

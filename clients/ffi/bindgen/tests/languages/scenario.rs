@@ -1,0 +1,163 @@
+//! One scripted scenario that all SDKs play together against one cluster, through their drivers (docs/develop/sdk-scenario.md).
+//!
+//! Each SDK is one user. The peers form a ring: every SDK takes every role once, and its neighbour or all others observe the effect.
+
+mod groups;
+mod lists;
+mod messages;
+mod peer;
+mod people;
+
+use std::collections::BTreeSet;
+use std::env;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use self::peer::Peer;
+use crate::stage::{ROOT, Stage};
+use crate::{kotlin, python, rust, swift, typescript};
+
+/// The group that all peers share.
+const TOWN: &str = "town";
+
+/// The peers and their cluster.
+struct Cast {
+    peers: Vec<Peer>,
+    stage: Stage,
+}
+
+impl Cast {
+    /// Each peer with the next one.
+    fn pairs(&self) -> impl Iterator<Item = (&Peer, &Peer)> {
+        self.peers.iter().zip(self.peers.iter().cycle().skip(1))
+    }
+
+    /// Each peer with every other one.
+    fn all_pairs(&self) -> impl Iterator<Item = (&Peer, &Peer)> {
+        let pairs = self.peers.iter();
+        let pairs = pairs.flat_map(|one| self.peers.iter().map(move |other| (one, other)));
+        pairs.filter(|(one, other)| one.user != other.user)
+    }
+
+    /// Calls the Server API below the shared group.
+    fn back_end(&self, method: &str, path: &str, body: &Value) -> Value {
+        self.stage.call(method, &format!("groups/{TOWN}{path}"), body)
+    }
+
+    /// Creates a channel in the shared group, and returns the arguments that name it.
+    fn channel(&self, name: &str) -> Value {
+        self.back_end("PUT", &format!("/channels/{name}"), &json!({}));
+        json!({"group": TOWN, "channel": name})
+    }
+}
+
+/// The fields of both objects.
+fn with(base: &Value, more: Value) -> Value {
+    let (Value::Object(mut all), Value::Object(more)) = (base.clone(), more) else {
+        panic!("arguments are objects");
+    };
+    all.extend(more);
+    all.into()
+}
+
+/// One field of each object in an array.
+fn each(array: &Value, field: &str) -> Value {
+    let items = array.as_array().unwrap_or_else(|| panic!("no array: {array}"));
+    items.iter().map(|item| item[field].clone()).collect()
+}
+
+/// Whether `found` has all of `wanted`: objects may have further fields.
+fn matches(found: &Value, wanted: &Value) -> bool {
+    match (found, wanted) {
+        (Value::Object(found), Value::Object(wanted)) if !wanted.is_empty() => wanted
+            .iter()
+            .all(|(key, wanted)| matches(found.get(key).unwrap_or(&Value::Null), wanted)),
+        (Value::Array(found), Value::Array(wanted)) => {
+            found.len() == wanted.len() && found.iter().zip(wanted).all(|(one, wanted)| matches(one, wanted))
+        }
+        _ => found == wanted,
+    }
+}
+
+/// Whether an array has an item that [`matches`].
+fn contains(array: &Value, wanted: &Value) -> bool {
+    let items = array.as_array();
+    items.is_some_and(|items| items.iter().any(|item| matches(item, wanted)))
+}
+
+/// The drivers by user name. `THRONG_DRIVER` replaces them with three instances of one command.
+fn drivers() -> Vec<(&'static str, Command)> {
+    if let Ok(command) = env::var("THRONG_DRIVER") {
+        let instance = |user| {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &format!("exec {command} \"$@\""), "driver"]);
+            (user, shell)
+        };
+        return ["ann", "bob", "eve"].map(instance).into();
+    }
+    let all = [
+        ("rust", rust::driver()),
+        ("typescript", typescript::driver()),
+        ("kotlin", kotlin::driver()),
+        ("swift", swift::driver()),
+        ("python", python::driver()),
+    ];
+    let present = all.into_iter().filter_map(|(user, driver)| Some((user, driver?)));
+    let mut present: Vec<_> = present.collect();
+    // A targeted message needs a sender, a recipient and a bystander.
+    for user in ["ann", "bob"].into_iter().skip(present.len() - 1) {
+        present.push((user, rust::driver().expect("Rust is always present")));
+    }
+    present
+}
+
+/// The methods in the feature table.
+fn methods() -> BTreeSet<String> {
+    let table = std::fs::read_to_string(format!("{ROOT}/clients/features.toml")).expect("the table");
+    let table: toml::Table = table.parse().expect("TOML");
+    table["methods"]
+        .as_table()
+        .expect("methods")
+        .keys()
+        .cloned()
+        .collect()
+}
+
+/// With `THRONG_RELEASED`, the path of the binary of `524a827`, the SDKs play against that release.
+#[test]
+fn all_sdks_use_every_feature_and_see_each_other() {
+    if !throng_tools::has("curl") {
+        return;
+    }
+    let drivers = drivers();
+    let released = env::var_os("THRONG_RELEASED");
+    let stage = released.as_ref().map_or_else(Stage::set, Stage::of_release);
+    let start = |(user, driver)| Peer::start(user, driver, &stage);
+    let peers = drivers.into_iter().map(start).collect();
+    let cast = Cast { peers, stage };
+
+    groups::join(&cast);
+    let hall = messages::send_with_options(&cast);
+    messages::signal(&cast, &hall);
+    messages::target(&cast, &hall);
+    messages::change(&cast, &hall);
+    messages::read_history(&cast);
+    messages::scroll(&cast);
+    messages::cancel(&cast);
+    lists::count_unread(&cast);
+    lists::arrange(&cast);
+    groups::moderate(&cast);
+    if released.is_some() {
+        people::are_not_supported(&cast);
+    } else {
+        people::list_members(&cast);
+        people::set_profiles(&cast);
+        people::set_titles(&cast);
+        for peer in &cast.peers {
+            let unused: Vec<String> = methods().difference(&peer.used()).cloned().collect();
+            assert!(unused.is_empty(), "{} never used {unused:?}", peer.user);
+        }
+    }
+    cast.peers.into_iter().for_each(Peer::finish);
+}
