@@ -41,6 +41,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls a health check before a deadline, as a load balancer does",
     ),
     (
+        "tests/cluster/whole/hangup.rs",
+        "polls `cluster.json` before a deadline, as a development server does",
+    ),
+    (
         "tests/cluster/whole/monitoring.rs",
         "polls metrics before a deadline, as Prometheus does",
     ),
