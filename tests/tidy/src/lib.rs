@@ -17,6 +17,7 @@ pub mod manifest;
 pub mod manifests;
 pub mod map;
 pub mod metrics;
+pub mod parity;
 pub mod places;
 pub mod planted;
 pub mod purity;

@@ -3,7 +3,7 @@ use std::process::Command;
 
 use throng_tidy::{
     Finding, Tree, arrows, clauses, frozen, homes, layers, length, licences, links, lock, manifest,
-    manifests, map, metrics, places, planted, purity, source, spec, tree, waits, words,
+    manifests, map, metrics, parity, places, planted, purity, source, spec, tree, waits, words,
 };
 
 #[test]
@@ -41,6 +41,24 @@ fn words_know_no_wire() {
 #[test]
 fn sdk_types_are_frozen_or_can_grow() {
     none(frozen::findings(&files()).unwrap());
+}
+
+#[test]
+fn every_sdk_has_a_method_for_every_frame() {
+    none(parity::findings(&files()).unwrap());
+}
+
+#[test]
+fn the_sdk_feature_table_is_current() {
+    let files = files();
+    let page = parity::page(&files).unwrap();
+    if std::env::var_os("THRONG_WRITE_FEATURES").is_some() {
+        return std::fs::write(tree::root().join(parity::PAGE), page).unwrap();
+    }
+    assert!(
+        files.text(parity::PAGE) == Some(&page),
+        "run THRONG_WRITE_FEATURES=1 cargo test -p throng-tidy sdk"
+    );
 }
 
 #[test]
