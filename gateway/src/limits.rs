@@ -274,7 +274,7 @@ pub(crate) const VOLATILE_QUEUE_MAX: usize = 16;
 /// Priority of the volatile lane: signals are late at once, and small.
 pub(crate) const VOLATILE_PRIORITY: i32 = 1;
 
-/// Places that a session subscribes and unsubscribes: each may cost a read at the core. The burst is
+/// A session's subscribes, unsubscribes and reads of members and profiles: each may cost a read at the core. The burst is
 /// twice what a client brings that returns with all subscriptions it may have, and leaves again.
 pub(crate) const PLACES_RATE: Rate = Rate {
     per_second: 200,

@@ -38,12 +38,16 @@ impl Budget {
         wait.max(self.attention.owe(ATTENTION_RATE, now_ms, 1))
     }
 
-    /// Charges a request: subscriptions and profile reads share one rate, and profile writes have their own.
+    /// Charges a request: subscriptions and reads of members and profiles share one rate, and profile writes have their own.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
-            ServerRequest::ReadProfiles(_) | ServerRequest::ReadGroupProfile(_) => 1,
+            ServerRequest::ReadMembers(_)
+            | ServerRequest::ReadProfiles(_)
+            | ServerRequest::ReadGroupProfile(_) => 1,
+            // Each name may cost a directory read, before the shard has checked the permission.
+            ServerRequest::FindMembers(find) => u32::try_from(find.users.len().max(1)).unwrap_or(u32::MAX),
             ServerRequest::SetProfile(_) | ServerRequest::SetGroupProfile(_) => {
                 return self.profile_writes.owe(PROFILE_WRITES_RATE, now_ms, 1);
             }
@@ -70,8 +74,8 @@ impl Budget {
 #[cfg(test)]
 mod tests {
     use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Position, Ts, UserId};
-    use throng_protocol::limits::{RESUME_POSITIONS_MAX, SUBSCRIPTIONS_MAX};
-    use throng_protocol::message::{Place, Resume, SetProfile, Unsubscribe};
+    use throng_protocol::limits::{MEMBERS_MAX, RESUME_POSITIONS_MAX, SUBSCRIPTIONS_MAX};
+    use throng_protocol::message::{FindMembers, Place, ReadMembers, Resume, SetProfile, Unsubscribe};
 
     use super::*;
 
@@ -116,6 +120,30 @@ mod tests {
         assert!(budget.request(0, &leave) > 0);
         let frames = (0..2 * FRAMES_RATE.burst).map(|_| budget.frame(0, 16)).max();
         assert!(frames > Some(0));
+    }
+
+    #[test]
+    fn member_reads_are_charged_per_page_and_per_name() {
+        let group = GroupId::new("g").expect("valid");
+        let find = |names: usize| {
+            ServerRequest::FindMembers(FindMembers {
+                request: 1,
+                group: group.clone(),
+                users: vec![UserId::new("ann").expect("valid"); names],
+            })
+        };
+        let page = ServerRequest::ReadMembers(ReadMembers {
+            request: 1,
+            group: group.clone(),
+            channel: None,
+            cursor: String::new(),
+            limit: 0,
+        });
+        for (request, cost) in [(page, 1), (find(0), 1), (find(MEMBERS_MAX), MEMBERS_MAX)] {
+            let mut budget = Budget::default();
+            let first_delayed = (0..=PLACES_RATE.burst).position(|_| budget.request(0, &request) > 0);
+            assert_eq!(first_delayed, Some(PLACES_RATE.burst as usize / cost));
+        }
     }
 
     #[test]
