@@ -2263,6 +2263,195 @@ public func FfiConverterTypePaused_lower(_ value: Paused) -> UInt64 {
 
 
 /**
+ * Opens one subscription. Releasing the object ends a subscription that was not taken.
+ */
+public protocol SubscriberProtocol: AnyObject, Sendable {
+    
+    /**
+     * Like [`Client::subscribe`].
+     */
+    func `open`(group: String, channel: String, start: Start) async throws 
+    
+    /**
+     * Like [`Client::subscribe_after_time`].
+     */
+    func openAfterTime(group: String, channel: String, tsMs: UInt64) async throws 
+    
+    /**
+     * Hands over the subscription, if it has opened.
+     */
+    func take()  -> Entries?
+    
+}
+/**
+ * Opens one subscription. Releasing the object ends a subscription that was not taken.
+ */
+open class Subscriber: SubscriberProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_throng_ffi_fn_clone_subscriber(self.handle, $0) }
+    }
+    /**
+     * Creates a subscriber without a subscription.
+     */
+public convenience init(client: Client) {
+    let handle =
+        try! rustCall() {
+    uniffi_throng_ffi_fn_constructor_subscriber_new(
+        FfiConverterTypeClient_lower(client),$0
+    )
+}
+    self.init(unsafeFromHandle: handle)
+}
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_throng_ffi_fn_free_subscriber(handle, $0) }
+    }
+
+    
+
+    
+    /**
+     * Like [`Client::subscribe`].
+     */
+open func `open`(group: String, channel: String, start: Start)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_subscriber_open(
+                    self.uniffiCloneHandle(),
+                    FfiConverterString.lower(group),FfiConverterString.lower(channel),FfiConverterTypeStart_lower(start)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_void,
+            completeFunc: ffi_throng_ffi_rust_future_complete_void,
+            freeFunc: ffi_throng_ffi_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeFailure_lift
+        )
+}
+    
+    /**
+     * Like [`Client::subscribe_after_time`].
+     */
+open func openAfterTime(group: String, channel: String, tsMs: UInt64)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_subscriber_open_after_time(
+                    self.uniffiCloneHandle(),
+                    FfiConverterString.lower(group),FfiConverterString.lower(channel),FfiConverterUInt64.lower(tsMs)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_void,
+            completeFunc: ffi_throng_ffi_rust_future_complete_void,
+            freeFunc: ffi_throng_ffi_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeFailure_lift
+        )
+}
+    
+    /**
+     * Hands over the subscription, if it has opened.
+     */
+open func take() -> Entries?  {
+    return try!  FfiConverterOptionTypeEntries.lift(try! rustCall() {
+    uniffi_throng_ffi_fn_method_subscriber_take(
+            self.uniffiCloneHandle(),$0
+    )
+})
+}
+    
+
+    
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSubscriber: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = Subscriber
+
+    public static func lift(_ handle: UInt64) throws -> Subscriber {
+        return Subscriber(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: Subscriber) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Subscriber {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: Subscriber, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSubscriber_lift(_ handle: UInt64) throws -> Subscriber {
+    return try FfiConverterTypeSubscriber.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSubscriber_lower(_ value: Subscriber) -> UInt64 {
+    return FfiConverterTypeSubscriber.lower(value)
+}
+
+
+
+
+
+
+/**
  * The application's source of access tokens.
  */
 public protocol Tokens: AnyObject, Sendable {
@@ -8768,6 +8957,30 @@ fileprivate struct FfiConverterOptionData: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeEntries: FfiConverterRustBuffer {
+    typealias SwiftType = Entries?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeEntries.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeEntries.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeLast: FfiConverterRustBuffer {
     typealias SwiftType = Last?
 
@@ -9687,6 +9900,15 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_notices_receive() != 57442) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_subscriber_open() != 13427) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_subscriber_open_after_time() != 52839) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_subscriber_take() != 61743) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_unsent_body() != 29631) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -9703,6 +9925,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_constructor_client_start_with_roots() != 25635) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_constructor_subscriber_new() != 60104) {
         return InitializationResult.apiChecksumMismatch
     }
 

@@ -569,6 +569,36 @@ void uniffi_throng_ffi_fn_method_notices_end(uint64_t ptr, RustCallStatus *_Nonn
 uint64_t uniffi_throng_ffi_fn_method_notices_receive(uint64_t ptr, uint64_t received
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_SUBSCRIBER
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_SUBSCRIBER
+uint64_t uniffi_throng_ffi_fn_clone_subscriber(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_SUBSCRIBER
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FREE_SUBSCRIBER
+void uniffi_throng_ffi_fn_free_subscriber(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_SUBSCRIBER_NEW
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_SUBSCRIBER_NEW
+uint64_t uniffi_throng_ffi_fn_constructor_subscriber_new(uint64_t client, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_OPEN
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_OPEN
+uint64_t uniffi_throng_ffi_fn_method_subscriber_open(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer start
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_OPEN_AFTER_TIME
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_OPEN_AFTER_TIME
+uint64_t uniffi_throng_ffi_fn_method_subscriber_open_after_time(uint64_t ptr, RustBuffer group, RustBuffer channel, uint64_t ts_ms
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_TAKE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_TAKE
+RustBuffer uniffi_throng_ffi_fn_method_subscriber_take(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_UNSENT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CLONE_UNSENT
 uint64_t uniffi_throng_ffi_fn_clone_unsent(uint64_t handle, RustCallStatus *_Nonnull out_status
@@ -1129,6 +1159,24 @@ uint16_t uniffi_throng_ffi_checksum_method_notices_receive(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_OPEN
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_OPEN
+uint16_t uniffi_throng_ffi_checksum_method_subscriber_open(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_OPEN_AFTER_TIME
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_OPEN_AFTER_TIME
+uint16_t uniffi_throng_ffi_checksum_method_subscriber_open_after_time(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_TAKE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_SUBSCRIBER_TAKE
+uint16_t uniffi_throng_ffi_checksum_method_subscriber_take(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_BODY
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_UNSENT_BODY
 uint16_t uniffi_throng_ffi_checksum_method_unsent_body(void
@@ -1162,6 +1210,12 @@ uint16_t uniffi_throng_ffi_checksum_constructor_client_start(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_CONSTRUCTOR_CLIENT_START_WITH_ROOTS
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_CONSTRUCTOR_CLIENT_START_WITH_ROOTS
 uint16_t uniffi_throng_ffi_checksum_constructor_client_start_with_roots(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_CONSTRUCTOR_SUBSCRIBER_NEW
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_CONSTRUCTOR_SUBSCRIBER_NEW
+uint16_t uniffi_throng_ffi_checksum_constructor_subscriber_new(void
     
 );
 #endif
