@@ -113,6 +113,18 @@ const ALLOWED: &[(&str, &str)] = &[
         "how long a fault lasts, and when a starting process is hit, is the fault itself and chosen by seed",
     ),
     (
+        "clients/python/scripts/driver.py",
+        "`asyncio.sleep(0)` lets a task start before it is cancelled",
+    ),
+    (
+        "clients/python/tests/released.py",
+        "`asyncio.sleep(0)` yields to the event loop",
+    ),
+    (
+        "clients/python/tests/idioms.py",
+        "yields to the event loop, and blocks it once so that a result arrives while its wait is being cancelled",
+    ),
+    (
         "tests/python/client.py",
         "waits the time that a retryable answer names before it asks again",
     ),
