@@ -94,7 +94,7 @@ records! {
     RewrittenRecord: THIRD 1;
     NumberStockRecord: FIRST 1;
     UserRecord: FIRST 1;
-    GroupRecord: FIRST 6;
+    GroupRecord: FIRST 6, THIRD 7;
     GoneGroupRecord: FIRST 1;
     MemberRecord: FIRST 1;
     ChannelRecord: FIRST 4, SECOND 5;

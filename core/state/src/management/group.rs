@@ -57,6 +57,7 @@ pub(super) fn create_group(
             epoch,
             limits: GroupLimits::default(),
             closed: false,
+            creator_lists_members: effects.level().lists_members(),
         },
     );
     effects.put(

@@ -28,10 +28,16 @@ pub(crate) fn permissions(
     group: &GroupRecord,
     number: UserNumber,
 ) -> Result<Permissions, ApplyError> {
-    if is_creator(view, app, of, group, number)? {
-        return Ok(Permissions::ALL);
-    }
-    let mut permissions = of_everyone(view, app, of)?;
+    let implied = match is_creator(view, app, of, group, number)? {
+        // Below version 3, replicas must decide as older builds do.
+        true if group.creator_lists_members || !level::read(view)?.lists_members() => {
+            return Ok(Permissions::ALL);
+        }
+        // An upgrade must not reveal the members of existing groups to their creators.
+        true => Permissions(!Permissions::LIST_MEMBERS.0),
+        false => Permissions::NONE,
+    };
+    let mut permissions = implied.with(of_everyone(view, app, of)?);
     for role in assigned(view, app, of, number)? {
         permissions = permissions.with(role.1.permissions);
     }

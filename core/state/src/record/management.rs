@@ -56,6 +56,9 @@ pub struct GroupRecord {
     pub limits: GroupLimits,
     /// Whether users become members by the app alone.
     pub closed: bool,
+    /// Whether the creator has `list_members` without a role: only in groups created since that permission exists.
+    #[serde(with = "Since::<3>")]
+    pub creator_lists_members: bool,
 }
 
 /// Management: a group of this name was deleted, and there is no other yet.

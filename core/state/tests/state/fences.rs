@@ -105,6 +105,7 @@ fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
                         since: 1,
                         limits: Default::default(),
                         closed: false,
+                        creator_lists_members: false,
                         default_channel: None,
                         epoch: Epoch(1),
                         private: 0,

@@ -27,6 +27,7 @@ fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
         since: 1,
         limits: Default::default(),
         closed: false,
+        creator_lists_members: false,
         default_channel: None,
         epoch: Epoch(1),
         private: 0,

@@ -103,6 +103,16 @@ fn listing_requires_the_permission_and_access_to_the_channel() {
 }
 
 #[test]
+fn the_creator_of_a_group_from_before_the_upgrade_needs_the_permission_too() {
+    let mut shard = MapView::new(Plane::Management);
+    let level = Level::THIRD.number();
+    run(&mut shard, [create_group("g", ANN), Command::Raise { level }]);
+    assert_eq!(ask(&shard, ANN, &find([])), Err(Code::Forbidden));
+    run(&mut shard, [put_role("everyone", Permissions::LIST_MEMBERS)]);
+    assert_eq!(ask(&shard, ANN, &find([])).map(|page| page.count), Ok(1));
+}
+
+#[test]
 fn a_cursor_is_valid_only_for_its_own_list() {
     let mut shard = town(3);
     let first = ask(&shard, ANN, &page(None, None, 2)).expect("allowed");

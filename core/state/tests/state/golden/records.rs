@@ -151,6 +151,7 @@ fn of_groups() -> Vec<Sample> {
             epoch: Epoch(2),
             limits: words::limits(),
             closed: true,
+            creator_lists_members: true,
         }),
         of(GoneGroupRecord {
             version: 15,
