@@ -461,9 +461,8 @@ class Client(
 
     private suspend fun request(group: String, channel: String, command: ChannelCommand) = request(Command.InChannel(group, channel, command))
 
-    private suspend fun perform(command: Command) {
-        request(command)
-    }
+    /** Without the check, the compiler makes this a tail call, and callers get the reply in place of `Unit`. */
+    private suspend fun perform(command: Command) = check(request(command) is Reply.Done)
 
     private suspend fun perform(group: String, command: GroupCommand) = perform(Command.InGroup(group, command))
 
