@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use super::lists::listed;
 use super::{Cast, TOWN, contains, each, matches, with};
 
 /// Pages, the count and lookups, with and without the permission.
@@ -176,14 +175,14 @@ pub fn set_titles(cast: &Cast) {
                 next.event(&json!({"event": "profiles"}));
             }
         }
-        listed(
-            next,
-            &with(&den, json!({"group_title": heading["title"], "title": ""})),
-        );
-        listed(
-            next,
-            &with(&inbox, json!({"group_title": "", "title": heading["title"]})),
-        );
+        // Both titles may arrive in one update.
+        let rows = [
+            with(&den, json!({"group_title": heading["title"], "title": ""})),
+            with(&inbox, json!({"group_title": "", "title": heading["title"]})),
+        ];
+        next.event_where(&json!({"event": "list"}), |list| {
+            rows.iter().all(|row| contains(&list["rows"], row))
+        });
     }
 }
 
