@@ -9,6 +9,12 @@ export interface CallOptions {
   signal?: AbortSignal | undefined;
 }
 
+/** A bound method with one argument. The second signature lets it be a callback of `map`, which passes an index in place of the options. */
+export interface BoundCall<Argument> {
+  (argument: Argument, options?: CallOptions): Promise<void>;
+  (argument: Argument): Promise<void>;
+}
+
 /** Starts an operation unless `signal` is aborted, and stops waiting for it when `signal` aborts. */
 export function abortable<T>(signal: AbortSignal | undefined, start: () => Promise<T>): Promise<T> {
   if (!signal) return start();

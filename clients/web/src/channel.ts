@@ -1,5 +1,5 @@
 // A live view of a channel: its newest messages, older ones loaded on demand, and pending sends.
-import { abortable, type CallOptions } from './abort.ts';
+import { abortable, type BoundCall, type CallOptions } from './abort.ts';
 import type { LoadOptions } from './chat.ts';
 import type { Client } from './client.ts';
 import { stable } from './collections.ts';
@@ -70,7 +70,7 @@ export class Channel {
     this.typists = new Typists(client.host, () => this.notify());
     const read = async ({ channel, epoch, seqs }: Wanted): Promise<Entry[]> => {
       const { removed } = client.channel(group, channel);
-      return entriesOf(await removed.load(client.ask('ReadMessages', { group, channel, epoch, seqs }, Number.POSITIVE_INFINITY)));
+      return entriesOf(await removed.load(client.request('ReadMessages', { group, channel, epoch, seqs }, Number.POSITIVE_INFINITY)));
     };
     const isRemoved = ({ channel, epoch, seq }: Original): boolean => client.channel(group, channel).removed.has(epoch, seq);
     this.quotes = new Quotes(name, this.timeline, read, isRemoved, () => this.tell());
@@ -147,7 +147,7 @@ export class Channel {
     if (this.head === 0) return;
     // The smallest response that names the oldest entry.
     const [epoch, head] = [this.timeline.epoch, BigInt(this.head)];
-    this.client.ask('ReadVersions', { ...this.place, epoch, from: head, to: head, since: head }).then(
+    this.client.request('ReadVersions', { ...this.place, epoch, from: head, to: head, since: head }).then(
       ({ oldest }) => this.removed.add(epoch, Number(oldest)),
       // The subscription reports a channel that is closed or rebuilt.
       () => {},
@@ -250,7 +250,7 @@ export class Channel {
   };
 
   /** Recalls (unsends) a message. */
-  recall = async (seq: number, options?: CallOptions): Promise<void> => {
+  recall: BoundCall<number> = async (seq: number, options?: CallOptions) => {
     await this.client.recall(this.group, this.name, this.at(seq), options);
   };
 
@@ -347,7 +347,7 @@ export class Channel {
   private async versions(of: Stretch): Promise<void> {
     if (of.to - of.from < SEQS_MAX) return;
     const asked = { ...this.place, epoch: this.timeline.epoch, from: BigInt(of.from), to: BigInt(of.to), since: BigInt(of.since) };
-    this.timeline.versions(of, await this.client.ask('ReadVersions', asked, Number.POSITIVE_INFINITY));
+    this.timeline.versions(of, await this.client.request('ReadVersions', asked, Number.POSITIVE_INFINITY));
   }
 
   private async changes(of: Stretch): Promise<void> {
@@ -363,7 +363,7 @@ export class Channel {
     if (from > 0 && (this.closed !== undefined || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
     this.loading = (async () => {
       const asked = { ...this.place, anchor: BigInt(from), direction, limit: PAGE };
-      const page = await this.removed.load(this.client.ask('History', asked, Number.POSITIVE_INFINITY));
+      const page = await this.removed.load(this.client.request('History', asked, Number.POSITIVE_INFINITY));
       this.timeline.page(page);
       this.head = Math.max(this.head, Number(page.head));
       // Nothing before it is for the user.

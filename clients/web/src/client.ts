@@ -1,5 +1,5 @@
 // The public API. Each method documents an operation and delegates it to the module of its subject.
-import { abortable, type CallOptions } from './abort.ts';
+import { abortable, type BoundCall, type CallOptions } from './abort.ts';
 import type { AddressOptions } from './addresses.ts';
 import { Channel } from './channel.ts';
 import { Chat } from './chat.ts';
@@ -149,20 +149,20 @@ export class Client {
   // ---- groups and channels
 
   /** Creates a group, with the user as its first member. */
-  createGroup = (group: string, options?: CallOptions): Promise<void> => this.thenList(this.askInOrder(group, 'CreateGroup', { group }, options));
+  createGroup = ((group: string, options?: CallOptions) => this.thenList(this.askInOrder(group, 'CreateGroup', { group }, options))) as BoundCall<string>;
 
   /** Creates a public channel. Requires the permission `create_channels`. */
   createChannel = (group: string, channel: string, options?: CallOptions): Promise<void> =>
-    this.thenList(this.ask('CreateChannel', { group, channel }, { signal: options?.signal }));
+    this.thenList(this.request('CreateChannel', { group, channel }, { signal: options?.signal }));
 
   /** Joins a group. */
-  join = (group: string, options?: CallOptions): Promise<void> => this.thenList(this.askInOrder(group, 'Join', { group }, options));
+  join = ((group: string, options?: CallOptions) => this.thenList(this.askInOrder(group, 'Join', { group }, options))) as BoundCall<string>;
 
   /** Leaves a group, which ends its subscriptions. */
-  leave = async (group: string, options?: CallOptions): Promise<void> => {
+  leave = (async (group: string, options?: CallOptions) => {
     await this.thenList(this.askInOrder(group, 'Leave', { group }, options));
     this.cache.invalidate({ users: [], groups: [group], all: false });
-  };
+  }) as BoundCall<string>;
 
   /** Lists the user's groups. */
   groups(options?: CallOptions): Promise<string[]> {
@@ -188,7 +188,7 @@ export class Client {
 
   /** Removes a member from a group. Requires the permission `kick`. */
   async kick(group: string, user: string, options?: CallOptions): Promise<groups.Fenced> {
-    return groups.fencedOf(await this.ask('Kick', { group, user }, options));
+    return groups.fencedOf(await this.request('Kick', { group, user }, options));
   }
 
   /** Stops a member from sending until a time, or for a number of milliseconds by the edge's clock. Requires the permission `mute`. */
@@ -215,7 +215,7 @@ export class Client {
   /** Returns the position of the message that the user has stored under an id, within the idempotency window. */
   async querySend(group: string, channel: string, id: bigint | number, options?: CallOptions): Promise<Position | undefined> {
     try {
-      const { epoch, seq } = await this.ask('QuerySend', { group, channel, client_message_id: id }, options);
+      const { epoch, seq } = await this.request('QuerySend', { group, channel, client_message_id: id }, options);
       return { epoch, seq: Number(seq) };
     } catch (error) {
       if (error instanceof ThrongError && error.code === 'send_unknown') return undefined;
@@ -456,7 +456,7 @@ export class Client {
 
   /** Returns the number of a group's members. */
   async memberCount(group: string, options?: CallOptions): Promise<number> {
-    return Number((await this.ask('FindMembers', { group }, options)).count);
+    return Number((await this.request('FindMembers', { group }, options)).count);
   }
 
   /** Returns those of the named users who are members of a group, with their roles. */
@@ -513,16 +513,18 @@ export class Client {
   // ---- raw requests
 
   /** Sends a request of the protocol and retries it until it is answered. A number as `options` replaces the deadline, in milliseconds. */
-  ask<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>, options?: CallOptions | number): Promise<Responses[Name]>;
-  /** @deprecated Omit the type argument, so that the fields are checked and the response's type is inferred. */
-  ask<Answer = never>(name: [Answer] extends [never] ? never : keyof Messages, fields: object, withinMs?: number): Promise<Answer>;
-  ask(name: keyof Messages, fields: object, options?: CallOptions | number): Promise<unknown> {
+  request<Name extends keyof Responses>(name: Name, fields: Fields<Messages[Name]>, options?: CallOptions | number): Promise<Responses[Name]> {
     const [withinMs, signal] = typeof options === 'number' ? [options] : [ANSWER_WITHIN_MS, options?.signal];
-    return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name as keyof Responses, fields), withinMs, signal));
+    return abortable(signal, () => this.connection.retry((session) => this.attempt(session, name, fields), withinMs, signal));
+  }
+
+  /** Like {@link request}, with unchecked fields and response. */
+  ask<Answer>(name: keyof Messages, fields: object, withinMs?: number): Promise<Answer> {
+    return this.request(name as keyof Responses, fields, withinMs) as Promise<Answer>;
   }
 
   /**
-   * Like `ask`, after all earlier requests with the same key: otherwise a retry could overtake a later call.
+   * Like `request`, after all earlier requests with the same key: otherwise a retry could overtake a later call.
    * A function as `fields` is called once, at the first attempt.
    * @internal
    */

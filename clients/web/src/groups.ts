@@ -138,19 +138,19 @@ async function allPages<T>(read: (last: T | undefined) => Promise<[T[], boolean]
 
 export const groups = (client: Client, options?: CallOptions): Promise<string[]> =>
   allPages<string>(async (last) => {
-    const page = await client.ask('ReadGroups', { after_name: last }, options);
+    const page = await client.request('ReadGroups', { after_name: last }, options);
     return [page.groups, page.more];
   });
 
 export const groupChannels = (client: Client, group: string, options?: CallOptions): Promise<GroupChannel[]> =>
   allPages<GroupChannel>(async (last) => {
-    const page = await client.ask('ReadChannels', { group, after_name: last?.channel }, options);
+    const page = await client.request('ReadChannels', { group, after_name: last?.channel }, options);
     return [page.channels.map(({ number: _, ...one }) => ({ ...one, isDefault: one.channel === page.default_channel })), page.more];
   });
 
 export const unreadChannels = (client: Client, group: string, options?: CallOptions): Promise<UnreadChannel[]> =>
   allPages<UnreadChannel>(async (last) => {
-    const page = await client.ask('ReadUnread', { group, after_name: last?.channel }, options);
+    const page = await client.request('ReadUnread', { group, after_name: last?.channel }, options);
     const channels = page.channels.map(({ channel, epoch, ...one }) => ({
       channel,
       ...countsOf(one),
@@ -162,7 +162,7 @@ export const unreadChannels = (client: Client, group: string, options?: CallOpti
 
 export const unreadGroups = (client: Client, options?: CallOptions): Promise<UnreadGroup[]> =>
   allPages<UnreadGroup>(async (last) => {
-    const page = await client.ask('ReadTotals', { after_name: last?.group }, options);
+    const page = await client.request('ReadTotals', { after_name: last?.group }, options);
     return [page.groups.map((one) => ({ group: one.group, ...countsOf(one) })), page.more];
   });
 
@@ -172,7 +172,7 @@ const countsOf = ({ unread, mentions }: { unread: bigint; mentions: bigint }): {
 });
 
 export async function rights(client: Client, group: string, options?: CallOptions): Promise<Rights> {
-  const { permissions, roles, muted_until_ms: until } = await client.ask('ReadRights', { group }, options);
+  const { permissions, roles, muted_until_ms: until } = await client.request('ReadRights', { group }, options);
   // The latest time that a `Date` can hold.
   return { permissions, roles, mutedUntil: until > 0n ? new Date(Math.min(Number(until), 8.64e15)) : undefined };
 }
@@ -180,18 +180,18 @@ export async function rights(client: Client, group: string, options?: CallOption
 export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, more });
 
 export async function members(client: Client, group: string, { channel, cursor, limit, signal }: MemberOptions): Promise<MemberPage> {
-  const page = await client.ask('ReadMembers', { group, channel, cursor, limit }, { signal });
+  const page = await client.request('ReadMembers', { group, channel, cursor, limit }, { signal });
   return { members: page.members, next: page.next || undefined, count: Number(page.count) };
 }
 
 export async function findMembers(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<Member[]> {
   const found: Member[] = [];
-  for (const batch of batches([...new Set(users)], FIND_MAX)) found.push(...(await client.ask('FindMembers', { group, users: batch }, options)).members);
+  for (const batch of batches([...new Set(users)], FIND_MAX)) found.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
   return found;
 }
 
 export async function mentions(client: Client, group: string, newer: boolean, { cursor, limit, signal }: CursorOptions): Promise<MentionPage> {
-  const { mentions: found, next, more, missing } = await client.ask('ReadMentions', { group, since: cursor, newer, limit }, { signal });
+  const { mentions: found, next, more, missing } = await client.request('ReadMentions', { group, since: cursor, newer, limit }, { signal });
   const convert = ({ channel, epoch, seq, ts, sender, all, role, user_group: userGroup, user }: Wire.Mention): Mention => ({
     channel,
     position: { epoch, seq: Number(seq) },

@@ -56,19 +56,19 @@ export async function history(client: Client, place: Place, { before, after, lim
   const isAfter = after !== undefined;
   const at = after ?? before;
   const anchor = at instanceof Date ? { ts: timestamp(at, isAfter) } : { anchor: at };
-  return pageOf(await client.ask('History', { ...place, ...anchor, direction: isAfter ? 'After' : 'Before', limit }, { signal }));
+  return pageOf(await client.request('History', { ...place, ...anchor, direction: isAfter ? 'After' : 'Before', limit }, { signal }));
 }
 
 export async function sync(client: Client, place: Place, after: Position | Date, { limit, signal }: PageOptions): Promise<HistoryPage> {
   const from = after instanceof Date ? { ts: timestamp(after, true) } : after;
-  return pageOf(await client.ask('Sync', { ...place, ...from, limit }, { signal }));
+  return pageOf(await client.request('Sync', { ...place, ...from, limit }, { signal }));
 }
 
 export async function messages(client: Client, place: Place, epoch: number, seqs: readonly number[], options?: CallOptions): Promise<Entry[]> {
   const found: Entry[] = [];
   for (let left = ascending(seqs); left.length > 0; ) {
     const batch = left.slice(0, SEQS_MAX);
-    const entries = entriesOf(await client.ask('ReadMessages', { ...place, epoch, seqs: batch }, options));
+    const entries = entriesOf(await client.request('ReadMessages', { ...place, epoch, seqs: batch }, options));
     found.push(...entries);
     const through = entries.at(-1)?.seq ?? Math.max(...batch);
     left = left.filter((seq) => seq > through);
@@ -78,7 +78,7 @@ export async function messages(client: Client, place: Place, epoch: number, seqs
 
 /** All pages of one `Changes` range as one page, with the first one's `head`. */
 export async function changes(client: Client, place: Place, from: Position, to: number, since: number, options?: CallOptions | number): Promise<Page> {
-  const read = (first: number | bigint): Promise<Page> => client.ask('Changes', { ...place, epoch: from.epoch, from: first, to, since }, options);
+  const read = (first: number | bigint): Promise<Page> => client.request('Changes', { ...place, epoch: from.epoch, from: first, to, since }, options);
   const all = await read(from.seq);
   for (let last = all.entries.at(-1); last && last.seq < to; ) {
     const { entries } = await read(last.seq + 1n);
@@ -93,7 +93,7 @@ export async function versions(client: Client, place: Place, from: Position, to:
   let head: Position | undefined;
   let next = from.seq;
   do {
-    const page = await client.ask('ReadVersions', { ...place, epoch: from.epoch, from: next, to, since }, options);
+    const page = await client.request('ReadVersions', { ...place, epoch: from.epoch, from: next, to, since }, options);
     head ??= { epoch: page.epoch, seq: Number(page.head) };
     for (const [at, block] of page.blocks.entries()) blocks.set(Number(block), Number(page.versions[at]));
     next = Number(page.through) + 1;
@@ -103,13 +103,13 @@ export async function versions(client: Client, place: Place, from: Position, to:
 
 export async function expansion(client: Client, place: Place, target: Position, options?: CallOptions): Promise<VersionedExpansion> {
   for (let restarts = 0; ; restarts += 1) {
-    let page = await client.ask('ReadExpansion', { ...place, ...target }, options);
+    let page = await client.request('ReadExpansion', { ...place, ...target }, options);
     const { version } = page;
     const found = new Map<string, string>();
     for (;;) {
       for (const [at, key] of page.keys.entries()) found.set(key, page.values[at] as string);
       if (!page.more) break;
-      page = await client.ask('ReadExpansion', { ...place, ...target, after: page.keys.at(-1) }, options);
+      page = await client.request('ReadExpansion', { ...place, ...target, after: page.keys.at(-1) }, options);
     }
     if (page.version === version || restarts === EXPANSION_RESTARTS_MAX) return { expansion: found, version: Number(version) };
   }

@@ -2,7 +2,7 @@
  * The TypeScript SDK of throng.
  * @module @throng/client
  */
-export type { CallOptions } from './abort.ts';
+export type { BoundCall, CallOptions } from './abort.ts';
 export type { AddressOptions } from './addresses.ts';
 export type { Addresses, Edge } from './carriers.ts';
 export { Channel } from './channel.ts';
@@ -39,7 +39,7 @@ export type { Stream } from './stream.ts';
 export type { SubscribeOptions, Subscription, SubscriptionEvent } from './subscription.ts';
 export type { Range, Timeline } from './timeline.ts';
 export type { LastMessage, Row } from './wire/rows.ts';
-/** The frames of the protocol, for {@link Client.ask}. */
+/** The frames of the protocol, for {@link Client.request}. */
 export type * as Wire from './wire/schema.ts';
 export type { Qualities, Signalled } from './wire/schema.ts';
 export type { MentionsInput, ModifyOptions, SendOptions, Sent } from './writes.ts';

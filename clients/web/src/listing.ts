@@ -46,8 +46,8 @@ export class Listing {
     const { client } = this;
     let { version, news } = client.list;
     // Before the first list the user has seen none, and means everything that exists now.
-    for (let more = version.length === 0; more; ) ({ version, more } = await client.ask('ReadList', { version, live: true, titles: true }, options));
-    await client.ask('MarkAllRead', { version, news }, options);
+    for (let more = version.length === 0; more; ) ({ version, more } = await client.request('ReadList', { version, live: true, titles: true }, options));
+    await client.request('MarkAllRead', { version, news }, options);
   }
 
   take(news: ListNews): void {

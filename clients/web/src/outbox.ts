@@ -17,8 +17,12 @@ export type Fate =
   /** `refused` is for people and `code` for programs. `isTooOld` means that an earlier attempt may have been stored. */
   | { refused: string; code: ErrorCode; isTooOld: boolean };
 
-/** Another name for {@link SendOptions}. */
-export type Draft = SendOptions;
+/** The basic {@link SendOptions}. */
+export interface Draft {
+  contentType?: string;
+  quote?: Position & { channel?: string };
+  mentions?: string[];
+}
 
 const placeOf = ({ group, channel }: Place): string => `${group}\n${channel}`;
 
@@ -133,7 +137,7 @@ export class Outbox {
   private async isStored({ group, channel, key, id = key, firstAttemptMs }: Outgoing): Promise<boolean> {
     let from = { epoch: 0, seq: 0n, ts: BigInt(Math.round(firstAttemptMs)) << 16n };
     for (;;) {
-      const page = await this.client.ask('Sync', { group, channel, ...from, limit: PAGE_MAX });
+      const page = await this.client.request('Sync', { group, channel, ...from, limit: PAGE_MAX });
       if (page.entries.some((one) => one.client_message_id === id && one.sender_number === this.client.userNumber)) return true;
       const last = page.entries.at(-1);
       if (!last) return false;
@@ -205,7 +209,7 @@ export class Outbox {
         message.firstAttemptMs = this.client.now;
         await this.store.put(message);
       }
-      const ack = await this.client.ask('Send', sendFields(message), ANSWER_WITHIN_MS);
+      const ack = await this.client.request('Send', sendFields(message), ANSWER_WITHIN_MS);
       await this.store.remove(message.key);
       fate = { stored: { epoch: ack.epoch, seq: Number(ack.seq) }, repeat: ack.repeat };
     } catch (error) {

@@ -102,7 +102,7 @@ const maskOf = (...values: (string | undefined)[]): number => values.reduce((mas
 /** The profiles that a client has read. */
 export class Profiles {
   private readonly users = new Cache<Profile>(async (users) => {
-    const { profiles } = await this.client.ask('ReadProfiles', { users: [...new Set(users)], watch: true });
+    const { profiles } = await this.client.request('ReadProfiles', { users: [...new Set(users)], watch: true });
     return new Map(profiles.map(({ user, display_name, avatar_url, data }) => [user, { user, displayName: display_name, avatarUrl: avatar_url, data }]));
   });
   private readonly groups = new Map<string, Cache<Heading>>();
@@ -146,7 +146,7 @@ export class Profiles {
 
   private async loadHeadings(group: string, names: string[]): Promise<Map<string, Heading>> {
     const channels = [...new Set(names)].filter((name) => name !== GROUP);
-    const found = await this.client.ask('ReadGroupProfile', { group, channels, watch: true });
+    const found = await this.client.request('ReadGroupProfile', { group, channels, watch: true });
     return new Map([{ ...found, channel: GROUP }, ...found.channels].map(({ channel, title, topic }) => [channel, { title, topic }]));
   }
 }

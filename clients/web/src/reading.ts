@@ -57,7 +57,7 @@ export class ReadPosition {
     const { epoch, seq, generation } = this;
     if (seq <= this.reported) return;
     const read = { ...this.place, epoch, seq: BigInt(seq), generation: generation ?? 0, back: false };
-    const stored = await this.client.ask('MarkRead', read, Number.POSITIVE_INFINITY).catch(() => undefined);
+    const stored = await this.client.request('MarkRead', read, Number.POSITIVE_INFINITY).catch(() => undefined);
     if (epoch !== this.epoch) return;
     if (stored) {
       this.enter(stored.generation);

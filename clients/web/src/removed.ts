@@ -52,7 +52,7 @@ export class Removed {
   /** Hides messages in the cluster, and here. */
   async hide(epoch: number, seqs: readonly number[], options?: CallOptions): Promise<void> {
     for (const batch of batches(ascending(seqs), SEQS_MAX)) {
-      await this.client.ask('Hide', { ...this.place, epoch, seqs: batch }, options);
+      await this.client.request('Hide', { ...this.place, epoch, seqs: batch }, options);
       this.add(epoch, 1, batch);
     }
   }
@@ -62,7 +62,7 @@ export class Removed {
     let all: Position[] = [];
     for (let more = true; more; ) {
       const last = all.at(-1);
-      const page = await this.client.ask('ReadHidden', { ...this.place, after: last?.seq }, options);
+      const page = await this.client.request('ReadHidden', { ...this.place, after: last?.seq }, options);
       const { epoch } = page;
       const seqs = page.seqs.map(Number);
       this.add(epoch, 1, seqs);

@@ -74,7 +74,7 @@ export class Settings {
   }
 
   private async readDraft(place: Place, options?: CallOptions): Promise<string> {
-    return new TextDecoder().decode((await this.client.ask('ReadDraft', place, options)).draft);
+    return new TextDecoder().decode((await this.client.request('ReadDraft', place, options)).draft);
   }
 
   private setFlag(place: Place, flag: 'pinned' | 'hidden', value: boolean, fields: Fields<KeepChannel>, options?: CallOptions): Promise<void> {

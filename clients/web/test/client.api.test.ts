@@ -316,11 +316,11 @@ test('a mark overrides a generation that the client has not seen', async (t) => 
   assert.deepEqual([await client.markRead('g', 'c', at(7)), read.generation], [at(7), 6]);
 });
 
-test('ask checks its fields and infers its response', async (t) => {
+test('request checks its fields and infers its response', async (t) => {
   new Log();
   const client = open(t);
   // @ts-expect-error: there is no such field
-  await client.ask('ReadGroups', { afterName: 'x' });
-  const inferred: string[] = (await client.ask('ReadGroups', {})).groups;
+  await client.request('ReadGroups', { afterName: 'x' });
+  const inferred: string[] = (await client.request('ReadGroups', {})).groups;
   assert.deepEqual((await client.ask<{ groups: string[] }>('ReadGroups', {}, 1_000)).groups, inferred);
 });

@@ -1,0 +1,34 @@
+// Programs written for release 524a827. The type checker is part of each test.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Draft } from '../src/index.ts';
+import { connect, edge } from './edge.ts';
+
+test('ask takes any object, and its response has the type that the caller expects', async (t) => {
+  edge(({ name, fields }, say) => name === 'ReadGroups' && say('Groups', { request: fields.request, groups: ['town'] }));
+  const client = connect();
+  t.after(() => client.close());
+  const forward = (name: Parameters<typeof client.ask>[0], fields: object): Promise<unknown> => client.ask(name, fields);
+  const page: { groups: 'town'[] } = await client.ask('ReadGroups', {});
+  assert.deepEqual([page.groups, ((await forward('ReadGroups', {})) as typeof page).groups], [['town'], ['town']]);
+});
+
+test('bound methods are callbacks of map, and the mentions of a draft are an array', async (t) => {
+  const seen: string[] = [];
+  edge(({ name, fields }, say) => {
+    if (name === 'CreateGroup' || name === 'Join' || name === 'Leave') say('Done', { request: fields.request });
+    else if (name === 'Change' || name === 'Send') say('Ack', { request: fields.request, channel: 5n, epoch: 3, seq: 2n });
+    else return;
+    seen.push(name === 'Send' ? `Send ${fields.qualities?.mentioned_users}` : name);
+  });
+  const client = connect();
+  t.after(() => client.close());
+  const channel = client.channel('town', 'a');
+  channel.timeline.follow(3, 0, []);
+  await Promise.all([...['town'].map(client.createGroup), ...['town'].map(client.join), ...['town'].map(client.leave)]);
+  await Promise.all([1].map(channel.recall));
+  const draft: Draft = { mentions: [] };
+  draft.mentions?.push('bob');
+  await channel.send('hello', draft);
+  assert.deepEqual(seen, ['CreateGroup', 'Join', 'Leave', 'Change', 'Send bob']);
+});
