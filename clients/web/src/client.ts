@@ -411,8 +411,8 @@ export class Client {
   channelList(options?: CallOptions): Stream<readonly Listed[]> {
     let last: readonly Listed[] | undefined;
     const update = (pipe: Pipe<readonly Listed[]>): void => {
-      if (last === this.list.shown) return;
-      last = this.list.shown;
+      if (last === this.list.snapshot) return;
+      last = this.list.snapshot;
       pipe.queue = [];
       pipe.push(last);
     };

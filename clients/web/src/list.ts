@@ -50,7 +50,6 @@ export class ChannelList {
   private titles: Kept['titles'];
   /** How the request in flight relates to titles: it does without them, continues with them, or starts over to get them. */
   private titling: 'without' | 'with' | 'restart' = 'without';
-  private rows: Listed[] = [];
   private visible: Listed[] = [];
   private isSorted = true;
   private heard = new Map<number, bigint>();
@@ -173,26 +172,22 @@ export class ChannelList {
     return this.groups.get(group)?.get(channel);
   }
 
-  /** All channels, unordered. The array keeps its identity until they change. */
+  /** All channels, unordered, in a new array. */
   get all(): Listed[] {
-    this.sort();
-    return this.rows;
+    return [...this.groups.values()].flatMap((rows) => [...rows.values()]);
   }
 
-  /** The channels that are not hidden, in display order: pinned first, then by newest message. The array keeps its identity until they change. */
+  /** The channels that are not hidden, in a new array and in display order: pinned first, then by newest message. */
   get shown(): Listed[] {
-    this.sort();
-    return this.visible;
+    const rank = (row: Listed): number => (row.pinned ? 1e12 : 0) + (row.last?.atS ?? 0);
+    return this.all.filter((row) => !row.hidden).sort((one, other) => rank(other) - rank(one) || (one.channel < other.channel ? -1 : 1));
   }
 
-  private sort(): void {
-    if (this.isSorted) return;
+  /** The rows of {@link shown} in a shared array, which keeps its identity until they change. */
+  get snapshot(): readonly Listed[] {
+    if (!this.isSorted) this.visible = stable(this.visible, this.shown);
     this.isSorted = true;
-    const rank = (row: Listed): number => (row.pinned ? 1e12 : 0) + (row.last?.atS ?? 0);
-    const rows = [...this.groups.values()].flatMap((group) => [...group.values()]);
-    const visible = rows.filter((row) => !row.hidden).sort((one, other) => rank(other) - rank(one) || (one.channel < other.channel ? -1 : 1));
-    this.rows = stable(this.rows, rows);
-    this.visible = stable(this.visible, visible);
+    return this.visible;
   }
 }
 

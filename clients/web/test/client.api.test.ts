@@ -248,7 +248,7 @@ test('snapshots keep their identity until they change, and then stay as they wer
   const client = open(t);
   const chat = client.chat('g', 'c');
   await shows(chat, () => chat.messages.length === 2);
-  const snapshots = (): unknown[] => [chat.messages, chat.gaps, chat.outgoing, chat.typingUsers, client.list.shown, client.list.all];
+  const snapshots = (): unknown[] => [chat.messages, chat.gaps, chat.outgoing, chat.typingUsers, client.list.snapshot];
   const [before, { messages }] = [snapshots(), chat];
   log.append(message(3, '', { kind: 99 }));
   await shows(chat, () => chat.channel.head === 3);

@@ -149,7 +149,7 @@ test('a list that an older release has stored is shown, and then replaced by one
   const lists = client.channelList();
   const next = async (): Promise<unknown> => {
     const { value } = await lists.next();
-    return client.list.shown === value && client.list.shown.map((row) => [row.groupTitle, row.channel, row.title, row.last?.content?.text]);
+    return client.list.snapshot === value && client.list.shown.map((row) => [row.groupTitle, row.channel, row.title, row.last?.content?.text]);
   };
   assert.deepEqual(await next(), [['', 'z', '', 'hi']]);
   assert.deepEqual(await next(), [['Town', 'a', 'A', undefined]]);

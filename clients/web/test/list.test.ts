@@ -58,3 +58,12 @@ test('a stored row that no list has confirmed goes with the next list', () => {
     ['a'],
   );
 });
+
+test('a caller may change the arrays of all and shown', () => {
+  const held = new ChannelList();
+  held.apply(list(6, 'first'));
+  const { snapshot } = held;
+  held.all.pop();
+  held.shown.pop();
+  assert.deepEqual([held.all.length, held.shown.length, snapshot.length, held.snapshot === snapshot], [1, 1, 1, true]);
+});

@@ -53,5 +53,5 @@ export function useUser(): string {
 /** The visible rows of the channel list: pinned first, then by newest message. */
 export function useChannelList(): readonly Listed[] {
   const client = useClient();
-  return useStore(() => ({ get: () => client.list.shown, subscribe: (changed) => client.on('list', changed) }), [client]);
+  return useStore(() => ({ get: () => client.list.snapshot, subscribe: (changed) => client.on('list', changed) }), [client]);
 }

@@ -26,7 +26,7 @@ export function stopAll(...stops: (() => void)[]): () => void {
 /** Calls `gained` when a channel, or the first one of a group, enters the user's list: a refused read may now succeed. */
 export function onAccess(client: Client, group: string, channel: string | undefined, gained: () => void): () => void {
   const { list } = client;
-  const isListed = (): boolean => (channel === undefined ? list.shown.some((row) => row.group === group) : list.get(group, channel) !== undefined);
+  const isListed = (): boolean => (channel === undefined ? list.snapshot.some((row) => row.group === group) : list.get(group, channel) !== undefined);
   let wasListed = isListed();
   return client.on('list', () => {
     const before = wasListed;
