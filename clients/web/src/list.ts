@@ -67,8 +67,7 @@ export class ChannelList {
     this.version = kept.version;
     this.groups = kept.groups;
     this.titles = kept.titles;
-    // Older releases have stored rows without titles.
-    for (const rows of this.groups.values()) for (const row of rows.values()) if (row.title === undefined) upgrade(row);
+    for (const row of this.all) upgrade(row);
     this.isSorted = false;
   }
 
@@ -191,9 +190,10 @@ export class ChannelList {
   }
 }
 
-/** Adds the fields that a row stored by an older release lacks. */
+/** Adds the fields that a row stored by an older release lacks. A row that it has only updated keeps its titles, but not the rest. */
 function upgrade(row: Listed): void {
-  row.title = row.groupTitle = '';
+  row.title ??= '';
+  row.groupTitle ??= '';
   if (!row.last) return;
   row.last.time = new Date(row.last.atS * 1_000);
   if (row.last.content) row.last.content.text = text(row.last.content.body);

@@ -67,3 +67,14 @@ test('a caller may change the arrays of all and shown', () => {
   held.shown.pop();
   assert.deepEqual([held.all.length, held.shown.length, snapshot.length, held.snapshot === snapshot], [1, 1, 1, true]);
 });
+
+test('a stored row whose last message an older release has replaced is completed', () => {
+  const held = new ChannelList();
+  held.apply(list(6, 'first'));
+  const { version, groups } = structuredClone(held.kept);
+  const last = { seq: 7, atS: 5, gone: false, content: { sender: 'bob', contentType: '', body: Buffer.from('hi') } };
+  Object.assign(groups.get('town')?.get('a') ?? {}, { title: 'A', last });
+  held.restore({ version, groups });
+  const row = held.get('town', 'a');
+  assert.deepEqual([row?.title, row?.last?.time, row?.last?.content?.text], ['A', new Date(5_000), 'hi']);
+});
