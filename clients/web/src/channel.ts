@@ -10,13 +10,14 @@ import { type Body, type Entry, entriesOf, type Place, type Position } from './m
 import type { Original, Wanted } from './originals.ts';
 import type { Fate } from './outbox.ts';
 import { Quotes } from './quotes.ts';
+import { reactionChange } from './reactions.ts';
 import { ReadPosition } from './reading.ts';
 import type { Told } from './receiving.ts';
 import { Removed } from './removed.ts';
 import { TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
 import type { Outgoing } from './store.ts';
 import { type Range, type Stretch, Timeline } from './timeline.ts';
-import type { ModifyOptions, SendOptions } from './writes.ts';
+import { change, extension, type ModifyOptions, type SendOptions } from './writes.ts';
 
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
 const ABSENCE_MAX = 300;
@@ -266,7 +267,8 @@ export class Channel {
 
   /** Adds or removes the user's reaction to a message. */
   async react(seq: number, reaction: string, isSet = true, options?: CallOptions): Promise<void> {
-    await this.client[isSet ? 'react' : 'unreact'](this.group, this.name, this.at(seq), reaction, options);
+    const fields = () => extension(reactionChange(reaction, this.client.user, isSet ? 'last' : undefined));
+    await change(this.client, this.place, this.at(seq), fields, options);
   }
 
   /** Hides messages for this user, permanently and on all devices. */

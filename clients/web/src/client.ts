@@ -16,7 +16,7 @@ import { type Body, bodyOf, type Entry, type Position } from './model.ts';
 import { Outbox } from './outbox.ts';
 import { type Heading, type HeadingUpdate, type Profile, type ProfileChange, Profiles, type ProfileUpdate } from './profiles.ts';
 import { Queues } from './queues.ts';
-import { reactionKey, reactionValue } from './reactions.ts';
+import { reactionChange } from './reactions.ts';
 import type { Told } from './receiving.ts';
 import type { Session } from './session.ts';
 import { Settings } from './settings.ts';
@@ -251,12 +251,12 @@ export class Client {
 
   /** Adds the user's reaction, such as an emoji, to a message. */
   react(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
-    return change(this, { group, channel }, target, () => extension({ [reactionKey(reaction, this.user)]: reactionValue(reaction) }), options);
+    return change(this, { group, channel }, target, () => extension(reactionChange(reaction, this.user, 'first')), options);
   }
 
   /** Removes the user's reaction from a message. */
   unreact(group: string, channel: string, target: Position, reaction: string, options?: CallOptions): Promise<Position> {
-    return change(this, { group, channel }, target, () => extension({ [reactionKey(reaction, this.user)]: undefined }), options);
+    return change(this, { group, channel }, target, () => extension(reactionChange(reaction, this.user)), options);
   }
 
   // ---- reading

@@ -22,15 +22,30 @@ function digest(texts: string[], chars: number): string {
   return Array.from({ length: chars }, (_, place) => ALPHABET[Number((hash >> BigInt(place * 6)) & 63n)]).join('');
 }
 
-/** The value of a reaction's key: empty, unless the reaction is too long for a key or contains its separator. */
-export const reactionValue = (reaction: string): string => (bytes(reaction).length > REACTION_BYTES_MAX || reaction.includes('/') ? reaction : '');
-
-/** The extension key of a member's reaction. */
+/** The extension key of a member's short reaction, such as an emoji. Its value is empty. */
 export function reactionKey(reaction: string, member: string): string {
-  if (reactionValue(reaction)) return `/~${digest([reaction, member], DIGEST_CHARS)}`;
   const plain = `${reaction}/${member}`;
   if (bytes(plain).length <= KEY_BYTES_MAX && !member.startsWith('~')) return plain;
   return `${reaction}/~${digest([member], Math.min(DIGEST_CHARS, KEY_BYTES_MAX - bytes(reaction).length - 2))}`;
+}
+
+/**
+ * The keys, with values, that a member's reaction may have. The first is the one that all SDKs write: a long reaction moves into its value.
+ * The last is that of {@link reactionKey} if it is valid, as {@link Channel.react} was released with it.
+ */
+function formsOf(reaction: string, member: string): [key: string, value: string][] {
+  const inKey: [string, string] = [reactionKey(reaction, member), ''];
+  const isSeparated = reaction.includes('/');
+  if (!isSeparated && bytes(reaction).length <= REACTION_BYTES_MAX) return [inKey];
+  const inValue: [string, string] = [`/~${digest([reaction, member], DIGEST_CHARS)}`, reaction];
+  return isSeparated || bytes(inKey[0]).length > KEY_BYTES_MAX ? [inValue] : [inValue, inKey];
+}
+
+/** The change that sets a reaction in its first or its last form, or in none, and removes the other forms. */
+export function reactionChange(reaction: string, member: string, form?: 'first' | 'last'): Record<string, string | undefined> {
+  const forms = formsOf(reaction, member);
+  const set = form && forms.at(form === 'first' ? 0 : -1);
+  return Object.fromEntries(forms.map((one) => [one[0], one === set ? one[1] : undefined]));
 }
 
 /** The reactions among a message's keys. */
@@ -49,5 +64,5 @@ export function reactionsOf(expansion: Map<string, string>): Reaction[] {
 
 /** Counts each reaction, and reports whether the given member has set it. */
 export function reactions(expansion: Map<string, string>, member: string): { reaction: string; count: number; isOwn: boolean }[] {
-  return reactionsOf(expansion).map(({ reaction, count }) => ({ reaction, count, isOwn: expansion.has(reactionKey(reaction, member)) }));
+  return reactionsOf(expansion).map(({ reaction, count }) => ({ reaction, count, isOwn: formsOf(reaction, member).some(([key]) => expansion.has(key)) }));
 }

@@ -1,7 +1,7 @@
 // Programs written for release 524a827. The type checker is part of each test.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Draft } from '../src/index.ts';
+import { type Draft, reactionKey, reactions } from '../src/index.ts';
 import { connect, edge } from './edge.ts';
 
 test('ask takes any object, and its response has the type that the caller expects', async (t) => {
@@ -31,4 +31,25 @@ test('bound methods are callbacks of map, and the mentions of a draft are an arr
   draft.mentions?.push('bob');
   await channel.send('hello', draft);
   assert.deepEqual(seen, ['CreateGroup', 'Join', 'Leave', 'Change', 'Send bob']);
+});
+
+test('a long reaction keeps its key, and counts once whichever method has set it', async (t) => {
+  const family = '👨‍👩‍👧‍👦';
+  const expansion = new Map<string, string>();
+  edge(({ name, fields }, say) => {
+    if (name !== 'Change') return;
+    for (const [at, key] of fields.keys.entries()) expansion.set(key, fields.values[at] as string);
+    for (const key of fields.removed) expansion.delete(key);
+    say('Ack', { request: fields.request, channel: 5n, epoch: 3, seq: 2n });
+  });
+  const client = connect();
+  t.after(() => client.close());
+  const [channel, target] = [client.channel('town', 'a'), { epoch: 3, seq: 1 }];
+  channel.timeline.follow(3, 0, []);
+  await client.react('town', 'a', target, family);
+  await channel.react(1, family, true);
+  assert.deepEqual([reactionKey(family, 'ann'), [...expansion]], [`${family}/ann`, [[`${family}/ann`, '']]]);
+  assert.deepEqual(reactions(expansion, 'ann'), [{ reaction: family, count: 1, isOwn: true }]);
+  await client.unreact('town', 'a', target, family);
+  assert.equal(expansion.size, 0);
 });
