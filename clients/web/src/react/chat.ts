@@ -1,7 +1,7 @@
 // Hooks for one channel: its messages and its typing indicators.
 import type { Channel, Client, Entry, Outgoing, Range, ThrongError } from '../index.ts';
-import { useClient } from './client.ts';
-import { onAccess, type Store, stopAll, useStore } from './store.ts';
+import { useClient, useStore } from './client.ts';
+import { onAccess, type Store, stopAll } from './store.ts';
 
 /** A snapshot of an open channel. Each array keeps its identity until it changes. */
 export interface ChatSnapshot {

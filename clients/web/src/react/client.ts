@@ -1,7 +1,7 @@
 // The client in a React tree: its lifetime, its context, its state and its channel list.
-import { createContext, createElement, type ReactElement, type ReactNode, useContext, useEffect, useState } from 'react';
+import { createContext, createElement, type ReactElement, type ReactNode, useContext, useEffect, useMemo, useState, useSyncExternalStore } from 'react';
 import type { Client, Listed, State } from '../index.ts';
-import { stopAll, useStore } from './store.ts';
+import { type Store, stopAll } from './store.ts';
 
 const Context = createContext<Client | undefined>(undefined);
 
@@ -36,6 +36,13 @@ export function useClient(): Client {
   const client = useContext(Context);
   if (!client) throw new Error('throng hooks need a <ThrongProvider client={…}> above them');
   return client;
+}
+
+/** Returns the snapshot of a store, which is replaced when `keys` change. */
+export function useStore<T>(create: () => Store<T>, keys: readonly unknown[]): T {
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the caller names them
+  const { subscribe, get } = useMemo(create, keys);
+  return useSyncExternalStore(subscribe, get, get);
 }
 
 /** The connection state. */

@@ -5,4 +5,5 @@
 export { type ChatSnapshot, useChat, useTyping } from './chat.ts';
 export { ThrongProvider, type ThrongProviderProps, useChannelList, useClient, useConnectionState, useNewClient, useUser } from './client.ts';
 export { type MemberList, useMembers } from './members.ts';
-export { type Query, useChannelProfile, useGroupProfile, useProfile, useProfiles } from './profiles.ts';
+export { useChannelProfile, useGroupProfile, useProfile, useProfiles } from './profiles.ts';
+export type { Query } from './store.ts';

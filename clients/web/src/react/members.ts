@@ -1,7 +1,7 @@
 // A paged member list.
 import type { Client, Member, ThrongError } from '../index.ts';
-import { useClient } from './client.ts';
-import { onAccess, type Store, stopAll, useStore } from './store.ts';
+import { useClient, useStore } from './client.ts';
+import { onAccess, onServed, type Store, stopAll } from './store.ts';
 
 /** The pages of members that are loaded. */
 export interface MemberList {
@@ -57,6 +57,7 @@ function membersStore(client: Client, group: string, channel: string | undefined
       reload();
       return stopAll(
         onAccess(client, group, channel, () => list.error && reload()),
+        onServed(client, () => list.error?.isTemporary && list.count === undefined && reload()),
         () => {
           notify = undefined;
           current?.abort();

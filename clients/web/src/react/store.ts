@@ -1,19 +1,11 @@
 // Adapts the SDK's event emitters to React's external stores.
-import { useMemo, useSyncExternalStore } from 'react';
-import type { Client } from '../index.ts';
+import type { CallOptions, Client, ThrongError } from '../index.ts';
 
 /** An external store. Creating one starts nothing, because React may discard a render; `subscribe` may be called again after it was stopped. */
 export interface Store<T> {
   subscribe(changed: () => void): () => void;
   /** The snapshot, which keeps its identity until it changes. */
   get(): T;
-}
-
-/** Returns the snapshot of a store, which is replaced when `keys` change. */
-export function useStore<T>(create: () => Store<T>, keys: readonly unknown[]): T {
-  // biome-ignore lint/correctness/useExhaustiveDependencies: the caller names them
-  const { subscribe, get } = useMemo(create, keys);
-  return useSyncExternalStore(subscribe, get, get);
 }
 
 /** Combines functions that stop listeners. */
@@ -33,4 +25,52 @@ export function onAccess(client: Client, group: string, channel: string | undefi
     wasListed = isListed();
     if (wasListed && !before) gained();
   });
+}
+
+/** Calls `served` when the client has a connection that serves requests again, or for the first time. */
+export function onServed(client: Client, served: () => void): () => void {
+  return client.on('state', (state) => state.is === 'open' && !state.why && served());
+}
+
+/** The state of a read that follows changes. */
+export interface Query<T> {
+  /** The last known value. It stays while a newer one is read, and if that fails temporarily. */
+  data: T | undefined;
+  /** The failure of the last read, if any. */
+  error: ThrongError | undefined;
+  /** Whether the first read is still in flight. */
+  isLoading: boolean;
+}
+
+/** Runs `read` on subscription, whenever `listen` reports that its result is stale, and after an outage in which it failed. */
+export function queryStore<T>(
+  client: Client,
+  initial: T | undefined,
+  read: (options: CallOptions) => Promise<T>,
+  listen: (stale: () => void) => () => void,
+): Store<Query<T>> {
+  let query: Query<T> = { data: initial, error: undefined, isLoading: true };
+  return {
+    get: () => query,
+    subscribe(changed) {
+      let current: AbortController | undefined;
+      const load = (): void => {
+        current?.abort();
+        current = new AbortController();
+        const { signal } = current;
+        const settle = (data: T | undefined, error?: ThrongError): void => {
+          if (signal.aborted) return;
+          query = { data, error, isLoading: false };
+          changed();
+        };
+        read({ signal }).then(settle, (error: ThrongError) => settle(error.isTemporary ? query.data : undefined, error));
+      };
+      load();
+      return stopAll(
+        listen(load),
+        onServed(client, () => query.error?.isTemporary && load()),
+        () => current?.abort(),
+      );
+    },
+  };
 }
