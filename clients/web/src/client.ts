@@ -209,7 +209,7 @@ export class Client {
    * A refusal rejects and drops the message; {@link Channel.send} keeps it for the user to retry instead.
    */
   send(group: string, channel: string, body: Body, options: SendOptions = {}): Promise<Sent> {
-    return abortable(options.signal, () => this.connection.whileOpen(this.outbox.addOrDrop({ group, channel }, body, options)));
+    return abortable(options.signal, () => this.connection.whileOpen(() => this.outbox.addOrDrop({ group, channel }, body, options)));
   }
 
   /** Returns the position of the message that the user has stored under an id, within the idempotency window. */

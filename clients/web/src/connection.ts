@@ -87,11 +87,11 @@ export class Connection {
     return () => this.cleanups.delete(cleanup);
   }
 
-  /** Rejects with `closed` if the connection is closed before `pending` settles. */
-  whileOpen<T>(pending: Promise<T>): Promise<T> {
+  /** Starts an operation unless the connection is closed, and rejects with `closed` if it is before the operation ends. */
+  whileOpen<T>(start: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const remove = this.onClose(() => reject(new ThrongError('closed', this.state.why ?? '')));
-      pending.then(resolve, reject).finally(remove);
+      if (!this.isClosed) start().then(resolve, reject).finally(remove);
     });
   }
 

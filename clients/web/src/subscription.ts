@@ -65,7 +65,7 @@ export async function subscribe(client: Client, place: Place, { from = 'head', s
     });
   });
   try {
-    return Object.assign(pipe, { start: await abortable(signal, () => client.connection.whileOpen(confirmed)) });
+    return Object.assign(pipe, { start: await abortable(signal, () => client.connection.whileOpen(() => confirmed)) });
   } catch (error) {
     pipe.close();
     throw error;

@@ -324,3 +324,11 @@ test('request checks its fields and infers its response', async (t) => {
   const inferred: string[] = (await client.request('ReadGroups', {})).groups;
   assert.deepEqual((await client.ask<{ groups: string[] }>('ReadGroups', {}, 1_000)).groups, inferred);
 });
+
+test('a send on a closed client leaves nothing for the next one to send', async (t) => {
+  new Log();
+  const client = open(t);
+  client.close();
+  await assert.rejects(client.send('g', 'c', 'late'), { code: 'closed' });
+  assert.deepEqual([client.outbox.all, await client.store.outgoing()], [[], []]);
+});
