@@ -41,32 +41,43 @@ fn another_schema_gives_other_code() {
 
 /// Runs the compiler on `schema`; nothing when this machine cannot build it.
 fn generate(schema: &Path, name: &str) -> Option<String> {
-    // The FlatBuffers compiler is built first.
-    if !["cmake", "c++"].into_iter().all(throng_tools::has) {
-        return None;
-    }
     let out = scratch(name);
-    let output = Command::new(env!("CARGO"))
-        .args([
-            "run",
-            "--quiet",
-            "--locked",
-            "--manifest-path",
-            "tools/flatc/Cargo.toml",
-            "--target-dir",
-        ])
-        .arg(target().join("flatc"))
-        .args(["--", "--rust", "-o"])
+    let output = compiler()?
+        .args(["--rust", "-o"])
         .args([&out, schema])
         .current_dir(tree::root())
         .output()
-        .expect("cargo runs");
+        .expect("the compiler runs");
     assert!(
         output.status.success(),
         "flatc: {}",
         String::from_utf8_lossy(&output.stderr)
     );
     Some(std::fs::read_to_string(out.join("client_generated.rs")).expect("flatc wrote it"))
+}
+
+/// The `flatc` on the PATH if it has the pinned version, or else the command that builds one.
+fn compiler() -> Option<Command> {
+    let manifest = std::fs::read_to_string(tree::root().join("Cargo.toml")).expect("the manifest");
+    let installed = Command::new("flatc").arg("--version").output();
+    let installed = installed.map_or_else(|_| Vec::new(), |output| output.stdout);
+    let version = String::from_utf8_lossy(&installed).replace("flatc version ", "");
+    if manifest.contains(&format!("flatbuffers = \"={}\"", version.trim())) {
+        return Some(Command::new("flatc"));
+    }
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args([
+        "run",
+        "--quiet",
+        "--locked",
+        "--manifest-path",
+        "tools/flatc/Cargo.toml",
+    ]);
+    cargo.arg("--target-dir").arg(target().join("flatc")).arg("--");
+    ["cmake", "c++"]
+        .into_iter()
+        .all(throng_tools::has)
+        .then_some(cargo)
 }
 
 /// The target folder of the workspace, where cargo put this test's scratch folder.
