@@ -35,6 +35,10 @@ pub struct Peer {
 impl Peer {
     pub fn start(user: &'static str, mut driver: Command, stage: &Stage) -> Self {
         driver.arg(stage.cluster_file()).args([user, &stage.token(user)]);
+        // The first program of each SDK's page passes the CA explicitly.
+        driver
+            .env("THRONG_SYSTEM_CA", "1")
+            .env("SSL_CERT_FILE", &stage.ca);
         let driver = driver.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = driver.spawn().expect("the driver starts");
         let stdout = BufReader::new(process.stdout.take().expect("a pipe"));
