@@ -45,6 +45,12 @@ async fn the_example_system_cas_paging_and_the_released_ffi_work() {
     };
     tokio::time::timeout(TIMEOUT, checks).await.expect("in time");
     example::answers_a_mention(&stage, Command::new(built("examples/bot"))).await;
+    // `.ci/release examples` names the bots that it has installed outside the checkout.
+    for installed in std::env::var("THRONG_BOTS").unwrap_or_default().lines() {
+        let mut bot = Command::new("sh");
+        bot.args(["-c", &format!("exec {installed} \"$@\""), "bot"]);
+        example::answers_a_mention(&stage, bot).await;
+    }
 }
 
 fn town() -> (GroupId, ChannelId) {
