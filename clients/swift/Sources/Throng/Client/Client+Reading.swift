@@ -104,11 +104,33 @@ extension Client {
         try await MentionPage(submit(.readMentions(cursor: cursor ?? "", onlyNew: true, limit: limit), group))
     }
 
+    /// The library cannot withdraw a cancelled attempt, which occupies the channel until the cluster responds. So the
+    /// attempts of one channel take turns, and each ends a subscription that its caller no longer waits for.
     private func subscription(
         _ group: String, _ channel: String, _ open: @escaping @Sendable () async throws -> ThrongFFI.Entries
     ) async throws -> Subscription {
-        Subscription(try await cancellable(open)) { [delivered] place in
-            delivered.withLock { $0[group, default: [:]][channel] = place }
+        // Cancelling the caller terminates the stream.
+        let (results, caller) = AsyncStream<Result<ThrongFFI.Entries, any Error>>.makeStream()
+        let isAbandoned = Locked(false)
+        caller.onTermination = { _ in isAbandoned.withLock { $0 = true } }
+        attempts.withLock { attempts in
+            let previous = attempts[group]?[channel]
+            attempts[group, default: [:]][channel] = Task {
+                await previous?.value
+                if isAbandoned.withLock({ $0 }) { return }
+                do {
+                    let entries = try await open()
+                    if case .terminated = caller.yield(.success(entries)) { await entries.end() }
+                } catch {
+                    caller.yield(.failure(error))
+                }
+            }
         }
+        for await result in results {
+            return Subscription(try translated(result.get)) { [delivered] place in
+                delivered.withLock { $0[group, default: [:]][channel] = place }
+            }
+        }
+        throw CancellationError()
     }
 }

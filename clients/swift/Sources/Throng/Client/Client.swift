@@ -9,6 +9,8 @@ public final class Client: Sendable {
     let native: ThrongFFI.Client
     /// By group and channel, the last entry that a subscription has handed to the application.
     let delivered = Locked<[String: [String: Place]]>([:])
+    /// By group and channel, the last attempt to subscribe.
+    let attempts = Locked<[String: [String: Task<Void, Never>]]>([:])
 
     /// Starts a session.
     ///

@@ -42,6 +42,26 @@ final class ClientTests: XCTestCase {
         await client.close()
     }
 
+    func testACancelledSubscribeDoesNotOccupyTheChannel() async throws {
+        let (creator, group) = try await clientWithGroup()
+        let (gate, online) = AsyncStream<Void>.makeStream()
+        let token = try variable("THRONG_TOKEN_ANN")
+        let client = try Client(edges: [variable("THRONG_EDGE")], ca: URL(fileURLWithPath: variable("THRONG_CA"))) {
+            for await _ in gate {}
+            return token
+        }
+        let cancelled = Task { try await client.subscribe(group: group, channel: "general") }
+        try await creator.send("one", group: group, channel: "general")
+        cancelled.cancel()
+        let again = Task { try await client.subscribe(group: group, channel: "general", from: .first) }
+        try await creator.send("two", group: group, channel: "general")
+        online.finish()
+        let received = try await texts(2, of: again.value)
+        XCTAssertEqual(received, ["one", "two"])
+        await client.close()
+        await creator.close()
+    }
+
     func testTasksOfOneActorAreStoredInCallOrder() async throws {
         let (client, group) = try await clientWithGroup()
         let sends = await MainActor.run {
