@@ -44,7 +44,7 @@ async def main(cluster: dict[str, Any], token: str, group: str, channel: str) ->
                 continue
             name = await display_name(client, entry.sender)
             print(f"{name}: {entry.text}", flush=True)
-            if client.user in entry.mentions.users:
+            if entry.sender != client.user and client.user in entry.mentions.users:
                 try:
                     await answer(client, group, channel, entry, name)
                 except Error as error:

@@ -49,7 +49,7 @@ private class Bot(
     private suspend fun handle(message: Entry) {
         val name = displayName(message.sender)
         println("$name: ${message.text}")
-        if (client.user !in message.mentions.users) return
+        if (message.sender == client.user || client.user !in message.mentions.users) return
         try {
             client.react(group, channel, message.place, "👍")
             client.typing(group, channel)
