@@ -41,6 +41,8 @@ async def work(name):
     await refused(anext(aiter(entries)), "parent process")
     await refused(anext(aiter(chat)), "parent process")
     await refused(client("parent.db").connect(), "store of its own")
+    await entries.close()
+    chat.close()
     await parent.close()
     del parent, closed, entries, chat
     gc.collect()

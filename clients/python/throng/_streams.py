@@ -5,7 +5,7 @@ from typing import Any, Generic, Self, TypeVar
 
 from . import _convert, _native
 from ._errors import Error, from_failure, translated
-from ._fork import owned
+from ._fork import is_owned, owned
 from ._messages import Entry, Event, NotLoaded, Place, Row
 
 T = TypeVar("T")
@@ -56,7 +56,8 @@ class Entries:
 
     async def close(self) -> None:
         """Unsubscribes."""
-        await self._entries.end()
+        if is_owned(self._entries):
+            await self._entries.end()
 
     async def __aenter__(self) -> Self:
         return self
@@ -89,7 +90,8 @@ class Stream(Generic[T]):
 
     def close(self) -> None:
         """Stops listening."""
-        self._notices.end()
+        if is_owned(self._notices):
+            self._notices.end()
 
     def __enter__(self) -> Self:
         return self
@@ -133,7 +135,8 @@ class Chat:
 
     def close(self) -> None:
         """Closes the view and ends its iterators."""
-        self._chat.end()
+        if is_owned(self._chat):
+            self._chat.end()
 
     def __enter__(self) -> Self:
         return self
