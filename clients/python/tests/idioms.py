@@ -46,9 +46,10 @@ async def times_and_kinds_have_types(ann: Client, bob: Client) -> None:
     ack = await ann.send("idioms", "general", "one", mentions=Mentions(users=["bob"]))
     assert abs(datetime.now(UTC) - ack.stored_at) < timedelta(minutes=1)
     local = ack.stored_at.astimezone().replace(tzinfo=None) - timedelta(milliseconds=1)
-    for after in (local, datetime.min.replace(tzinfo=UTC)):
+    for after in (local, datetime.min, datetime.min.replace(tzinfo=UTC)):
         [entry] = (await bob.history("idioms", "general", after=after)).entries
         assert entry.mentions == Mentions(users=["bob"]) and entry.place in {ack.place}
+    assert (await bob.history("idioms", "general", before=datetime.max)).entries == [entry]
     await ann.recall("idioms", "general", ack.place)
     [_, recall] = (await bob.history("idioms", "general")).entries
     assert recall.kind is Kind.RECALLED and recall.gone is Gone.RECALLED
@@ -64,12 +65,13 @@ async def bad_arguments_are_refused(ann: Client) -> None:
         assert "['bob']" in str(error)
     else:
         raise AssertionError("sent to the users b, o and b")
-    try:
-        await Client([edge], "missing.pem", ann_token).connect()
-    except Error as error:
-        assert error.code == "local"
-    else:
-        raise AssertionError("connected without the CA")
+    for path in ("missing.pem", ""):
+        try:
+            await Client([edge], path, ann_token).connect()
+        except Error as error:
+            assert error.code == "local"
+        else:
+            raise AssertionError("connected without the CA")
 
 
 async def main() -> None:

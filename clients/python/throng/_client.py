@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from os import PathLike, fspath
+from os import PathLike, curdir, fspath
 from types import TracebackType
 from typing import Any, Self
 
@@ -54,7 +54,8 @@ class Client:
             raise TypeError("Client() needs the argument `token`")
         self._config = _native.Config(
             edges=native_names(edges),
-            ca="" if ca is None else fspath(ca),
+            # The library takes an empty path for the system's CAs. One from an unset variable must fail instead.
+            ca="" if ca is None else fspath(ca) or curdir,
             server_name=server_name,
             device=device,
             store=None if store is None else fspath(store),

@@ -50,7 +50,7 @@ class Client(
     token: suspend () -> String,
 ) : AutoCloseable {
     private val native =
-        startSession(Config(edges, ca?.toString().orEmpty(), serverName, device, store?.toString(), user, sendFor.inWholeSeconds.toULong()), token)
+        startSession(Config(edges, caFile(ca), serverName, device, store?.toString(), user, sendFor.inWholeSeconds.toULong()), token)
 
     @Volatile
     private var isClosed = false

@@ -4,6 +4,7 @@ import kotlinx.coroutines.runBlocking
 import throng.ffi.Config
 import throng.ffi.NoToken
 import throng.ffi.Tokens
+import java.nio.file.Path
 import java.security.KeyStore
 import javax.net.ssl.TrustManagerFactory
 import javax.net.ssl.X509TrustManager
@@ -36,6 +37,9 @@ class UnsentMessage internal constructor(
     /** Waits for the ack. */
     suspend fun stored(): Ack = awaited { native.stored().translated() }
 }
+
+/** The library takes an empty path for the system's CAs. One from an unset variable must fail instead. */
+internal fun caFile(ca: Path?): String = if (ca == null) "" else ca.toString().ifEmpty { "." }
 
 /** Starts a native client. The native library finds the system's CAs itself, except on Android, where only Java knows them. */
 internal fun startSession(

@@ -253,6 +253,7 @@ class ClientTest {
                 assertEquals("invalid_field", code { dan.mute("nowhere", "ann", (-1).minutes) })
             }
             assertEquals("local", code { Client(listOf(system.edge), Path.of("missing.pem")) { "" } })
+            assertEquals("local", code { Client(listOf(system.edge), Path.of("")) { "" } })
             client("dan") { "no token" }.use { stranger ->
                 assertEquals("token_invalid", code { stranger.opened() })
                 assertEquals("token_invalid", assertIs<State.Closed>(stranger.state.first { it is State.Closed }).code)
