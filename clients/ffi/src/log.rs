@@ -242,6 +242,8 @@ pub struct LogEntry {
     pub removed_keys: Vec<String>,
     /// Whether the message has too many extensions to include; they must be read separately.
     pub expansion_incomplete: bool,
+    /// Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
+    pub is_system: bool,
     /// The reactions among `expansion`.
     pub reactions: Vec<Reaction>,
 }
@@ -249,6 +251,9 @@ pub struct LogEntry {
 impl LogEntry {
     pub(crate) fn new(epoch: Epoch, entry: throng_client::Entry, me: Option<&UserId>) -> Self {
         let options = entry.qualities.map(|options| *options).unwrap_or_default();
+        let gone = GoneReason::new(entry.hole);
+        // Such a placeholder has no sender at all.
+        let is_withheld = matches!(gone, Some(GoneReason::Targeted | GoneReason::NoPermission));
         Self {
             place: Position {
                 epoch,
@@ -263,7 +268,7 @@ impl LogEntry {
             body: entry.body.to_vec(),
             target: entry.target.0,
             version: entry.version.0,
-            gone: GoneReason::new(entry.hole),
+            gone,
             content_type: options.content_type,
             quote: options.quote.map(|quote| Quote {
                 channel: quote.channel.map(|channel| channel.as_str().to_owned()),
@@ -282,6 +287,7 @@ impl LogEntry {
             expansion: entry.expansion.into_iter().collect(),
             removed_keys: entry.removed,
             expansion_incomplete: entry.keys_elsewhere,
+            is_system: entry.sender_number.0 == 0 && !is_withheld,
         }
     }
 }

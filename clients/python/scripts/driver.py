@@ -76,6 +76,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
         "gone": GONE.get(entry.gone, "other"),
         "quote": entry.quote and {"channel": entry.quote.channel, "position": entry.quote.place},
         "expansion": entry.expansion,
+        "system": entry.is_system,
         "reactions": {emoji: reaction.count for emoji, reaction in entry.reactions.items()},
     }
 

@@ -90,6 +90,7 @@ def entry(of: _native.LogEntry) -> Entry:
         uncounted=of.uncounted,
         low_priority=of.low_priority,
         removed_keys=of.removed_keys,
+        is_system=of.is_system,
         expansion_incomplete=of.expansion_incomplete,
         reactions=reactions(of.reactions),
     )

@@ -130,6 +130,8 @@ class Entry:
     """For a change, the keys that it removes from the expansion."""
     expansion_incomplete: bool = False
     """Whether `expansion` and `reactions` were too large to include. `Client.expansion` fetches them."""
+    is_system: bool = False
+    """Whether the app itself wrote the entry. `sender` is then the app's name, not a user with a profile."""
     reactions: dict[str, Reaction] = field(default_factory=dict)
     """The reactions in `expansion`, by emoji."""
 

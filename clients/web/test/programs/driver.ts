@@ -91,6 +91,7 @@ function entryOf(entry: Entry): object {
     quote: quote ? { channel: quote.channel ?? null, position: { epoch: quote.epoch, seq: quote.seq } } : null,
     mentions: { all: mentions.all, roles: mentions.roles, user_groups: mentions.userGroups, users: mentions.users },
     low_priority: entry.lowPriority,
+    system: entry.senderNumber === 0n,
     expansion: Object.fromEntries(entry.expansion),
     reactions: Object.fromEntries(entry.reactions.map(({ reaction, count }) => [reaction, count])),
   };

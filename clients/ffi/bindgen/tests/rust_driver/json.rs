@@ -197,6 +197,7 @@ pub fn entry(epoch: Epoch, entry: &Entry) -> Value {
         "targets": names(&options.targets),
         "uncounted": options.uncounted,
         "low_priority": options.low,
+        "system": entry.sender_number.0 == 0,
         "expansion": pairs(&entry.expansion),
         "reactions": reactions::counts(&entry.expansion),
     })

@@ -39,6 +39,8 @@ public struct Entry: Hashable, Sendable {
     public private(set) var removedKeys: [String] = []
     /// Whether extensions and reactions were left out for size; ``Client/expansion(of:group:channel:)`` reads all.
     public private(set) var isExpansionIncomplete = false
+    /// Whether the app itself wrote the entry. `sender` is then the app's name, not a user with a profile.
+    public private(set) var isSystem = false
     /// The reactions to the message.
     public private(set) var reactions: [Reaction] = []
 
@@ -81,6 +83,7 @@ public struct Entry: Hashable, Sendable {
         isLowPriority = native.lowPriority
         removedKeys = native.removedKeys
         isExpansionIncomplete = native.expansionIncomplete
+        isSystem = native.isSystem
         reactions = native.reactions.map(Reaction.init)
     }
 }

@@ -88,6 +88,7 @@ func json(_ entry: Entry) -> Object {
         "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,
         "quote": entry.quote.map(json), "mentions": json(entry.mentions), "targets": entry.targets,
         "uncounted": entry.isUncounted, "low_priority": entry.isLowPriority, "expansion": entry.expansion,
+        "system": entry.isSystem,
         "reactions": reactions,
     ]
 }

@@ -221,6 +221,7 @@ pub fn read_history(cast: &Cast) {
             "{}",
             peer.user
         );
+        assert_eq!(each(&all, "system"), json!([false, true, true]), "{}", peer.user);
         let between = all[0]["ts_ms"].as_u64().expect("a time") + 1;
         let (earlier, later) = (json!(["one"]), json!(["two", "three"]));
         for (op, args, wanted) in [

@@ -80,6 +80,9 @@ class Entry internal constructor(
     /** Whether [expansion] and [reactions] were too large to include. [Client.expansion] fetches them. */
     val isExpansionIncomplete: Boolean = native.expansionIncomplete
 
+    /** Whether the app itself wrote the entry. [sender] is then the app's name, not a user with a profile. */
+    val isSystem: Boolean = native.isSystem
+
     /** The reactions in [expansion], by emoji. */
     val reactions: Map<String, Reaction> = native.reactions.translated()
 

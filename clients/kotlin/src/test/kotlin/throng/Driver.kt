@@ -317,6 +317,7 @@ private fun Entry.fields() =
         "targets" to targets,
         "uncounted" to isUncounted,
         "low_priority" to isLowPriority,
+        "system" to isSystem,
         "expansion" to expansion,
         "reactions" to reactions.mapValues { it.value.count },
     )
