@@ -4436,6 +4436,10 @@ public struct LogEntry: Equatable, Hashable {
      */
     public let expansionIncomplete: Bool
     /**
+     * Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
+     */
+    public let isSystem: Bool
+    /**
      * The reactions among `expansion`.
      */
     public let reactions: [Reaction]
@@ -4501,6 +4505,9 @@ public struct LogEntry: Equatable, Hashable {
          * Whether the message has too many extensions to include; they must be read separately.
          */expansionIncomplete: Bool, 
         /**
+         * Whether the app itself wrote the entry. `sender` is then the app's name, which a user may have too.
+         */isSystem: Bool, 
+        /**
          * The reactions among `expansion`.
          */reactions: [Reaction]) {
         self.place = place
@@ -4522,6 +4529,7 @@ public struct LogEntry: Equatable, Hashable {
         self.expansion = expansion
         self.removedKeys = removedKeys
         self.expansionIncomplete = expansionIncomplete
+        self.isSystem = isSystem
         self.reactions = reactions
     }
 
@@ -4560,6 +4568,7 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
                 expansion: FfiConverterDictionaryStringString.read(from: &buf), 
                 removedKeys: FfiConverterSequenceString.read(from: &buf), 
                 expansionIncomplete: FfiConverterBool.read(from: &buf), 
+                isSystem: FfiConverterBool.read(from: &buf), 
                 reactions: FfiConverterSequenceTypeReaction.read(from: &buf)
         )
     }
@@ -4584,6 +4593,7 @@ public struct FfiConverterTypeLogEntry: FfiConverterRustBuffer {
         FfiConverterDictionaryStringString.write(value.expansion, into: &buf)
         FfiConverterSequenceString.write(value.removedKeys, into: &buf)
         FfiConverterBool.write(value.expansionIncomplete, into: &buf)
+        FfiConverterBool.write(value.isSystem, into: &buf)
         FfiConverterSequenceTypeReaction.write(value.reactions, into: &buf)
     }
 }
