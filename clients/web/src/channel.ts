@@ -110,7 +110,10 @@ export class Channel {
   /** @internal */
   retain(holder: object): void {
     this.holders.add(holder);
-    if (this.stop) return;
+    const { error } = this;
+    if (this.stop && !error) return;
+    // A refused page sets the error and leaves the subscription.
+    this.stop?.();
     this.error = undefined;
     let isOver = false;
     this.stop = () => {
@@ -119,6 +122,7 @@ export class Channel {
     void this.restore().then(() => {
       if (!isOver) this.follow();
     });
+    if (error) this.notify();
   }
 
   private follow(): void {

@@ -1,8 +1,9 @@
 // The stores behind the React hooks, against mock edges. manual.test.ts runs the hooks in a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { queryStore } from '../src/react/store.ts';
-import { connect, edge } from './edge.ts';
+import { chatStore } from '../src/react/channel.ts';
+import { queryStore, stopAll } from '../src/react/store.ts';
+import { connect, edge, type Say, until } from './edge.ts';
 
 test('a query that failed before the first connection is repeated', { timeout: 10_000 }, async (t) => {
   edge(({ name, fields }, say) => name === 'ReadGroups' && say('Groups', { request: fields.request, groups: ['town'] }));
@@ -16,4 +17,70 @@ test('a query that failed before the first connection is repeated', { timeout: 1
     t.after(store.subscribe(() => seen.push(store.get().error?.code ?? store.get().data) === 2 && resolve()));
   });
   assert.deepEqual(seen, ['no_answer', ['town']]);
+});
+
+/** An edge with the empty channel `town/a`, and controls for the user's membership. */
+function town(): { kick(isListed: boolean): void; rejoin(): void; refusesPages: boolean } {
+  let [isMember, isListed, subscription] = [true, true, 0n];
+  let say: Say = () => {};
+  const controls = {
+    refusesPages: false,
+    kick(staysListed: boolean): void {
+      [isMember, isListed] = [false, staysListed];
+      if (!isListed) say('ListChanged', {});
+      say('Ended', { request: subscription, channel: 5n, epoch: 1, code: 302 });
+    },
+    rejoin(): void {
+      isMember = isListed = true;
+      say('ListChanged', {});
+    },
+  };
+  edge(({ name, fields }, reply) => {
+    say = reply;
+    if (name === 'ReadList') {
+      const rows = isListed ? Uint8Array.of(0, 0, 1, 97, 1, 0, 1, 0, 0, 0, 0) : new Uint8Array();
+      say('List', { request: fields.request, version: Buffer.from('1'), groups: [{ group: 'town', title: '', whole: true, rows }] });
+    }
+    if (name === 'ReadHidden') say('Hidden', { request: fields.request, epoch: 1 });
+    if (name !== 'Subscribe' && name !== 'History') return;
+    if (!isMember || (name === 'History' && controls.refusesPages)) return say('Error', { request: fields.request, code: 302, class: 'Fatal' });
+    if (name === 'History') return say('Page', { request: fields.request, epoch: 1 });
+    subscription = fields.request;
+    say('Subscribed', { request: subscription, group: 'town', channel_name: 'a', channel: 5n, epoch: 1 });
+  });
+  return controls;
+}
+
+for (const staysListed of [false, true]) {
+  test(`a rejoin clears the error of every hook at once, ${staysListed ? 'also if the list missed' : 'after'} the kick`, { timeout: 10_000 }, async (t) => {
+    const { kick, rejoin } = town();
+    const client = connect();
+    t.after(() => client.close());
+    const channel = client.channel('town', 'a');
+    const stores = [chatStore(client, channel), chatStore(client, channel)];
+    for (const store of stores) t.after(store.subscribe(() => store.get()));
+    const codes = (): unknown[] => stores.map((store) => store.get().error?.code);
+    const changed = (listener: () => void): (() => void) => stopAll(channel.on(listener), client.on('list', listener));
+    await until(changed, () => channel.timeline.epoch === 1 && client.list.get('town', 'a'));
+    kick(staysListed);
+    await until(changed, () => channel.error && Boolean(client.list.get('town', 'a')) === staysListed);
+    assert.deepEqual(codes(), ['not_member', 'not_member']);
+    rejoin();
+    await new Promise((resolve) => client.on('list', resolve));
+    assert.deepEqual(codes(), [undefined, undefined]);
+  });
+}
+
+test('another chat retries a channel whose page was refused while its subscription was not', { timeout: 10_000 }, async (t) => {
+  const controls = town();
+  controls.refusesPages = true;
+  const client = connect();
+  t.after(() => client.close());
+  const chat = client.chat('town', 'a');
+  const changed = (listener: () => void): (() => void) => chat.on(listener);
+  await until(changed, () => chat.error);
+  controls.refusesPages = false;
+  client.chat('town', 'a');
+  assert.equal(chat.error, undefined);
+  await until(changed, () => chat.channel.timeline.epoch === 1);
 });

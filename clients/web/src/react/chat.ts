@@ -1,55 +1,6 @@
 // Hooks for one channel: its messages and its typing indicators.
-import type { Channel, Client, Entry, Outgoing, Range, ThrongError } from '../index.ts';
+import { type ChatSnapshot, chatStore, watch } from './channel.ts';
 import { useClient, useStore } from './client.ts';
-import { onAccess, type Store, stopAll } from './store.ts';
-
-/** A snapshot of an open channel. Each array keeps its identity until it changes. */
-export interface ChatSnapshot {
-  /** For actions, such as `send`, `react`, `typing`, `read` and `loadOlder`. Its identity is stable. */
-  channel: Channel;
-  /** The loaded messages in their current state, oldest first. */
-  messages: readonly Entry[];
-  /** The messages that are waiting to be stored, or were refused. */
-  outgoing: readonly Outgoing[];
-  /** The unloaded ranges, oldest first. */
-  gaps: readonly Range[];
-  /** The reason why the channel cannot be read, if any. The channel reopens when the user gains access. */
-  error: ThrongError | undefined;
-}
-
-/** Keeps a channel open and reports its changes, until the returned function is called. */
-function watch(client: Client, channel: Channel, changed: () => void): () => void {
-  let chat = client.chat(channel.group, channel.name);
-  const reopen = (): void => {
-    if (!channel.error) return;
-    const refused = chat;
-    chat = client.chat(channel.group, channel.name);
-    refused.close();
-    changed();
-  };
-  return stopAll(channel.on(changed), onAccess(client, channel.group, channel.name, reopen), () => chat.close());
-}
-
-function chatStore(client: Client, channel: Channel): Store<ChatSnapshot> {
-  let snapshot: ChatSnapshot | undefined;
-  return {
-    get() {
-      snapshot ??= { channel, messages: channel.messages, outgoing: channel.outgoing, gaps: channel.gaps, error: channel.error };
-      return snapshot;
-    },
-    subscribe(changed) {
-      // Also if all fields are equal: `channel.original` may have a new result.
-      const renew = (): void => {
-        snapshot = undefined;
-        changed();
-      };
-      const stop = watch(client, channel, renew);
-      // Changes between the render and this effect were missed.
-      renew();
-      return stop;
-    },
-  };
-}
 
 /** Opens a channel while the component is mounted. Any number of components can share it. */
 export function useChat(group: string, channelName: string): ChatSnapshot {

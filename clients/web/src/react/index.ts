@@ -2,7 +2,8 @@
  * Hooks for React 18 and later, and for preact/compat.
  * @module @throng/client/react
  */
-export { type ChatSnapshot, useChat, useTyping } from './chat.ts';
+export type { ChatSnapshot } from './channel.ts';
+export { useChat, useTyping } from './chat.ts';
 export { ThrongProvider, type ThrongProviderProps, useChannelList, useClient, useConnectionState, useNewClient, useUser } from './client.ts';
 export { type MemberList, useMembers } from './members.ts';
 export { useChannelProfile, useGroupProfile, useProfile, useProfiles } from './profiles.ts';
