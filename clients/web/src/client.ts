@@ -1,6 +1,7 @@
 // The public API. Each method documents an operation and delegates it to the module of its subject.
 import { abortable, type BoundCall, type CallOptions } from './abort.ts';
 import type { AddressOptions } from './addresses.ts';
+import { arrayOf } from './arguments.ts';
 import { Channel } from './channel.ts';
 import { Chat } from './chat.ts';
 import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
@@ -352,7 +353,8 @@ export class Client {
    * It is never retried, and dropped while the client is not connected.
    */
   async signal(group: string, channel: string | undefined, contentType: string, body: Body = '', options: SignalOptions = {}): Promise<void> {
-    const fields = { group, channel, users: options.users, content_type: contentType, priority: options.lowPriority ? 1 : 0, body: bodyOf(body) };
+    const users = arrayOf('users', options.users);
+    const fields = { group, channel, users, content_type: contentType, priority: options.lowPriority ? 1 : 0, body: bodyOf(body) };
     await abortable(options.signal, async () => this.connection.session?.ask('Signal', fields));
   }
 

@@ -1,6 +1,7 @@
 // The connection of a client: one session at a time, with reconnects, failover and retries until it is closed.
 import { abortable } from './abort.ts';
 import { resolveAddresses } from './addresses.ts';
+import { ensure } from './arguments.ts';
 import type { Addresses } from './carriers.ts';
 import type { Options, State } from './client.ts';
 import { Edges } from './edges.ts';
@@ -157,7 +158,7 @@ export class Connection {
       let most = PAUSE_MAX_MS;
       try {
         const { addresses } = this.options;
-        const [token, where] = await Promise.all([this.options.token(), typeof addresses === 'function' ? addresses() : addresses]);
+        const [token, where] = await Promise.all([this.fetchToken(), typeof addresses === 'function' ? addresses() : addresses]);
         await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
         tries = -1;
       } catch (error) {
@@ -169,6 +170,11 @@ export class Connection {
       }
       if (!this.isClosed) await this.wait(this.sleepers, pause(tries + 1, most));
     }
+  }
+
+  private async fetchToken(): Promise<string> {
+    ensure(typeof this.options.token === 'function', 'token', 'a function');
+    return this.options.token();
   }
 
   /** Serves one session until it ends. */

@@ -1,5 +1,6 @@
 // Queries about groups: channels, rights, members, unread counts and mentions.
 import type { CallOptions } from './abort.ts';
+import { arrayOf, ensure, isRecord, limitOf } from './arguments.ts';
 import type { Client } from './client.ts';
 import { batches } from './collections.ts';
 import type { PageOptions } from './history.ts';
@@ -73,7 +74,7 @@ export interface MemberPage {
   members: Member[];
   /** The cursor of the next page; `undefined` after the last one. */
   next: string | undefined;
-  /** The number of members of the whole group. */
+  /** The number of members of the whole group, also if the page is that of a private channel. */
   count: number;
 }
 
@@ -123,8 +124,9 @@ export interface MentionPage {
   missing: number;
 }
 
-/** A `FindMembers` names at most so many users. */
-const FIND_MAX = 100;
+/** The most members of a page or a `FindMembers`, and the most mentions of a page. */
+const MEMBERS_MAX = 100;
+const MENTIONS_MAX = 50;
 
 /** Reads all pages of a set that is ordered by name. `read` gets the last item so far, and returns a page and whether there are more. */
 async function allPages<T>(read: (last: T | undefined) => Promise<[T[], boolean]>): Promise<T[]> {
@@ -179,19 +181,27 @@ export async function rights(client: Client, group: string, options?: CallOption
 
 export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, more });
 
-export async function members(client: Client, group: string, { channel, cursor, limit, signal }: MemberOptions): Promise<MemberPage> {
-  const page = await client.request('ReadMembers', { group, channel, cursor, limit }, { signal });
+export async function members(client: Client, group: string, options: MemberOptions): Promise<MemberPage> {
+  ensure(isRecord(options), 'options', 'an object');
+  const { channel, cursor, limit, signal } = options;
+  const page = await client.request('ReadMembers', { group, channel, cursor, limit: limitOf(MEMBERS_MAX, limit) }, { signal });
   return { members: page.members, next: page.next || undefined, count: Number(page.count) };
 }
 
 export async function findMembers(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<Member[]> {
   const found: Member[] = [];
-  for (const batch of batches([...new Set(users)], FIND_MAX)) found.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
+  const names = [...new Set(arrayOf('users', users))];
+  for (const batch of batches(names, MEMBERS_MAX)) found.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
   return found;
 }
 
 export async function mentions(client: Client, group: string, newer: boolean, { cursor, limit, signal }: CursorOptions): Promise<MentionPage> {
-  const { mentions: found, next, more, missing } = await client.request('ReadMentions', { group, since: cursor, newer, limit }, { signal });
+  const {
+    mentions: found,
+    next,
+    more,
+    missing,
+  } = await client.request('ReadMentions', { group, since: cursor, newer, limit: limitOf(MENTIONS_MAX, limit) }, { signal });
   const convert = ({ channel, epoch, seq, ts, sender, all, role, user_group: userGroup, user }: Wire.Mention): Mention => ({
     channel,
     position: { epoch, seq: Number(seq) },

@@ -1,5 +1,6 @@
 // The profile cache: LRU with a time to live, request coalescing, and invalidation by one-shot watches.
 import type { CallOptions } from './abort.ts';
+import { arrayOf, ensure, isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
 import { batches, touch } from './collections.ts';
 import { ThrongError } from './errors.ts';
@@ -35,7 +36,7 @@ export interface Heading {
 export interface HeadingUpdate {
   /** At most 256 bytes, without control characters. */
   title?: string | undefined;
-  /** At most 1024 bytes; it may have line breaks and tabs. */
+  /** At most 1024 bytes; it may have `\n` and `\t`, but no `\r`. */
   topic?: string | undefined;
 }
 
@@ -93,11 +94,15 @@ class Cache<Value> {
 
 /** Checked before batching: the edge would refuse the whole batch, and so the lookups of other callers. */
 function checkName(field: string, name: string): void {
-  if (!isName(name)) throw new ThrongError('invalid_field', `${field}: a name has 1 to 64 bytes and no control characters`);
+  ensure(typeof name === 'string' && isName(name), field, 'a string of 1 to 64 bytes without control characters');
 }
 
-/** The `fields` mask of an update: one bit per given value. */
-const maskOf = (...values: (string | undefined)[]): number => values.reduce((mask, value, at) => (value === undefined ? mask : mask | (1 << at)), 0);
+/** Checks an update, and returns its `fields` mask: one bit per given value. Other keys may accompany known ones, as in a spread profile. */
+function maskOf<Update extends object>(update: Update, ...keys: (keyof Update & string)[]): number {
+  ensure(isRecord(update) && (Object.keys(update).length === 0 || keys.some((key) => key in update)), 'update', `an object with ${keys.join(' or ')}`);
+  for (const key of keys) ensure(typeof (update[key] ?? '') === 'string', key, 'a string');
+  return keys.reduce((mask, key, at) => (update[key] === undefined ? mask : mask | (1 << at)), 0);
+}
 
 /** The profiles that a client has read. */
 export class Profiles {
@@ -110,7 +115,7 @@ export class Profiles {
   constructor(private readonly client: Client) {}
 
   async read(users: readonly string[]): Promise<Map<string, Profile>> {
-    for (const user of users) checkName('user', user);
+    for (const user of arrayOf('users', users)) checkName('user', user);
     const found = await Promise.all([...new Set(users)].map((user) => this.users.get(user)));
     return new Map(found.flatMap((one) => (one ? [[one.user, one]] : [])));
   }
@@ -126,16 +131,21 @@ export class Profiles {
     throw new ThrongError('channel_unknown', `${group} has no channel ${name}`);
   }
 
-  async set({ displayName, avatarUrl, data }: ProfileUpdate, options?: CallOptions): Promise<void> {
-    const fields = { fields: maskOf(displayName, avatarUrl, data), display_name: displayName, avatar_url: avatarUrl, data };
+  async set(update: ProfileUpdate, options?: CallOptions): Promise<void> {
+    const fields = {
+      fields: maskOf(update, 'displayName', 'avatarUrl', 'data'),
+      display_name: update.displayName,
+      avatar_url: update.avatarUrl,
+      data: update.data,
+    };
     // Also after a failure, whose outcome may be unknown.
     await this.client.askInOrder('\nprofile', 'SetProfile', fields, options).finally(() => this.users.entries.delete(this.client.user));
   }
 
-  async setHeading(group: string, channel: string | undefined, { title, topic }: HeadingUpdate, options?: CallOptions): Promise<void> {
+  async setHeading(group: string, channel: string | undefined, update: HeadingUpdate, options?: CallOptions): Promise<void> {
     // An empty name would change the group's heading.
     if (channel !== undefined) checkName('channel', channel);
-    const fields = { group, channel, fields: maskOf(title, topic), title, topic };
+    const fields = { group, channel, fields: maskOf(update, 'title', 'topic'), title: update.title, topic: update.topic };
     await this.client.askInOrder(`${group}\n${channel ?? GROUP}\nheading`, 'SetGroupProfile', fields, options).finally(() => this.groups.delete(group));
   }
 

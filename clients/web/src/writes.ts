@@ -1,5 +1,6 @@
 // Writes to a channel's log: the options of a send, and changes to stored messages (SPEC.md sections 5.1, 5.2 and 5.4).
 import type { CallOptions } from './abort.ts';
+import { arrayOf, ensure, isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
 import { type Body, bodyOf, type Mentions, NO_QUALITIES, type Place, type Position } from './model.ts';
 import type { Outgoing } from './store.ts';
@@ -17,7 +18,7 @@ export interface SendOptions extends CallOptions {
   /** The quoted message; in the same channel unless `channel` names another one of the group. */
   quote?: (Position & { channel?: string | undefined }) | undefined;
   mentions?: MentionsInput | undefined;
-  /** The only users, beside the sender, who can read the message; at most 300. */
+  /** The only users, beside the sender, who can read the message; at most 300. An empty array means everybody. */
   targets?: readonly string[] | undefined;
   /** Whether the message does not count as unread. */
   uncounted?: boolean | undefined;
@@ -45,10 +46,9 @@ export const [MODIFY, RECALL, DELETE, EXPAND] = [2, 3, 4, 5];
 
 export const randomId = (): bigint => crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
 
-function mentionsOf(input: MentionsInput = []): Mentions {
-  const given: Partial<Mentions> = Array.isArray(input) ? { users: input } : (input as Partial<Mentions>);
-  const { all = false, roles = [], userGroups = [], users = [] } = given;
-  return { all, roles: [...roles], userGroups: [...userGroups], users: [...users] };
+function mentionsOf(input: MentionsInput | undefined): Mentions {
+  const { all = false, roles, userGroups, users } = (isRecord(input) ? input : { users: input || [] }) as Partial<Mentions>;
+  return { all, roles: arrayOf('roles', roles), userGroups: arrayOf('userGroups', userGroups), users: arrayOf('mentions', users) };
 }
 
 const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => ({
@@ -61,8 +61,9 @@ const mentioning = ({ all, roles, userGroups, users }: Mentions): Qualities => (
 
 /** A new pending message. The options are copied, because each attempt must send the same ones. */
 export function outgoing(place: Place, body: Body, options: SendOptions): Outgoing {
-  const { id, contentType = '', quote, targets = [], uncounted = false, lowPriority = false, expansion } = options;
+  const { id, contentType = '', quote, targets, uncounted = false, lowPriority = false, expansion } = options;
   const { users, ...groupMentions } = mentionsOf(options.mentions);
+  ensure(!quote || quote.seq !== undefined, 'quote', 'a position');
   return {
     ...place,
     order: Date.now(),
@@ -72,7 +73,7 @@ export function outgoing(place: Place, body: Body, options: SendOptions): Outgoi
     contentType,
     mentions: users,
     groupMentions,
-    targets: [...targets],
+    targets: arrayOf('targets', targets),
     uncounted,
     lowPriority,
     expansion: { ...expansion },

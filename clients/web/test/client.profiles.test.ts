@@ -93,6 +93,14 @@ test('a bad name, an abort or a failure spoils no other lookup', async (t) => {
   assert.equal(await nameOf(client, 'eve'), '2');
 });
 
+test('a name that is not a string spoils no other lookup', async (t) => {
+  const { reads } = directory();
+  const client = open(t);
+  const [bad, good] = [client.profile(undefined as never), nameOf(client, 'bob')];
+  await assert.rejects(bad, { code: 'invalid_field' });
+  assert.deepEqual([await good, reads], ['1', [['bob']]]);
+});
+
 test("a group's headings share a request and a notice", async (t) => {
   const state = directory();
   const client = open(t);

@@ -6,7 +6,7 @@ import { onAccess, onServed, type Store, stopAll } from './store.ts';
 /** The pages of members that are loaded. */
 export interface MemberList {
   members: readonly Member[];
-  /** The number of members of the whole group; `undefined` before the first page. */
+  /** The number of members of the whole group, also for a private channel; `undefined` before the first page. */
   count: number | undefined;
   /** Whether there is a next page. */
   hasMore: boolean;

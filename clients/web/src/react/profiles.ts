@@ -29,6 +29,7 @@ function profilesStore(client: Client, users: readonly string[]): Store<Query<Re
 /** The profiles of some users, by name. Users without one are omitted, and empty names are ignored. The array need not be memoized. */
 export function useProfiles(users: readonly string[]): Query<ReadonlyMap<string, Profile>> {
   const client = useClient();
+  if (!Array.isArray(users)) throw new TypeError('useProfiles takes an array of user names');
   const names = [...new Set(users)].filter(Boolean).sort();
   return useStore(() => profilesStore(client, names), [client, JSON.stringify(names)]);
 }
