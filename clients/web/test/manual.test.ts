@@ -253,7 +253,7 @@ test('the React example chats with its build for Preact, and with the bot', asyn
   await click(ann, 'nav button', 'Refresh');
   await ann.shows('nav h2', 'Members of cafe: 3');
   await ann.shows('nav li', 'Bob Ray');
-  assert.equal(await bob.page.$('nav section'), null, 'bob may not list members');
+  await bob.shows('nav p', 'You may not list the members. Refresh');
 
   await click(bob, '.log button', 'Reply');
   await type(bob, MESSAGE, 'Ask @robot\n');

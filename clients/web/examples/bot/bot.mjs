@@ -43,8 +43,10 @@ async function main() {
     if (event.type === 'ended') throw new Error(`the subscription ended: ${event.code}`);
     if (event.type !== 'entry' || event.entry.kind !== 'message' || event.entry.hole !== 'none') continue;
     const { entry } = event;
-    console.log(`${await nameOf(entry.sender)}: ${entry.text}`);
-    if (entry.sender !== client.user && entry.mentions.users.includes(client.user)) {
+    // A system message has the app's name, which a user may have too.
+    const isSystem = entry.senderNumber === 0n;
+    console.log(`${isSystem ? 'System' : await nameOf(entry.sender)}: ${entry.text}`);
+    if (!isSystem && entry.sender !== client.user && entry.mentions.users.includes(client.user)) {
       await answer(entry).catch((error) => console.error(`no answer sent: ${error.message}`));
     }
   }

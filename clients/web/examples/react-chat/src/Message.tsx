@@ -2,7 +2,7 @@
 import { type Channel, type Entry, reactions } from '@throng/client';
 import { useUser } from '@throng/client/react';
 import type { ReactNode } from 'react';
-import { Name } from './Name.tsx';
+import { Sender } from './Name.tsx';
 
 const OFFERED = ['👍', '❤️', '🎉'];
 
@@ -22,7 +22,7 @@ export function Message({ channel, message, onReply, onError }: Props): ReactNod
   return (
     <li className={isMentioned ? 'mention' : undefined}>
       <b>
-        <Name user={message.sender} />
+        <Sender message={message} />
       </b>
       {message.quote && <blockquote>{textOf(channel.original(message))}</blockquote>}
       <p dir="auto">{textOf(message)}</p>

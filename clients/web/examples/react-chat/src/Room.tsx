@@ -3,19 +3,25 @@ import { type Channel, type Client, type Entry, ThrongError, text } from '@thron
 import { useChannelProfile, useChat, useClient, useProfiles, useTyping } from '@throng/client/react';
 import { type ReactNode, useEffect, useState } from 'react';
 import { Message } from './Message.tsx';
-import { Name } from './Name.tsx';
+import { label, Sender } from './Name.tsx';
 import type { Place } from './Sidebar.tsx';
 
 /** The first user creates the channel; the others join its group. */
 async function enter(client: Client, { group, channel }: Place): Promise<void> {
   try {
+    await client.join(group);
+  } catch (error) {
+    if (!(error instanceof ThrongError && error.code === 'group_unknown')) throw error;
     await client.createGroup(group);
     await client.createChannel(group, channel);
     await client.setChannelProfile(group, channel, { topic: 'Mention somebody with @name' });
-  } catch (error) {
-    if (!(error instanceof ThrongError && error.code === 'already_exists')) throw error;
-    await client.join(group);
   }
+}
+
+/** Why the channel cannot be read. Loaded messages show that the user has been a member. */
+function explain({ code, message }: ThrongError, group: string, hasMessages: boolean): string {
+  if (code !== 'not_member' && code !== 'group_unknown') return message;
+  return `You are ${hasMessages ? 'no longer' : 'not'} a member of ${group}.`;
 }
 
 export function Room(place: Place): ReactNode {
@@ -32,7 +38,7 @@ export function Room(place: Place): ReactNode {
   return (
     <main>
       <h1>
-        {heading?.title || place.channel} <small>{heading?.topic}</small>
+        {label(heading?.title, place.channel)} <small>{heading?.topic}</small>
       </h1>
       <div className="log">
         <ol>
@@ -54,9 +60,12 @@ export function Room(place: Place): ReactNode {
       <Typing {...place} />
       {failure && <p role="alert">{failure.message}</p>}
       {error ? (
-        <button type="button" onClick={() => enter(client, place).catch(setFailure)}>
-          Join {place.group}
-        </button>
+        <p>
+          {explain(error, place.group, messages.length > 0)}{' '}
+          <button type="button" onClick={() => enter(client, place).then(() => setFailure(undefined), setFailure)}>
+            Join {place.group}
+          </button>
+        </p>
       ) : (
         <Composer channel={channel} quoted={quoted} onDone={() => setQuoted(undefined)} />
       )}
@@ -67,7 +76,7 @@ export function Room(place: Place): ReactNode {
 function Typing({ group, channel }: Place): ReactNode {
   const users = useTyping(group, channel);
   const { data } = useProfiles(users);
-  const names = users.map((user) => data?.get(user)?.displayName || user).join(', ');
+  const names = users.map((user) => label(data?.get(user)?.displayName, user)).join(', ');
   return <p role="status">{names && `${names} ${users.length === 1 ? 'is' : 'are'} typing…`}</p>;
 }
 
@@ -87,7 +96,7 @@ function Composer({ channel, quoted, onDone }: { channel: Channel; quoted: Entry
     >
       {quoted && (
         <blockquote>
-          Replying to <Name user={quoted.sender} />{' '}
+          Replying to <Sender message={quoted} />{' '}
           <button type="button" onClick={onDone}>
             Cancel
           </button>
