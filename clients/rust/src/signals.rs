@@ -133,9 +133,10 @@ impl Client {
     }
 
     /// Sends a typing indicator to the channel's subscribers, see [`Signalled::is_typing`]. Call it on every keystroke:
-    /// calls within 3 s of the last indicator do nothing.
+    /// calls within 3 s of the last indicator do nothing, nor do calls while the client is connecting.
     pub async fn typing(&self, group: &GroupId, channel: &ChannelId) -> Result<(), RequestError> {
-        if !self.shared.typing.admit(group, channel, Instant::now()) {
+        let is_connecting = matches!(*self.state().borrow(), crate::session::State::Connecting { .. });
+        if is_connecting || !self.shared.typing.admit(group, channel, Instant::now()) {
             return Ok(());
         }
         self.signal(group, Some(channel), Signal::typing()).await

@@ -36,3 +36,11 @@ async fn queued_reactions_fail_at_one_deadline() {
     }
     assert!(started.elapsed() < DEADLINE * 2, "{:?}", started.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn typing_does_not_wait_for_a_session() {
+    let ((_net, client), (group, channel)) = (start_offline(), names());
+    let started = tokio::time::Instant::now();
+    client.typing(&group, &channel).await.unwrap();
+    assert_eq!(started.elapsed(), Duration::ZERO);
+}
