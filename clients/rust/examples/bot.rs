@@ -54,6 +54,11 @@ async fn on_entry(client: &Client, me: &UserId, entry: &Delivery) -> Result<(), 
     if entry.kind != EntryKind::Message.number() || entry.hole != 0 {
         return Ok(());
     }
+    // A system message has the app's name, which a user may have too.
+    if entry.sender_number.0 == 0 {
+        println!("System: {}", String::from_utf8_lossy(&entry.body));
+        return Ok(());
+    }
     let name = display_name(client, &entry.sender).await;
     println!("{name}: {}", String::from_utf8_lossy(&entry.body));
 

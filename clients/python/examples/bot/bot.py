@@ -42,9 +42,10 @@ async def main(cluster: dict[str, Any], token: str, group: str, channel: str) ->
         async for entry in entries:
             if entry.kind is not Kind.MESSAGE or entry.is_gone:
                 continue
-            name = await display_name(client, entry.sender)
+            # A system message has the app's name, which a user may have too.
+            name = "System" if entry.is_system else await display_name(client, entry.sender)
             print(f"{name}: {entry.text}", flush=True)
-            if entry.sender != client.user and client.user in entry.mentions.users:
+            if not entry.is_system and entry.sender != client.user and client.user in entry.mentions.users:
                 try:
                     await answer(client, group, channel, entry, name)
                 except Error as error:

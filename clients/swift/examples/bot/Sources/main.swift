@@ -30,6 +30,11 @@ struct Bot {
         for try await event in subscription {
             switch event {
             case .entry(let entry) where entry.entryKind == .message && !entry.isGone:
+                // A system message has the app's name, which a user may have too.
+                if entry.isSystem {
+                    log("System: \(entry.text)")
+                    continue
+                }
                 log("\(await name(of: entry.sender)): \(entry.text)")
                 if entry.sender != me && entry.mentions.users.contains(me) { await answer(entry) }
             case .entry:

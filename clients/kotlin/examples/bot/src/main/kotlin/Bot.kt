@@ -47,9 +47,10 @@ private class Bot(
         }
 
     private suspend fun handle(message: Entry) {
-        val name = displayName(message.sender)
+        // A system message has the app's name, which a user may have too.
+        val name = if (message.isSystem) "System" else displayName(message.sender)
         println("$name: ${message.text}")
-        if (message.sender == client.user || client.user !in message.mentions.users) return
+        if (message.isSystem || message.sender == client.user || client.user !in message.mentions.users) return
         try {
             client.react(group, channel, message.place, "👍")
             client.typing(group, channel)
