@@ -1,12 +1,13 @@
 """The behaviour that is specific to Python, and that the scenario of all SDKs therefore leaves out."""
 
 import asyncio
+import re
 import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from typing import TypeVar
+from typing import Any, TypeVar, cast
 
 from throng import Client, Error, Gone, Kind, Mentions, Status
 
@@ -74,6 +75,39 @@ async def bad_arguments_are_refused(ann: Client) -> None:
             raise AssertionError("connected without the CA")
 
 
+async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
+    at, unchecked = ("idioms", "general"), cast(Any, Client)
+    head = (await ann.history(*at)).head
+    cases: list[tuple[type[Exception], str, Callable[[], Any]]] = [
+        (TypeError, r"`mentions`.*Mentions\(users=", lambda: ann.send(*at, "x", mentions=["bob"])),
+        (TypeError, r"`mentions`.*Mentions\(users=", lambda: ann.modify(*at, head, "x", mentions="bob")),
+        (TypeError, "`mentions.all`.*True", lambda: ann.send(*at, "x", mentions=Mentions(all=cast(Any, "false")))),
+        (TypeError, r"`targets\[1\]`.*str", lambda: ann.send(*at, "x", targets=["bob", 1])),
+        (TypeError, "`quote`.*entry.place", lambda: ann.send(*at, "x", quote=1)),
+        (TypeError, "`target`.*entry.place", lambda: ann.react(*at, 1, "👍")),
+        (TypeError, "`place`.*entry.place", lambda: ann.has_read(*at, "1-1")),
+        (TypeError, "`after`.*entry.place", lambda: ann.subscribe(*at, after=1)),
+        (TypeError, "`after`.*place.seq", lambda: ann.history(*at, after=head)),
+        (TypeError, "`body`.*str or bytes", lambda: ann.send(*at, 5)),
+        (TypeError, "`token`.*str.*not bytes", lambda: unchecked([edge], ca, ann_token.encode())),
+        (TypeError, "`token`.*return a str", lambda: unchecked([edge], ca, lambda: None).connect()),
+        (ValueError, "`limit`.*0 or more", lambda: ann.history(*at, limit=-1)),
+        (ValueError, "`limit`.*0 or more", lambda: ann.members("idioms", limit=-1)),
+        (ValueError, "`id`.*0 or more", lambda: ann.send(*at, "x", id=-1)),
+        (ValueError, "`seconds`.*0 or more", lambda: ann.mute("idioms", "bob", -1)),
+        (ValueError, "`seconds`.*0 or more", lambda: ann.mute("idioms", "bob", timedelta(seconds=-1))),
+        (ValueError, "`send_for`.*0 or more", lambda: unchecked([edge], ca, ann_token, send_for=-1)),
+    ]
+    for kind, pattern, call in cases:
+        try:
+            await call()
+        except kind as error:
+            assert re.search(pattern, str(error)), (pattern, error)
+        else:
+            raise AssertionError(f"no error that matches {pattern}")
+    assert (await ann.history(*at)).head == head
+
+
 async def main() -> None:
     async with Client([edge], ca, ann_token) as ann, Client([edge], ca, bob_token) as bob:
         assert ann.user == "ann"
@@ -83,6 +117,7 @@ async def main() -> None:
         await streams_survive_cancellation_and_end_when_closed(ann, bob)
         await times_and_kinds_have_types(ann, bob)
         await bad_arguments_are_refused(ann)
+        await errors_name_the_argument_and_the_remedy(ann)
     assert [(state.status, state.code) async for state in ann.states()] == [(Status.CLOSED, None)]
 
 

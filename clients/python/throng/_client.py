@@ -9,14 +9,25 @@ from types import TracebackType
 from typing import Any, Self
 
 from . import _convert, _native, _session
-from ._convert import ffi, native_body, native_mentions, native_names, native_place, native_quote
+from ._arguments import (
+    native_body,
+    native_flag,
+    native_mentions,
+    native_millis,
+    native_names,
+    native_number,
+    native_place,
+    native_quote,
+    wrong_type,
+)
+from ._convert import ffi
 from ._errors import Error, translated
 from ._fork import is_owned, owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
 from ._session import State, Status, Token, TokenSource, Unsent
 from ._streams import Chat, Entries, Stream
-from ._time import MILLISECOND, to_millis
+from ._time import to_millis
 from ._unread import ChannelUnread, GroupUnread, Listed, MentionPage
 
 
@@ -52,19 +63,22 @@ class Client:
         """
         if token is None:
             raise TypeError("Client() needs the argument `token`")
+        if not isinstance(token, str) and not callable(token):
+            raise wrong_type("token", "a str or a function that returns one", token)
         self._config = _native.Config(
-            edges=native_names(edges),
+            edges=native_names("edges", edges),
             # The library takes an empty path for the system's CAs. One from an unset variable must fail instead.
             ca="" if ca is None else fspath(ca) or curdir,
             server_name=server_name,
             device=device,
             store=None if store is None else fspath(store),
             user=user,
-            sends_wait_s=int(send_for.total_seconds()) if isinstance(send_for, timedelta) else send_for,
+            sends_wait_s=None if send_for is None else native_millis("send_for", send_for) // 1000,
         )
         #: By channel, the last entry that a subscription has yielded.
         self._delivered: dict[tuple[str, str], Place] = {}
         self._token = token
+        self._tokens: TokenSource | None = None
         self._client: Any = None
 
     # The session
@@ -72,15 +86,20 @@ class Client:
     async def connect(self) -> None:
         """Connects and waits until the session is open."""
         await self.start()
-        with translated():
-            await self._client.opened()
+        try:
+            with translated():
+                await self._client.opened()
+        except Error as error:
+            if error.code == "no_token" and self._tokens is not None and self._tokens.misuse is not None:
+                raise TypeError(self._tokens.misuse) from None
+            raise
 
     async def start(self) -> None:
         """Starts connecting in the background. Requests wait for the connection."""
         if self._client is None:
             with translated():
-                tokens = TokenSource(self._token, asyncio.get_running_loop())
-                self._client = owned(_native.Client.start(self._config, tokens))
+                self._tokens = TokenSource(self._token, asyncio.get_running_loop())
+                self._client = owned(_native.Client.start(self._config, self._tokens))
 
     async def close(self) -> None:
         """Closes the session and marks all delivered entries as processed."""
@@ -89,7 +108,7 @@ class Client:
         try:
             with translated():
                 for (group, channel), place in self._delivered.items():
-                    self._client.has_done(group, channel, native_place(place))
+                    self._client.has_done(group, channel, native_place("place", place))
         finally:
             await self._client.disconnect()
 
@@ -200,7 +219,7 @@ class Client:
 
     async def mute(self, group: str, user: str, seconds: int | timedelta) -> Fence:
         """Stops a user from sending for a time; 0 unmutes."""
-        ms = seconds // MILLISECOND if isinstance(seconds, timedelta) else seconds * 1000
+        ms = native_millis("seconds", seconds)
         command = ffi.GroupCommand.MUTE(user, min(ms, 2**64 - 1)) if ms else ffi.GroupCommand.UNMUTE(user)
         return _convert.fence((await self._in_group(group, command)).fence)
 
@@ -240,20 +259,21 @@ class Client:
         """
         outgoing = _native.Outgoing(
             body=native_body(body),
-            id=id,
+            id=None if id is None else native_number("id", id),
             content_type=content_type,
             quote=None if quote is None else native_quote(quote),
-            mentions=native_mentions(mentions or Mentions()),
-            targets=native_names(targets),
-            uncounted=uncounted,
-            low_priority=low_priority,
+            mentions=native_mentions(Mentions() if mentions is None else mentions),
+            targets=native_names("targets", targets),
+            uncounted=native_flag("uncounted", uncounted),
+            low_priority=native_flag("low_priority", low_priority),
             expansion=dict(expansion or {}),
         )
         return _convert.ack((await self._in_channel(group, channel, ffi.ChannelCommand.SEND(outgoing))).ack)
 
     async def query_send(self, group: str, channel: str, id: int) -> Place | None:
         """Returns the position of the user's message with this idempotency key, or `None` if none is stored."""
-        place = (await self._in_channel(group, channel, ffi.ChannelCommand.QUERY_SEND(id))).place
+        command = ffi.ChannelCommand.QUERY_SEND(native_number("id", id))
+        place = (await self._in_channel(group, channel, command)).place
         return None if place is None else _convert.place(place)
 
     async def modify(
@@ -275,7 +295,7 @@ class Client:
         self, group: str, channel: str, target: Place, set: Mapping[str, str] | None = None, remove: Sequence[str] = ()
     ) -> Ack:
         """Sets and removes key-value extensions of a message."""
-        command = ffi.MessageCommand.EXPAND(dict(set or {}), native_names(remove))
+        command = ffi.MessageCommand.EXPAND(dict(set or {}), native_names("remove", remove))
         return await self._change(group, channel, target, command)
 
     async def expansion(self, group: str, channel: str, target: Place) -> Expansion:
@@ -306,15 +326,21 @@ class Client:
 
         `after` takes precedence over `before`. A `limit` of 0 uses the cluster's default.
         """
-        at = after if after is not None else before or 0
-        anchor = ffi.Anchor.TIME(to_millis(at)) if isinstance(at, datetime) else ffi.Anchor.SEQ(at)
-        return await self._page(group, channel, ffi.ChannelCommand.HISTORY(anchor, after is not None, limit))
+        name, at = ("after", after) if after is not None else ("before", before or 0)
+        if isinstance(at, datetime):
+            anchor = ffi.Anchor.TIME(to_millis(at))
+        else:
+            anchor = ffi.Anchor.SEQ(native_number(name, at, "a sequence number, such as `place.seq`, or a datetime"))
+        command = ffi.ChannelCommand.HISTORY(anchor, after is not None, native_number("limit", limit))
+        return await self._page(group, channel, command)
 
     async def sync(self, group: str, channel: str, after: Place | datetime, *, limit: int = 0) -> Page:
         """Reads the page that follows a saved position or a time, to catch up without a subscription."""
         if isinstance(after, datetime):
-            return await self._page(group, channel, ffi.ChannelCommand.SYNC_AFTER_TIME(to_millis(after), limit))
-        return await self._page(group, channel, ffi.ChannelCommand.SYNC_AFTER(native_place(after), limit))
+            command = ffi.ChannelCommand.SYNC_AFTER_TIME(to_millis(after), native_number("limit", limit))
+            return await self._page(group, channel, command)
+        command = ffi.ChannelCommand.SYNC_AFTER(native_place("after", after), native_number("limit", limit))
+        return await self._page(group, channel, command)
 
     async def messages(self, group: str, channel: str, epoch: int, seqs: Iterable[int]) -> Page:
         """Reads up to 300 messages by ascending sequence numbers, such as the originals of quotes."""
@@ -322,11 +348,12 @@ class Client:
 
     async def changes(self, group: str, channel: str, first: Place, last: int, *, since: int) -> Page:
         """Reads the messages from `first` to `last` (at most 300) that changed after the sequence number `since`."""
-        return await self._page(group, channel, ffi.ChannelCommand.CHANGES(native_place(first), last, since))
+        return await self._page(group, channel, ffi.ChannelCommand.CHANGES(native_place("first", first), last, since))
 
     async def versions(self, group: str, channel: str, first: Place, last: int, *, since: int) -> BlockVersions:
         """Finds the blocks of a long range in which `changes` would return messages."""
-        reply = await self._in_channel(group, channel, ffi.ChannelCommand.VERSIONS(native_place(first), last, since))
+        command = ffi.ChannelCommand.VERSIONS(native_place("first", first), last, since)
+        reply = await self._in_channel(group, channel, command)
         return _convert.versions(reply.versions)
 
     async def hide(self, group: str, channel: str, epoch: int, seqs: Iterable[int]) -> None:
@@ -387,12 +414,17 @@ class Client:
 
         `users` limits the recipients. Without a channel, they need no subscription.
         """
-        names = native_names(users)
-        command = ffi.GroupCommand.SEND_SIGNAL(channel, content_type, native_body(body), names, low_priority)
+        names = native_names("users", users)
+        command = ffi.GroupCommand.SEND_SIGNAL(
+            channel, content_type, native_body(body), names, native_flag("low_priority", low_priority)
+        )
         await self._in_group(group, command)
 
     async def typing(self, group: str, channel: str) -> None:
-        """Signals that the user is typing. Call it at every keystroke: at most one signal is sent every 3 seconds."""
+        """Signals that the user is typing. Call it at every keystroke: at most one signal is sent every 3 seconds.
+
+        While the client is connecting, it returns at once and sends nothing.
+        """
         await self._in_channel(group, channel, ffi.ChannelCommand.TYPING())
 
     def signals(self) -> Stream[Signal]:
@@ -403,26 +435,27 @@ class Client:
 
     async def mentions(self, group: str, *, cursor: str | None = None, limit: int = 0) -> MentionPage:
         """Reads a page of the user's mentions in a group. `cursor` is the `next` of the preceding page."""
-        reply = await self._in_group(group, ffi.GroupCommand.READ_MENTIONS(cursor or "", False, limit))
+        command = ffi.GroupCommand.READ_MENTIONS(cursor or "", False, native_number("limit", limit))
+        reply = await self._in_group(group, command)
         return _convert.mention_page(reply.page)
 
     async def new_mentions(self, group: str, cursor: str, *, limit: int = 0) -> MentionPage:
         """Reads the mentions that have arrived since the page whose `next` is `cursor`, and skips older ones."""
-        reply = await self._in_group(group, ffi.GroupCommand.READ_MENTIONS(cursor, True, limit))
+        reply = await self._in_group(group, ffi.GroupCommand.READ_MENTIONS(cursor, True, native_number("limit", limit)))
         return _convert.mention_page(reply.page)
 
     def has_read(self, group: str, channel: str, place: Place) -> None:
         """Advances the user's read position in the background. Call it for every message that is displayed."""
         with translated():
-            self._started().has_read(group, channel, native_place(place))
+            self._started().has_read(group, channel, native_place("place", place))
 
     async def mark_read(self, group: str, channel: str, place: Place) -> None:
         """Advances the user's read position, and waits until it is stored."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.MARK_READ(native_place(place)))
+        await self._in_channel(group, channel, ffi.ChannelCommand.MARK_READ(native_place("place", place)))
 
     async def mark_unread(self, group: str, channel: str, place: Place) -> None:
         """Moves the read position back: `place` is the last entry that stays read."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.MARK_UNREAD(native_place(place)))
+        await self._in_channel(group, channel, ffi.ChannelCommand.MARK_UNREAD(native_place("place", place)))
 
     async def mark_all_read(self) -> None:
         """Marks all channels of all groups as read."""
@@ -470,11 +503,11 @@ class Client:
 
     async def pin(self, group: str, channel: str, *, pinned: bool = True) -> None:
         """Pins a channel to the top of the list, or unpins it."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.PIN(pinned))
+        await self._in_channel(group, channel, ffi.ChannelCommand.PIN(native_flag("pinned", pinned)))
 
     async def hide_channel(self, group: str, channel: str, up_to: Place) -> None:
         """Hides a channel from the list until a message follows `up_to`, usually the row's `head`."""
-        await self._in_channel(group, channel, ffi.ChannelCommand.HIDE_CHANNEL(native_place(up_to)))
+        await self._in_channel(group, channel, ffi.ChannelCommand.HIDE_CHANNEL(native_place("up_to", up_to)))
 
     async def unhide_channel(self, group: str, channel: str) -> None:
         """Returns a hidden channel to the list."""
@@ -495,7 +528,7 @@ class Client:
         self, group: str, *, channel: str | None = None, cursor: str | None = None, limit: int = 0
     ) -> MemberPage:
         """Reads a page of up to 100 members of a group or a private channel. Needs the permission `list_members`."""
-        reply = await self._in_group(group, ffi.GroupCommand.MEMBERS(channel, cursor, limit))
+        reply = await self._in_group(group, ffi.GroupCommand.MEMBERS(channel, cursor, native_number("limit", limit)))
         return _convert.member_page(reply.page)
 
     async def member_count(self, group: str) -> int:
@@ -504,7 +537,7 @@ class Client:
 
     async def find_members(self, group: str, users: Iterable[str]) -> list[Member]:
         """Returns those of `users` who are members, with their roles. Needs the permission `list_members`."""
-        reply = await self._in_group(group, ffi.GroupCommand.FIND_MEMBERS(native_names(users)))
+        reply = await self._in_group(group, ffi.GroupCommand.FIND_MEMBERS(native_names("users", users)))
         return [_convert.member(one) for one in reply.members]
 
     # Profiles
@@ -515,7 +548,7 @@ class Client:
 
     async def profiles(self, users: Iterable[str]) -> dict[str, Profile]:
         """Returns the profiles of those `users` who have one, by user."""
-        reply = await self._request(ffi.Command.PROFILES(native_names(users)))
+        reply = await self._request(ffi.Command.PROFILES(native_names("users", users)))
         return {one.user: _convert.profile(one) for one in reply.profiles}
 
     async def set_profile(
@@ -564,7 +597,7 @@ class Client:
         return await self._request(ffi.Command.IN_CHANNEL(group, channel, command))
 
     async def _on_message(self, group: str, channel: str, target: Place, command: Any) -> Any:
-        return await self._request(ffi.Command.ON_MESSAGE(group, channel, native_place(target), command))
+        return await self._request(ffi.Command.ON_MESSAGE(group, channel, native_place("target", target), command))
 
     async def _change(self, group: str, channel: str, target: Place, command: Any) -> Ack:
         return _convert.ack((await self._on_message(group, channel, target, command)).ack)
@@ -575,7 +608,7 @@ class Client:
 
 def _start(after: Place | None, *, first: bool, stored: bool) -> Any:
     if after is not None:
-        return ffi.Start.AFTER(native_place(after))
+        return ffi.Start.AFTER(native_place("after", after))
     if first:
         return ffi.Start.FIRST()
     return ffi.Start.STORED() if stored else ffi.Start.HEAD()

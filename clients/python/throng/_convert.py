@@ -1,6 +1,5 @@
-"""Conversions between the SDK's types and those of the generated bindings, which applications never see."""
+"""Conversions to the SDK's types from those of the generated bindings, which applications never see."""
 
-from collections.abc import Iterable
 from typing import Any
 
 from . import _native
@@ -29,32 +28,6 @@ from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, M
 ffi: Any = _native
 
 _KINDS = {kind.value: kind for kind in Kind}
-
-
-def native_body(body: str | bytes) -> bytes:
-    return body.encode() if isinstance(body, str) else body
-
-
-def native_names(names: Iterable[str]) -> list[str]:
-    # A type checker accepts a string here, and each of its letters would become a name.
-    if isinstance(names, str):
-        raise TypeError(f"expected a list of names, such as [{names!r}]")
-    return list(names)
-
-
-def native_place(of: Place) -> _native.Place:
-    return _native.Place(epoch=of.epoch, seq=of.seq)
-
-
-def native_quote(of: Place | Quote) -> _native.Quote:
-    quote = of if isinstance(of, Quote) else Quote(of)
-    return _native.Quote(channel=quote.channel, place=native_place(quote.place))
-
-
-def native_mentions(of: Mentions) -> _native.Mentions:
-    return _native.Mentions(
-        all=of.all, roles=native_names(of.roles), user_groups=native_names(of.user_groups), users=native_names(of.users)
-    )
 
 
 def place(of: _native.Place) -> Place:

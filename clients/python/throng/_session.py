@@ -23,21 +23,31 @@ class TokenSource(_native.Tokens):
     def __init__(self, token: Token, loop: asyncio.AbstractEventLoop) -> None:
         self._token = token
         self._loop = loop
+        #: Set if the function's last result was not a string, for `Client.connect` to raise in the caller's task.
+        self.misuse: str | None = None
 
     def token(self) -> str:
+        self.misuse = None
         try:
-            if isinstance(self._token, str):
-                return self._token
-            token = self._token()
-            if inspect.isawaitable(token):
-
-                async def wait() -> str:
-                    return await token
-
-                return asyncio.run_coroutine_threadsafe(wait(), self._loop).result()
-            return token
+            token = self._fetch()
         except Exception as error:
             raise ffi.NoToken.Because(str(error) or type(error).__name__) from error
+        if not isinstance(token, str):
+            self.misuse = f"the `token` function must return a str, not {type(token).__name__}"
+            raise ffi.NoToken.Because(self.misuse)
+        return token
+
+    def _fetch(self) -> object:
+        if isinstance(self._token, str):
+            return self._token
+        token = self._token()
+        if inspect.isawaitable(token):
+
+            async def wait() -> str:
+                return await token
+
+            return asyncio.run_coroutine_threadsafe(wait(), self._loop).result()
+        return token
 
 
 class Status(Enum):

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any, Generic, Self, TypeVar
 
 from . import _convert, _native
+from ._arguments import native_place
 from ._errors import Error, from_failure, translated
 from ._fork import is_owned, owned
 from ._messages import Entry, Event, NotLoaded, Place, Row
@@ -131,7 +132,7 @@ class Chat:
     async def hide(self, message: Place) -> None:
         """Hides a message for this user, permanently and on all devices."""
         with translated():
-            await self._chat.hide(_convert.native_place(message))
+            await self._chat.hide(native_place("message", message))
 
     def close(self) -> None:
         """Closes the view and ends its iterators."""
