@@ -168,6 +168,11 @@ const ELSEWHERE: &[(&str, &str, &str)] = &[
         "cargo run -- EDGE CA.pem",
         "nowhere: it runs the program that the reader has written by then",
     ),
+    (
+        "clients/rust/README.md",
+        "--example bot",
+        "clients/ffi/bindgen/tests/languages/rust.rs, which also talks to the bot",
+    ),
 ];
 
 /// Types the examples of the pages that are chosen.
