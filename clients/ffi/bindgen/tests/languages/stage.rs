@@ -84,7 +84,7 @@ impl Stage {
         let mut system = binary.start(["up", "--dir", &cluster]).expect("up starts");
         system.wait_for_line("Talk to it", START).expect("up serves");
         let file = fs::read(format!("{cluster}/cluster.json")).expect("a cluster");
-        let file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
+        let file: Value = serde_json::from_slice(&file).expect("JSON");
         Self {
             binary,
             edge: file["edges"][0].as_str().expect("an edge").to_owned(),
