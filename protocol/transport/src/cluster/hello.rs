@@ -154,7 +154,9 @@ impl Hello {
         if kind != CONTROL_LANE {
             return Err(AcceptError::Hello(format!("the first lane is of kind {kind}")));
         }
-        let version = self.read(link, &mut reader, peer).await?;
+        // Close before `send` is dropped: the end of the lane could overtake the reason.
+        let version = self.read(link, &mut reader, peer).await;
+        let version = version.inspect_err(|error| close_for(link, error))?;
         let mut writer = LaneWriter::answer(send);
         let own = self.claims.own();
         let frames = [vec![self.frame(peer)], details(version, own)].concat();
