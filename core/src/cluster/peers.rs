@@ -352,8 +352,15 @@ impl Peers {
                 address: address.to_owned(),
                 reason,
             })?;
-            let client = self.pool.rpc(PeerId::Core(node), resolved, REQUEST_LANE).await?;
-            send_request(&client, node, request, timeout).await
+            let peer = PeerId::Core(node);
+            let mut client = self.pool.rpc(peer, resolved, REQUEST_LANE).await;
+            // During a backoff the pool repeats its last error, which may be from before the node was started.
+            if client.is_err()
+                && let Ok(Ok(())) = tokio::time::timeout(timeout / 2, self.pool.renew(peer, resolved)).await
+            {
+                client = self.pool.rpc(peer, resolved, REQUEST_LANE).await;
+            }
+            send_request(&client?, node, request, timeout).await
         };
         let answered = tokio::time::timeout(timeout, asked).await;
         answered.unwrap_or(Err(PeerError::Rpc(RpcError::Timeout)))
