@@ -1,6 +1,8 @@
 //! `throng up`: a local cluster in which every node is a supervised child process with its own data directory and ports.
 
+mod api;
 mod app;
+mod demo;
 mod layout;
 mod page;
 mod ports;
@@ -15,11 +17,14 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
+use self::api::Api;
+use self::demo::Demo;
 use self::layout::{LockedFolder, Process};
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
 use super::admin::Admin;
@@ -51,6 +56,9 @@ pub struct UpArgs {
     /// Also admit web pages from this origin, such as that of a dev server; repeatable
     #[arg(long = "web-origin", value_name = "URL", value_parser = web::parse_origin)]
     pub web_origins: Vec<String>,
+    /// Add a group with 100,000 generated members, and bots that chat in it
+    #[arg(long)]
+    pub demo: bool,
     /// Delete the data of earlier runs first
     #[arg(long)]
     pub fresh: bool,
@@ -94,7 +102,7 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
             _ => {}
         }
         let _kept = ports::keep(&held.layout);
-        match run_system(&held, &tls, &args.web_origins, &mut signals, &mut hangups).await {
+        match run_system(&held, &tls, &args, &mut signals, &mut hangups).await {
             Ok(exit) => return Ok(exit),
             Err(failure) => failed = Some(failure),
         }
@@ -106,14 +114,14 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
 async fn run_system(
     held: &LockedFolder,
     tls: &Path,
-    web_origins: &[String],
+    args: &UpArgs,
     signals: &mut Signals,
     hangups: &mut Hangups,
 ) -> Result<Exit, Failure> {
     let to_nodes = watch::Sender::new(());
-    let mut system = System::start(held, tls, web_origins, &to_nodes)?;
+    let mut system = System::start(held, tls, &args.web_origins, &to_nodes)?;
     let outcome = tokio::select! {
-        ready = system.serve(held) => ready.map(|()| Exit::Holds),
+        ready = system.serve(held, args.demo) => ready.map(|()| Exit::Holds),
         () = signals.next() => Ok(Exit::Holds),
         never = pass_on(hangups, &to_nodes, held) => match never {},
     };
@@ -204,7 +212,7 @@ impl System {
     }
 
     /// Brings the system up, says so, and keeps `cluster.json` true; ends only with a failure.
-    async fn serve(&mut self, held: &LockedFolder) -> Result<(), Failure> {
+    async fn serve(&mut self, held: &LockedFolder, with_demo: bool) -> Result<(), Failure> {
         let file = self.file.clone();
         let ready = waiting::or_say_why(&file, self.until_ready(held));
         let announced = tokio::time::timeout(READY_TIMEOUT, ready).await;
@@ -227,7 +235,9 @@ impl System {
         })??;
         let admin = Admin::connect(&self.file).await?;
         app::register(&admin, held, &mut self.file).await?;
-        let _page = page::serve(held, &self.file).await?;
+        let api = Arc::new(Api::new(&self.file, &held.dir)?);
+        let demo = with_demo.then(|| Demo::start(Arc::clone(&api), &held.dir));
+        let _page = page::serve(held, api, demo.as_ref().map(Demo::entrance)).await?;
         self.announce(&held.dir);
         let raising = raise_level(&admin);
         tokio::pin!(raising);

@@ -1,10 +1,13 @@
-//! The HTTP server for the demo chat page of `up`.
+//! The HTTP server for the chat page of `up`: static files, request guards and routing.
 //!
 //! The page fetches tokens here and connects to the edges directly. Any local process or open web page can reach the port, so API
 //! requests need the key from the link, and a foreign `Host` or `Origin` is rejected (DNS rebinding, CSRF).
 
+mod private;
+mod refusal;
+mod routes;
+
 use std::convert::Infallible;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,22 +18,22 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
-use serde_json::json;
+use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 
+use self::refusal::Refusal;
+use self::routes::BackEnd;
+use super::api::Api;
+use super::demo::Entrance;
 use super::layout::{LockedFolder, Page};
-use super::web;
-use crate::cli::api_client;
-use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::Failure;
-use crate::cli::token;
 
-/// Most bytes of a question: a name, and room.
-const BODY_BYTES_MAX: usize = 4_096;
+/// The size of a request body: two full lists of names fit.
+const BODY_BYTES_MAX: usize = 16 * 1024;
+
+const TEXT: &str = "text/plain; charset=utf-8";
 
 /// How long to wait after a connection that could not be taken.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -74,13 +77,10 @@ impl Drop for Served {
     }
 }
 
-/// What requests are answered by.
 #[derive(Debug)]
 struct Site {
     page: Page,
-    cluster: ClusterFile,
-    /// The directory of `cluster.json`, which has the current keys.
-    dir: PathBuf,
+    back_end: BackEnd,
 }
 
 /// The origins that browsers name for the page.
@@ -92,7 +92,11 @@ pub fn origins(page: &Page) -> Vec<String> {
 }
 
 /// Serves the page of a folder, if it has one.
-pub async fn serve(held: &LockedFolder, cluster: &ClusterFile) -> Result<Option<Served>, Failure> {
+pub async fn serve(
+    held: &LockedFolder,
+    api: Arc<Api>,
+    demo: Option<Entrance>,
+) -> Result<Option<Served>, Failure> {
     let Some(page) = held.layout.page.clone() else {
         return Ok(None);
     };
@@ -104,11 +108,12 @@ pub async fn serve(held: &LockedFolder, cluster: &ClusterFile) -> Result<Option<
             "stop the program that uses this port, and start again",
         )
     })?;
-    let site = Arc::new(Site {
-        page,
-        cluster: cluster.clone(),
-        dir: held.dir.clone(),
-    });
+    let back_end = BackEnd {
+        api,
+        demo,
+        channel_creation: Default::default(),
+    };
+    let site = Arc::new(Site { page, back_end });
     let serving = tokio::spawn(take(listener, site)).abort_handle();
     Ok(Some(Served(serving)))
 }
@@ -136,7 +141,7 @@ async fn take(listener: TcpListener, site: Arc<Site>) {
 
 type Answer = Response<Full<Bytes>>;
 
-fn said(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
+fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
     let headers = response.headers_mut();
@@ -151,65 +156,52 @@ fn said(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answe
     response
 }
 
-fn refused(status: StatusCode, why: impl Into<Bytes>) -> Answer {
-    said(status, "text/plain; charset=utf-8", why)
-}
-
-/// Who wants a token, or writes to somebody.
-#[derive(Debug, Deserialize)]
-struct Wish {
-    user: String,
-    #[serde(default)]
-    with: String,
-}
-
-/// The channel of two people.
-const DIRECT_CHANNEL: &str = "direct";
-
-/// The group of two people, the same whoever begins.
-fn direct_group(one: &str, other: &str) -> String {
-    format!("{} & {}", one.min(other), one.max(other))
+/// Reads the JSON body of a request.
+async fn body<T: DeserializeOwned>(request: Request<Incoming>) -> Result<T, Refusal> {
+    let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
+    body.map_err(|error| error.to_string())
+        .and_then(|body| crate::cli::json::parse(&body.to_bytes()))
+        .map_err(|why| Refusal::invalid(format!("The request is malformed: {why}.")))
 }
 
 impl Site {
     async fn answer(&self, request: Request<Incoming>) -> Answer {
-        if let Err(why) = self.is_here(request.headers()) {
-            return refused(StatusCode::FORBIDDEN, why);
-        }
-        let path = request.uri().path();
-        if let Some((_, kind, body)) = FILES.iter().find(|(file, ..)| *file == path) {
-            return match *request.method() == Method::GET {
-                true => said(StatusCode::OK, kind, *body),
-                false => refused(StatusCode::METHOD_NOT_ALLOWED, "only GET is allowed"),
+        let routed = self.route(request).await;
+        routed.unwrap_or_else(|refusal| response(refusal.status, TEXT, refusal.sentence))
+    }
+
+    async fn route(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {
+        self.is_here(request.headers()).map_err(Refusal::forbidden)?;
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        if let Some((_, kind, body)) = FILES.iter().find(|(file, ..)| *file == uri.path()) {
+            return match method == Method::GET {
+                true => Ok(response(StatusCode::OK, kind, *body)),
+                false => Err(Refusal::new(
+                    StatusCode::METHOD_NOT_ALLOWED,
+                    "Only GET is allowed.",
+                )),
             };
         }
-        let is_known = matches!(
-            (request.method(), path),
-            (&Method::GET, "/connect") | (&Method::POST, "/token" | "/direct")
-        );
-        if !is_known {
-            return refused(StatusCode::NOT_FOUND, "there is no such page");
-        }
-        if !self.has_key(request.headers()) {
-            let why = "wrong key: open the link that `throng up` printed";
-            return refused(StatusCode::UNAUTHORIZED, why);
-        }
-        if path == "/connect" {
-            return self.edges();
-        }
-        let is_direct = path == "/direct";
-        let body = Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await;
-        let wish = body
-            .map_err(|error| error.to_string())
-            .and_then(|body| crate::cli::json::parse::<Wish>(&body.to_bytes()));
-        match wish {
-            Ok(wish) if is_direct => self.direct(&wish).await,
-            Ok(wish) => self.token(&wish.user),
-            Err(why) => refused(
-                StatusCode::BAD_REQUEST,
-                format!(r#"{why}; send {{"user": "ann"}}"#),
-            ),
-        }
+        // Evaluated by each route, so that an unknown path is a 404 with or without the key.
+        let back_end = self.authorize(request.headers());
+        let json = match (method, uri.path()) {
+            (Method::GET, "/connect") => back_end?.connect()?,
+            (Method::GET, "/groups") => back_end?.groups().await?,
+            (Method::POST, "/token") => {
+                return Ok(response(
+                    StatusCode::OK,
+                    TEXT,
+                    back_end?.token(body(request).await?)?,
+                ));
+            }
+            (Method::POST, "/enter") => back_end?.enter(body(request).await?).await?,
+            (Method::POST, "/direct") => back_end?.direct(body(request).await?).await?,
+            (Method::POST, "/member-list") => back_end?.member_list(body(request).await?).await?,
+            (Method::POST, "/private-channel") => back_end?.private_channel(body(request).await?).await?,
+            (Method::POST, "/access") => back_end?.access(body(request).await?).await?,
+            _ => return Err(Refusal::new(StatusCode::NOT_FOUND, "There is no such page.")),
+        };
+        Ok(response(StatusCode::OK, "application/json", json.to_string()))
     }
 
     /// Refuses requests that were sent to another host, or by a page of one: a name of theirs may stand for this machine.
@@ -223,70 +215,26 @@ impl Site {
             .iter()
             .any(|origin| origin.strip_prefix("http://") == Some(host))
         {
-            return Err(format!("this page is at {}", own[0]));
+            return Err(format!("This page is at {}.", own[0]));
         }
         match headers.get(header::ORIGIN) {
             Some(origin) if !own.iter().any(|own| own.as_bytes() == origin.as_bytes()) => {
-                Err("cross-origin requests are not allowed".to_owned())
+                Err("Cross-origin requests are not allowed.".to_owned())
             }
             _ => Ok(()),
         }
     }
 
-    fn has_key(&self, headers: &HeaderMap) -> bool {
+    /// The back end, for a request with the page's key.
+    fn authorize(&self, headers: &HeaderMap) -> Result<&BackEnd, Refusal> {
         let given = headers
             .get(header::AUTHORIZATION)
             .map_or(&b""[..], HeaderValue::as_bytes);
-        // Of hashes, how long a comparison takes says nothing about the key.
-        Sha256::digest(given) == Sha256::digest(format!("Bearer {}", self.page.key))
-    }
-
-    /// Where the page connects to, and by which certificate it knows the edges.
-    fn edges(&self) -> Answer {
-        match web::certificate_hash(&self.cluster.tls) {
-            Ok(hash) => {
-                let sockets = &self.cluster.web_sockets;
-                let known =
-                    json!({ "edges": self.cluster.edges, "certificate": hash, "webSockets": sockets });
-                said(StatusCode::OK, "application/json", known.to_string())
-            }
-            Err(error) => refused(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+        // The time to compare hashes reveals nothing about the key.
+        if Sha256::digest(given) != Sha256::digest(format!("Bearer {}", self.page.key)) {
+            let sentence = "This link has the wrong key: open the link that `throng up` printed.";
+            return Err(Refusal::new(StatusCode::UNAUTHORIZED, sentence));
         }
-    }
-
-    /// Makes a group of two, which nobody else joins. Both find it in their lists.
-    async fn direct(&self, wish: &Wish) -> Answer {
-        let group = direct_group(&wish.user, &wish.with);
-        let at = format!("/v1/groups/{}", utf8_percent_encode(&group, NON_ALPHANUMERIC));
-        let asked = [
-            (Method::PUT, at.clone(), json!({ "creator": wish.user })),
-            (Method::PUT, format!("{at}/policy"), json!({ "join": "closed" })),
-            (
-                Method::POST,
-                format!("{at}/members"),
-                json!({ "users": [wish.user, wish.with] }),
-            ),
-            (Method::PUT, format!("{at}/channels/{DIRECT_CHANNEL}"), json!({})),
-        ];
-        let cluster = self.cluster.with_keys_of(&self.dir);
-        for (method, path, body) in asked {
-            let is_new_group = method == Method::PUT && path == at;
-            match api_client::ask(&cluster, method, &path, body.to_string()).await {
-                Ok((status, _)) if status.is_success() => {}
-                // The other one has begun.
-                Ok((StatusCode::CONFLICT, _)) if is_new_group => {}
-                Ok((status, why)) => return refused(status, why),
-                Err(failure) => return refused(StatusCode::SERVICE_UNAVAILABLE, failure.what),
-            }
-        }
-        let made = json!({ "group": group, "channel": DIRECT_CHANNEL });
-        said(StatusCode::OK, "application/json", made.to_string())
-    }
-
-    fn token(&self, user: &str) -> Answer {
-        match token::sign(&self.cluster.with_keys_of(&self.dir), user, token::LIFETIME) {
-            Ok(token) => said(StatusCode::OK, "text/plain; charset=utf-8", token),
-            Err(failure) => refused(StatusCode::BAD_REQUEST, failure.what),
-        }
+        Ok(&self.back_end)
     }
 }
