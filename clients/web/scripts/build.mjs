@@ -1,7 +1,7 @@
 // Builds the package and the web page. With --check nothing is written: it fails where a file that is committed is not what its source makes.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { build } from 'esbuild';
+import { pageFiles } from './page.mjs';
 import { made } from './schema.mjs';
 
 const isCheck = process.argv.includes('--check');
@@ -24,13 +24,6 @@ function put(path, data) {
   writeFileSync(path, data);
 }
 
-const common = { bundle: true, format: 'esm', target: 'es2022', minify: true, legalComments: 'none', write: false, logLevel: 'warning' };
-
-async function bundle(entry, path, more = {}) {
-  const { outputFiles } = await build({ ...common, entryPoints: [entry], ...more });
-  put(path, outputFiles[0].contents);
-}
-
 /** npm installs a git URL from the repository's root, so that has a copy of the manifest, which builds the package here. */
 function rootManifest() {
   const { devDependencies: _, ...manifest } = JSON.parse(readFileSync('package.json', 'utf8'));
@@ -45,9 +38,6 @@ function rootManifest() {
 
 put('../../package.json', rootManifest());
 put('src/wire/schema.ts', made('../../protocol/schema/client.fbs'));
-await bundle('page/src/app.ts', 'page/dist/app.js');
-await bundle('src/worker.ts', 'page/dist/worker.js');
-await bundle('page/src/app.css', 'page/dist/app.css');
-put('page/dist/index.html', readFileSync('page/src/index.html'));
+for (const [name, content] of Object.entries(await pageFiles())) put(`page/dist/${name}`, content);
 if (!isCheck) await import('./package.mjs');
 process.exit(differs ? 1 : 0);

@@ -38,32 +38,29 @@ const TEXT: &str = "text/plain; charset=utf-8";
 /// How long to wait after a connection that could not be taken.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Files of the page, by their paths, with their types. They are made from `clients/web/page`.
+/// A path, its content type, and the embedded file of `clients/web/page/dist` that it serves.
+macro_rules! page_file {
+    ($path:literal, $kind:expr, $name:literal) => {
+        (
+            $path,
+            $kind,
+            include_bytes!(concat!("../../../clients/web/page/dist/", $name)),
+        )
+    };
+}
+
 const FILES: &[(&str, &str, &[u8])] = &[
-    (
-        "/",
-        "text/html; charset=utf-8",
-        include_bytes!("../../../clients/web/page/dist/index.html"),
-    ),
-    (
-        "/app.js",
-        "text/javascript; charset=utf-8",
-        include_bytes!("../../../clients/web/page/dist/app.js"),
-    ),
-    (
-        "/worker.js",
-        "text/javascript; charset=utf-8",
-        include_bytes!("../../../clients/web/page/dist/worker.js"),
-    ),
-    (
-        "/app.css",
-        "text/css; charset=utf-8",
-        include_bytes!("../../../clients/web/page/dist/app.css"),
-    ),
+    page_file!("/", "text/html; charset=utf-8", "index.html"),
+    page_file!("/app.js", "text/javascript; charset=utf-8", "app.js"),
+    page_file!("/worker.js", "text/javascript; charset=utf-8", "worker.js"),
+    page_file!("/app.css", "text/css; charset=utf-8", "app.css"),
+    page_file!("/icon.svg", "image/svg+xml", "icon.svg"),
+    page_file!("/emoji.json", "application/json", "emoji.json"),
+    page_file!("/licenses.txt", TEXT, "licenses.txt"),
 ];
 
 /// Nothing but the page's own files, and no text of a user that becomes a script. The page talks to edges on this machine.
-const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob: data:; \
+const POLICY: &str = "default-src 'none'; script-src 'self'; worker-src 'self'; style-src 'self'; img-src 'self' blob:; \
                       connect-src 'self' https://127.0.0.1:* ws://127.0.0.1:*; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The page while it is served.

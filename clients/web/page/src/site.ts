@@ -1,41 +1,77 @@
-// Fetches edge addresses and tokens from `throng up`, authorized by the key in the page's link.
-import type { Addresses } from '../../src/index.ts';
+// The app's back end, which here is `throng up`: tokens, edge addresses, and the operations that only the Server API offers.
+import type { Addresses } from '@throng/client';
+
+/** A channel's address. */
+export interface Place {
+  group: string;
+  channel: string;
+}
+
+/** A group that anybody may join. */
+export interface OpenGroup {
+  group: string;
+  title: string;
+  topic: string;
+  members: number;
+}
+
+interface Edges {
+  edges: string[];
+  certificate: string;
+  webSockets: string[];
+  demo: boolean;
+}
 
 const KEY = 'throng key';
 
-// The key stands after the # of the link, so that it is in no request and in no history of a proxy.
-const given = location.hash.slice(1);
-if (given) sessionStorage.setItem(KEY, given);
-const key = given || (sessionStorage.getItem(KEY) ?? '');
+/** The key that authorizes requests. It follows the # of the link, so it never appears in a request line. */
+export const key: string = location.hash.slice(1).split('/')[0] || (sessionStorage.getItem(KEY) ?? '');
+sessionStorage.setItem(KEY, key);
 
-/** A name for this system, so that nothing is kept for another one. */
-export const system = key.slice(0, 8);
+/** A failure whose message is a sentence for people. */
+export class AppError extends Error {}
 
-async function ask(path: string, body?: object): Promise<Response> {
-  const request: RequestInit = { headers: { authorization: `Bearer ${key}` } };
-  if (body) Object.assign(request, { method: 'POST', body: JSON.stringify(body) });
-  let answer: Response;
-  try {
-    answer = await fetch(path, request);
-  } catch {
-    throw new Error('throng is not running here any more: start it again with `cargo run --release -- up`');
-  }
-  if (!answer.ok) throw new Error(await answer.text());
-  return answer;
+async function request(path: string, body?: object): Promise<Response> {
+  const init: RequestInit = { headers: { authorization: `Bearer ${key}` }, ...(body && { method: 'POST', body: JSON.stringify(body) }) };
+  const response = await fetch(path, init).catch(() => {
+    throw new AppError('throng is not running. Start it again with “throng up”.');
+  });
+  if (response.status === 401) throw new AppError('This link is incomplete or out of date. Open the one that “throng up” printed.');
+  if (!response.ok) throw new AppError(await response.text());
+  return response;
 }
+
+const call = async <T>(path: string, body?: object): Promise<T> => (await request(path, body)).json();
 
 export async function addresses(): Promise<Addresses> {
-  const { edges, certificate, webSockets } = await (await ask('/connect')).json();
-  return { edges: edges.map((edge: string) => ({ url: `https://${edge}/`, certificate })), webSockets };
+  const { edges, certificate, webSockets } = await call<Edges>('/connect');
+  return { edges: edges.map((edge) => ({ url: `https://${edge}/`, certificate })), webSockets };
 }
 
-export const token = async (user: string): Promise<string> => (await ask('/token', { user })).text();
+export const token = async (user: string): Promise<string> => (await request('/token', { user })).text();
 
-/** The channel of two people. */
-export const direct = async (user: string, other: string): Promise<{ group: string; channel: string }> => (await ask('/direct', { user, with: other })).json();
+/** Whether `throng up` runs with `--demo`. */
+export const isDemo = async (): Promise<boolean> => (await call<Edges>('/connect')).demo;
 
-/** The other one of a group of two; `undefined` for any other group. */
-export function partner(group: string, user: string): string | undefined {
+/** Adds a user to the groups that everybody starts in, and returns the channel to open. */
+export const enter = (user: string): Promise<Place> => call('/enter', { user });
+
+export const openGroups = (): Promise<{ groups: OpenGroup[]; more: boolean }> => call('/groups');
+
+/** Grants `list_members` to all members of a group. */
+export const allowMemberList = (group: string): Promise<unknown> => call('/member-list', { group });
+
+export const createPrivateChannel = (user: string, place: Place, members: string[]): Promise<unknown> => call('/private-channel', { user, ...place, members });
+
+/** Changes the access list of a private channel. */
+export const changeAccess = (user: string, place: Place, add: string[], remove: string[]): Promise<unknown> => call('/access', { user, ...place, add, remove });
+
+/** Creates the direct chat of two users, unless it exists. It is a closed group named `ann & bob`. */
+export const direct = (user: string, other: string): Promise<Place> => call('/direct', { user, with: other });
+
+/** The other user of a direct chat; `undefined` for any other channel. */
+export function partner({ group, channel }: Place, user: string): string | undefined {
+  if (channel !== 'direct') return undefined;
   if (group.startsWith(`${user} & `)) return group.slice(user.length + 3);
   return group.endsWith(` & ${user}`) ? group.slice(0, -user.length - 3) : undefined;
 }

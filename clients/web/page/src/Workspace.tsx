@@ -1,0 +1,89 @@
+// The signed-in app: it owns the client, and lays out the sidebar and the current view.
+import { Client, indexedStore } from '@throng/client';
+import { ThrongProvider, useClient, useConnectionState, useNewClient } from '@throng/client/react';
+import { type ReactElement, type ReactNode, useEffect } from 'react';
+import { syncDrafts } from './composer/drafts.ts';
+import { resumeSending } from './composer/sending.ts';
+import { Conversation } from './conversation/Conversation.tsx';
+import { Mentions } from './Mentions.tsx';
+import { Sidebar } from './sidebar/Sidebar.tsx';
+import { AppError, addresses, token } from './site.ts';
+import { useDesktopNotifications, useMuteExpiry, useUnreadTitle } from './state/notifications.ts';
+import { route } from './state/route.ts';
+import { keyOf, storeName } from './state/session.ts';
+import { isStorageFull, useStore } from './state/store.ts';
+import { Overlay } from './ui/Overlay.tsx';
+import { showError, Toasts } from './ui/Toasts.tsx';
+import { Home } from './Welcome.tsx';
+
+function createClient(user: string): Client {
+  return new Client({
+    addresses,
+    token: () => token(user),
+    device: 'page',
+    store: indexedStore(storeName(), () => isStorageFull.set(true)),
+    storeName: storeName(),
+    worker: new Worker('/worker.js', { type: 'module' }),
+  });
+}
+
+export function Workspace({ user }: { user: string }): ReactNode {
+  const client = useNewClient(() => createClient(user), user);
+  const view = useStore(route);
+  if (!client) return null;
+  return (
+    <ThrongProvider client={client}>
+      <div className={view === 'home' ? 'app at-home' : 'app'}>
+        <Sidebar />
+        {view === 'home' && <Home user={user} />}
+        {view === 'mentions' && <Mentions />}
+        {typeof view === 'object' && <Conversation key={keyOf(view)} group={view.group} channel={view.channel} message={view.message} />}
+      </div>
+      <Background />
+      <ConnectionStatus />
+      <Toasts />
+      <Overlay />
+    </ThrongProvider>
+  );
+}
+
+/** The work that continues in every view. It is a component of its own, so that its updates render nothing else. */
+function Background(): null {
+  const client = useClient();
+  const isFull = useStore(isStorageFull);
+  useUnreadTitle();
+  useDesktopNotifications();
+  useMuteExpiry();
+  useEffect(() => syncDrafts(client), [client]);
+  useEffect(() => void resumeSending(client), [client]);
+  useEffect(() => {
+    if (isFull) showError(new AppError('This browser cannot save data. Drafts and unsent messages are lost if you close the page.'));
+  }, [isFull]);
+  return null;
+}
+
+function ConnectionStatus(): ReactElement {
+  const state = useConnectionState();
+  useEffect(() => {
+    Object.assign(document.body.dataset, { state: state.is, by: state.is === 'open' ? state.by : '' });
+    if (state.why) console.info(`throng: ${state.why}`);
+  }, [state]);
+  return (
+    <div className="connection" role="status">
+      {state.is === 'closed' && (
+        <p>
+          You are disconnected.
+          <button type="button" className="link" onClick={() => location.reload()}>
+            Reload
+          </button>
+        </p>
+      )}
+      {state.is !== 'closed' && state.why && (
+        <p>
+          <span className="spinner" />
+          Reconnecting… Messages are sent when the connection is back.
+        </p>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,108 @@
+// Completion of user names after an @.
+import type { Entry } from '@throng/client';
+import { useClient, useProfiles } from '@throng/client/react';
+import { Users } from 'lucide-react';
+import { type KeyboardEvent, type ReactElement, useEffect, useState } from 'react';
+import { WORD } from '../content/mentions.ts';
+import { directoryOf, recentSenders } from '../people/directory.ts';
+import { Avatar, Name } from '../people/Name.tsx';
+import { useStore } from '../state/store.ts';
+
+const SUGGESTIONS_MAX = 8;
+/** The users whose display names are searched as well. */
+const PROFILES_MAX = 100;
+const LOOKUP_AFTER_MS = 200;
+export const LIST_ID = 'suggestions';
+
+export interface Completion {
+  users: string[];
+  selected: number;
+  accept: (user: string) => void;
+  /** Returns whether the key belongs to the list. */
+  handleKey: (event: KeyboardEvent) => boolean;
+}
+
+interface Options {
+  group: string;
+  messages: readonly Entry[];
+  /** The text before the caret. */
+  before: string;
+  mayMentionAll: boolean;
+  /** Replaces the text between an index and the caret. */
+  replace: (from: number, text: string) => void;
+}
+
+export function useCompletion({ group, messages, before, mayMentionAll, replace }: Options): Completion {
+  const client = useClient();
+  const directory = directoryOf(client, group);
+  const names = useStore(directory.names);
+  const found = /@([^@\s][^@\n]{0,63})?$/.exec(before.slice(-66));
+  const start = before.length - (found?.[0].length ?? 0);
+  const query = found && !WORD.test(before[start - 1] ?? '') ? (found[1] ?? '') : undefined;
+  const isActive = query !== undefined;
+  const [choice, setChoice] = useState({ query, selected: 0 });
+  const [dismissedAt, setDismissedAt] = useState(-1);
+
+  useEffect(() => directory.add(recentSenders(messages, PROFILES_MAX)), [directory, messages]);
+  useEffect(() => {
+    if (isActive) void directory.sample();
+    else setDismissedAt(-1);
+  }, [directory, isActive]);
+  useEffect(() => {
+    const timer = query ? setTimeout(() => directory.lookUp(`@${query}`), LOOKUP_AFTER_MS) : undefined;
+    return () => clearTimeout(timer);
+  }, [directory, query]);
+
+  const profiles = useProfiles(isActive ? names.slice(0, PROFILES_MAX) : []).data;
+  const wanted = query?.toLowerCase() ?? '';
+  const matches = (user: string): boolean => [user, profiles?.get(user)?.displayName ?? ''].some((name) => ` ${name.toLowerCase()}`.includes(` ${wanted}`));
+  const candidates = isActive && dismissedAt !== start ? [...names.filter((user) => user !== client.user), ...(mayMentionAll ? ['everyone'] : [])] : [];
+  // Alphabetical, so that the list holds still while others write. A name that is typed in full comes first, and needs no list if it is the only one.
+  const all = candidates.filter(matches).slice(0, SUGGESTIONS_MAX);
+  all.sort((one, other) => Number(other === query) - Number(one === query) || one.localeCompare(other));
+  const users = all.length === 1 && all[0] === query ? [] : all;
+
+  const selected = choice.query === query ? Math.min(choice.selected, users.length - 1) : 0;
+  const accept = (user: string): void => {
+    setDismissedAt(start);
+    replace(start, `@${user} `);
+  };
+  const handleKey = ({ key, shiftKey }: KeyboardEvent): boolean => {
+    const user = users[selected];
+    const step = { ArrowDown: 1, ArrowUp: users.length - 1 }[key];
+    if (user === undefined || shiftKey) return false;
+    if (step !== undefined) setChoice({ query, selected: (selected + step) % users.length });
+    else if (key === 'Enter' || key === 'Tab') accept(user);
+    else if (key === 'Escape') setDismissedAt(start);
+    else return false;
+    return true;
+  };
+  return { users, selected, accept, handleKey };
+}
+
+export function Suggestions({ users, selected, accept }: Completion): ReactElement {
+  return (
+    <div id={LIST_ID} className="suggestions" role="listbox" aria-label="People">
+      {users.map((user, index) => (
+        <div
+          key={user}
+          id={`${LIST_ID}-${index}`}
+          role="option"
+          tabIndex={-1}
+          aria-selected={index === selected}
+          onMouseDown={(event) => {
+            // The focus stays in the text box.
+            event.preventDefault();
+            accept(user);
+          }}
+        >
+          {user === 'everyone' ? <Users size={24} /> : <Avatar user={user} />}
+          {user === 'everyone' ? <span className="name">Notify all members</span> : <Name user={user} />}
+          <small>
+            @<bdi>{user}</bdi>
+          </small>
+        </div>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,90 @@
+// Drafts. Every keystroke is saved in the browser, and the cluster gets a copy for the user's other devices.
+import type { Client, Position, ThrongError } from '@throng/client';
+import { byteLength } from '../format.ts';
+import type { Place } from '../site.ts';
+import { ChannelTable, placeOf } from '../state/session.ts';
+
+/** SPEC.md section 5.10. */
+const SAVE_EVERY_MS = 2_000;
+const REMOTE_BYTES_MAX = 4_096;
+
+export interface Draft {
+  text: string;
+  /** Whether the cluster lacks this text. */
+  isDirty: boolean;
+  /** Whether the cluster may have a text, which must be cleared when the message is sent. */
+  isShared: boolean;
+  replyTo?: Position | undefined;
+  /** The message that is being edited. `text` waits meanwhile. */
+  editing?: Position | undefined;
+  /** The unsaved text of each edited message, by seq. */
+  edits: Record<number, string>;
+}
+
+export const NO_DRAFT: Draft = { text: '', isDirty: false, isShared: false, edits: {} };
+
+/** No draft is ever evicted: the bound is the browser's quota, and reaching it is reported. */
+export const drafts = new ChannelTable<Draft>(localStorage, 'drafts', Number.POSITIVE_INFINITY);
+
+export const draftOf = (place: Place): Draft => drafts.get(place) ?? NO_DRAFT;
+
+export function updateDraft(place: Place, fields: Partial<Draft>): void {
+  const draft = { ...draftOf(place), ...fields };
+  const isEmpty = !draft.text && !draft.isDirty && !draft.replyTo && Object.keys(draft.edits).length === 0;
+  drafts.set(place, isEmpty ? undefined : draft);
+}
+
+/** Sets the content of the text box, which is the edit if one is under way. */
+export function setText(place: Place, text: string): void {
+  const { editing, edits, isShared } = draftOf(place);
+  updateDraft(place, editing ? { edits: { ...edits, [editing.seq]: text } } : { text, isDirty: text !== '' || isShared });
+}
+
+export function beginEdit(place: Place, editing: Position, text: string): void {
+  updateDraft(place, { editing, edits: { [editing.seq]: text, ...draftOf(place).edits } });
+}
+
+export function endEdit(place: Place, seq: number): void {
+  const { editing, edits } = draftOf(place);
+  const { [seq]: _, ...others } = edits;
+  updateDraft(place, { editing: editing?.seq === seq ? undefined : editing, edits: others });
+}
+
+/** Adopts the draft of another device, unless this one has newer text. */
+export async function fetchDraft(client: Client, place: Place): Promise<void> {
+  const before = draftOf(place);
+  if (before.isDirty) return;
+  const text = await client.draft(place.group, place.channel).catch(() => before.text);
+  // The cluster has only the beginning of a long draft, cut between two characters.
+  const isSame = text === before.text || (byteLength(text) > REMOTE_BYTES_MAX - 4 && before.text.startsWith(text));
+  const now = draftOf(place);
+  if (!isSame && !now.isDirty && now.text === before.text) updateDraft(place, { text, isShared: text !== '' });
+}
+
+/** Saves changed drafts in the cluster until the returned function is called. */
+export function syncDrafts(client: Client): () => void {
+  /** The text of the last attempt for each channel, while it is in flight or if it was refused. */
+  const attempts = new Map<string, string>();
+  const save = async (key: string, text: string): Promise<void> => {
+    const place = placeOf(key);
+    attempts.set(key, text);
+    updateDraft(place, { isShared: true });
+    const error: ThrongError | undefined = await client.keepDraft(place.group, place.channel, text).catch((failure) => failure);
+    if (attempts.get(key) !== text || (error && !error.isTemporary)) return;
+    attempts.delete(key);
+    if (!error && draftOf(place).text === text) updateDraft(place, { isDirty: false, isShared: text !== '' });
+  };
+  const flush = (isDue: (draft: Draft) => boolean): void => {
+    for (const key of Object.keys(drafts.store.get())) {
+      const draft = draftOf(placeOf(key));
+      if (draft.isDirty && attempts.get(key) !== draft.text && isDue(draft)) void save(key, draft.text);
+    }
+  };
+  const timer = setInterval(() => flush(() => true), SAVE_EVERY_MS);
+  // A text that was sent must not linger on other devices.
+  const unsubscribe = drafts.store.subscribe(() => flush((draft) => draft.text === ''));
+  return () => {
+    clearInterval(timer);
+    unsubscribe();
+  };
+}

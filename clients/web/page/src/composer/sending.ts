@@ -1,0 +1,87 @@
+// Sends what the user has composed. Mentions are looked up first, so a journal holds each text until the SDK's outbox has it.
+import type { Client, Mentions, Position } from '@throng/client';
+import { mentionsIn } from '../content/mentions.ts';
+import type { PictureData } from '../content/pictures.ts';
+import { directoryOf } from '../people/directory.ts';
+import type { Place } from '../site.ts';
+import { ChannelTable, placeOf } from '../state/session.ts';
+import { showError } from '../ui/Toasts.tsx';
+
+/** After this, a message goes out with the mentions that are known. */
+const LOOKUP_WITHIN_MS = 2_000;
+/** An extension key that marks an edited message: its version also changes with each reaction. */
+export const EDITED = 'changed';
+
+interface Composed {
+  text: string;
+  quote: Position | undefined;
+  mayMentionAll: boolean;
+}
+
+/** `id` is the idempotency key, which makes it safe to send the text again after a reload. */
+type Journaled = Composed & { id: string };
+
+const journal = new ChannelTable<Journaled[]>(localStorage, 'journal', Number.POSITIVE_INFINITY);
+
+/** Keeps messages in order while one of them waits for its lookup. */
+let queue: Promise<void> = Promise.resolve();
+
+function enqueue(step: () => Promise<void> | void): void {
+  queue = queue.then(step).catch(showError);
+}
+
+async function resolveMentions(client: Client, group: string, text: string, mayMentionAll: boolean): Promise<Pick<Mentions, 'users' | 'all'>> {
+  const directory = directoryOf(client, group);
+  await directory.lookUp(text, AbortSignal.timeout(LOOKUP_WITHIN_MS));
+  const { users, all } = mentionsIn(text, directory.names.get());
+  return { users, all: all && mayMentionAll };
+}
+
+function forget(place: Place, id: string): void {
+  const rest = journal.get(place)?.filter((other) => other.id !== id);
+  journal.set(place, rest?.length ? rest : undefined);
+}
+
+function transmit(client: Client, place: Place, { id, text, quote, mayMentionAll }: Journaled): void {
+  enqueue(async () => {
+    const mentions = await resolveMentions(client, place.group, text, mayMentionAll);
+    const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions });
+    sent.then(async (fate) => {
+      forget(place, id);
+      // An earlier page has stored it, with other mentions.
+      const copy = 'code' in fate && fate.code === 'idempotency_conflict' && client.outbox.all.find((one) => one.id === BigInt(id));
+      if (copy) await client.outbox.discard(copy.key);
+    }, showError);
+  });
+}
+
+export function sendText(client: Client, place: Place, composed: Composed): void {
+  const message = { ...composed, id: String(crypto.getRandomValues(new BigUint64Array(1))[0]) };
+  journal.set(place, [...(journal.get(place) ?? []), message]);
+  transmit(client, place, message);
+}
+
+export function sendPicture(client: Client, place: Place, { body, contentType }: PictureData, quote: Position | undefined): void {
+  enqueue(() => void client.channel(place.group, place.channel).send(body, { contentType, quote }).catch(showError));
+}
+
+/** Sends the texts that an earlier page had not handed to the outbox yet. */
+export async function resumeSending(client: Client): Promise<void> {
+  const left = Object.entries(journal.store.get());
+  const stored = new Set((await client.store.outgoing()).map(({ id }) => String(id)));
+  for (const [key, messages] of left) {
+    for (const message of messages) {
+      if (stored.has(message.id)) forget(placeOf(key), message.id);
+      else transmit(client, placeOf(key), message);
+    }
+  }
+}
+
+export async function saveEdit(client: Client, { group, channel }: Place, target: Position, text: string, mayMentionAll: boolean): Promise<void> {
+  const original = client.channel(group, channel).timeline.get(target.seq);
+  if (original?.text === text) return;
+  directoryOf(client, group).add(original?.mentions.users ?? []);
+  await client.modify(group, channel, target, text, { mentions: await resolveMentions(client, group, text, mayMentionAll) });
+  // The text is saved, even if the user lacks the permission for the mark.
+  if (!original?.expansion.has(EDITED)) client.expand(group, channel, target, { [EDITED]: '' }).catch(() => {});
+}

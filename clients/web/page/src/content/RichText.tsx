@@ -1,0 +1,100 @@
+// Renders a message's text: Markdown tokens become elements, and mentions are highlighted.
+import { createElement, Fragment, type MouseEvent, type ReactElement, type ReactNode, useMemo, useState } from 'react';
+import { parse, type Token } from './markdown.ts';
+import { EVERYONE, isEveryone, matchNames } from './mentions.ts';
+
+/** A longer text is cut until the reader asks for the rest. */
+const COLLAPSED_CHARS = 3_000;
+const COLLAPSED_LINES = 40;
+const TAGS = new Set(['p', 'blockquote', 'ul', 'ol', 'li', 'strong', 'em', 's']);
+/** Up to three emoji and nothing else, which are shown large. */
+const ONLY_EMOJI = /^(\p{Extended_Pictographic}(\p{Emoji_Modifier}|\ufe0f|\u200d\p{Extended_Pictographic})* ?){1,3}$/u;
+
+interface Props {
+  text: string;
+  /** Whether the text is literal, not Markdown. */
+  isPlain: boolean;
+  mentions: { users: readonly string[]; all: boolean };
+  onMention: (event: MouseEvent, user: string) => void;
+}
+
+export function RichText({ text, isPlain, mentions, onMention }: Props): ReactElement {
+  const [isExpanded, setExpanded] = useState(false);
+  const collapsed = useMemo(() => text.slice(0, COLLAPSED_CHARS).split('\n', COLLAPSED_LINES).join('\n'), [text]);
+  const shown = isExpanded || collapsed === text ? text : `${collapsed}…`;
+  const tokens = useMemo(() => (isPlain ? undefined : parse(shown)), [isPlain, shown]);
+  const names = [...(mentions.all ? EVERYONE : []), ...mentions.users];
+  const prose = (run: string): ReactNode => highlight(run, names, onMention);
+  return (
+    <div className={ONLY_EMOJI.test(collapsed) ? 'text jumbo' : 'text'}>
+      {tokens ? toNodes(tokens, prose) : <p dir="auto">{prose(shown)}</p>}
+      {collapsed !== text && (
+        <button type="button" className="link" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+          {isExpanded ? 'Show less' : 'Show more'}
+        </button>
+      )}
+    </div>
+  );
+}
+
+const join = (nodes: ReactNode[]): ReactNode => createElement(Fragment, null, ...nodes);
+
+/** Builds the tree with a stack: tokens are a flat list of opening and closing marks. */
+function toNodes(tokens: Token[], prose: (run: string) => ReactNode): ReactNode {
+  const root: ReactNode[] = [];
+  const open: { token: Token; children: ReactNode[] }[] = [];
+  const add = (node: ReactNode): unknown => (open.at(-1)?.children ?? root).push(node);
+  for (const token of tokens) {
+    const closed = token.nesting < 0 ? open.pop() : undefined;
+    if (closed) add(container(closed.token, closed.children));
+    else if (token.nesting > 0) open.push({ token, children: [] });
+    else if (token.type === 'code_inline') add(<code>{token.content}</code>);
+    else if (token.type === 'fence') add(<CodeBlock code={token.content} />);
+    else if (token.type.endsWith('break')) add('\n');
+    else add(open.some((one) => one.token.tag === 'a') ? token.content : prose(token.content));
+  }
+  return join(root);
+}
+
+function container(token: Token, children: ReactNode[]): ReactNode {
+  if (token.tag === 'a') return link(String(token.attrGet('href')), children);
+  if (token.hidden || !TAGS.has(token.tag)) return join(children);
+  // Only the outermost element of a text can have `dir="auto"`: it ignores descendants that have their own direction.
+  const dir = token.block && token.level === 0 ? 'auto' : undefined;
+  return createElement(token.tag, { dir, start: token.attrGet('start') ?? undefined }, ...children);
+}
+
+function link(href: string, children: ReactNode[]): ReactNode {
+  const isOwn = href.startsWith(`${location.origin}/#`);
+  return (
+    <a href={href} title={href} target={isOwn ? undefined : '_blank'} rel="noopener noreferrer">
+      {join(children)}
+    </a>
+  );
+}
+
+function CodeBlock({ code }: { code: string }): ReactElement {
+  return (
+    <pre dir="ltr">
+      <code>{code.replace(/\n$/, '')}</code>
+    </pre>
+  );
+}
+
+function highlight(text: string, names: readonly string[], onMention: Props['onMention']): ReactNode {
+  const nodes: ReactNode[] = [];
+  let at = 0;
+  for (const { start, end, name } of names.length > 0 ? matchNames(text, names) : []) {
+    const typed = text.slice(start, end);
+    const mention = isEveryone(name) ? (
+      <span className="mention">{typed}</span>
+    ) : (
+      <button type="button" className="mention" onClick={(event) => onMention(event, name)}>
+        {typed}
+      </button>
+    );
+    nodes.push(text.slice(at, start), mention);
+    at = end;
+  }
+  return join([...nodes, text.slice(at)]);
+}

@@ -1,0 +1,120 @@
+// An open channel: header, log, composer and the side panel.
+import type { Position, ThrongError } from '@throng/client';
+import { useChannelList, useChat, useClient, useTyping } from '@throng/client/react';
+import { AppWindow } from 'lucide-react';
+import { type DragEvent, Fragment, type ReactElement, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
+import { attach } from '../composer/Attachments.tsx';
+import { Composer } from '../composer/Composer.tsx';
+import { describe, explain } from '../errors.ts';
+import { MemberPanel } from '../people/MemberPanel.tsx';
+import { Name } from '../people/Name.tsx';
+import { type Place, partner } from '../site.ts';
+import { signedIn } from '../state/session.ts';
+import { showError } from '../ui/Toasts.tsx';
+import { openSecondWindow } from '../Welcome.tsx';
+import { useAccess } from './access.ts';
+import type { MessageScope } from './actions.ts';
+import { Header, type PanelName } from './Header.tsx';
+import { Log } from './Log.tsx';
+import { Reader } from './reader.ts';
+import { SearchPanel } from './SearchPanel.tsx';
+
+const TYPISTS_SHOWN = 3;
+
+/** Render it with a `key` for the channel: its state belongs to one channel. */
+export function Conversation({ group, channel, message }: Place & { message: Position | undefined }): ReactElement {
+  const client = useClient();
+  const place = useMemo(() => ({ group, channel }), [group, channel]);
+  const { error } = useChat(group, channel);
+  const access = useAccess(place);
+  const [panel, setPanel] = useState<PanelName>();
+  useChannelList();
+  const row = client.list.get(group, channel);
+  const other = partner(place, signedIn.get());
+  const label = other ?? `#${row?.title || channel}`;
+
+  const [reader] = useState(() => new Reader(client, place));
+  useLayoutEffect(() => {
+    if (message) void reader.showMessage(message);
+  }, [reader, message]);
+  useLayoutEffect(() => reader.watch(), [reader]);
+
+  const box = useRef<HTMLTextAreaElement>(null);
+  const focusComposer = useCallback(() => box.current?.focus(), []);
+  useEffect(() => {
+    // On a touch screen the keyboard would cover the messages.
+    if (matchMedia('(pointer: coarse)').matches) return;
+    focusComposer();
+  }, [focusComposer]);
+
+  const { permissions, restriction } = access;
+  const scope: MessageScope = useMemo(() => ({ place, permissions, canWrite: !restriction, focusComposer }), [place, permissions, restriction, focusComposer]);
+  const onDrag = (event: DragEvent): void => {
+    if (!event.dataTransfer.types.includes('Files')) return;
+    event.preventDefault();
+    if (event.type === 'drop') void attach(place, [...event.dataTransfer.files]);
+  };
+  const closePanel = (): void => setPanel(undefined);
+  return (
+    <>
+      <main className={panel ? 'conversation with-panel' : 'conversation'} onDragOver={onDrag} onDrop={onDrag}>
+        <Header scope={scope} row={row} panel={panel} setPanel={setPanel} />
+        {error ? (
+          <Closed group={group} error={error} />
+        ) : (
+          <Log scope={scope} reader={reader} linked={message?.seq} intro={<Intro label={label} other={other} />} />
+        )}
+        <Composer place={place} access={access} label={label} box={box} onSent={() => reader.showEnd()} />
+        <Typing place={place} />
+      </main>
+      {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
+      {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
+    </>
+  );
+}
+
+function Intro({ label, other }: { label: string; other: string | undefined }): ReactElement {
+  return (
+    <div className="intro">
+      <h2>{other ? <Name user={other} /> : <bdi>Welcome to {label}</bdi>}</h2>
+      <p>{other ? 'This is the start of your direct chat.' : 'This is the start of the channel. Each window of this app can be another user.'}</p>
+      {!other && (
+        <button type="button" className="button" onClick={openSecondWindow}>
+          <AppWindow size={16} /> Open a second window
+        </button>
+      )}
+    </div>
+  );
+}
+
+/** Takes the place of the log if the user cannot read the channel, as after a kick or a link to another group. */
+function Closed({ group, error }: { group: string; error: ThrongError }): ReactElement {
+  const client = useClient();
+  const join = (): Promise<void> => client.join(group).catch(explain('forbidden', 'This group is closed: only its app can add members.')).catch(showError);
+  return (
+    <div className="closed">
+      <p>{describe(error)}</p>
+      {error.code === 'not_member' && (
+        <button type="button" className="button primary" onClick={join}>
+          Join <bdi>{group}</bdi>
+        </button>
+      )}
+    </div>
+  );
+}
+
+function Typing({ place }: { place: Place }): ReactElement {
+  const users = useTyping(place.group, place.channel);
+  const names = users.map((user, index) => (
+    <Fragment key={user}>
+      {index > 0 && (index === users.length - 1 ? ' and ' : ', ')}
+      <Name user={user} />
+    </Fragment>
+  ));
+  return (
+    <p className="typing">
+      {users.length > TYPISTS_SHOWN ? 'Several people' : names}
+      {users.length > 0 && (users.length === 1 ? ' is typing…' : ' are typing…')}
+    </p>
+  );
+}

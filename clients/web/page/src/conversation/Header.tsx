@@ -1,0 +1,94 @@
+// The bar above a conversation: its name and topic, and its tools.
+import type { Listed } from '@throng/client';
+import { useChannelProfile, useClient } from '@throng/client/react';
+import { ArrowLeft, BellOff, Ellipsis, Hash, Lock, Pencil, Search, Users } from 'lucide-react';
+import { type MouseEvent, type ReactElement, useCallback } from 'react';
+import { deadlineOf } from '../format.ts';
+import { Avatar, Name } from '../people/Name.tsx';
+import { memberChanges, type Scope } from '../people/PersonCard.tsx';
+import { channelActions } from '../sidebar/channelActions.ts';
+import { type Place, partner } from '../site.ts';
+import { FOREVER, mutes } from '../state/notifications.ts';
+import { goHome } from '../state/route.ts';
+import { signedIn, useEntry } from '../state/session.ts';
+import { useStore } from '../state/store.ts';
+import { Field, FormDialog } from '../ui/Form.tsx';
+import { IconButton } from '../ui/IconButton.tsx';
+import { anchorOf, openMenu } from '../ui/Menu.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+
+export type PanelName = 'Members' | 'Search';
+
+interface Props {
+  scope: Scope;
+  /** `undefined` if the user is not in the channel. */
+  row: Listed | undefined;
+  panel: PanelName | undefined;
+  setPanel: (panel: PanelName | undefined) => void;
+}
+
+export function Header({ scope: { place, permissions }, row, panel, setPanel }: Props): ReactElement {
+  const client = useClient();
+  const topic = useChannelProfile(place.group, place.channel).data?.topic ?? '';
+  const mutedUntil = useEntry(mutes, place);
+  const other = partner(place, signedIn.get());
+  const Icon = row?.private ? Lock : Hash;
+  const toggle = (name: PanelName): { 'aria-pressed': boolean; onClick: () => void } => ({
+    'aria-pressed': panel === name,
+    onClick: () => setPanel(panel === name ? undefined : name),
+  });
+  const more = (event: MouseEvent): void => {
+    const editTopic = { label: 'Edit topic', icon: Pencil, run: () => openOverlay(<TopicDialog place={place} topic={topic} />) };
+    if (row) openMenu(anchorOf(event), 'Channel actions', [!other && permissions.includes('manage') && editTopic, ...channelActions(client, row)]);
+  };
+  return (
+    <header className="bar">
+      <IconButton icon={ArrowLeft} label="Back" className="back" onClick={goHome} />
+      {other ? <Avatar user={other} /> : <Icon size={18} />}
+      <div className="heading">
+        <h1>{other ? <Name user={other} /> : <bdi>{row?.title || place.channel}</bdi>}</h1>
+        {!other && (
+          <p title={topic}>
+            <bdi>{row?.groupTitle || place.group}</bdi>
+            {topic && ' · '}
+            <bdi>{topic}</bdi>
+          </p>
+        )}
+      </div>
+      {mutedUntil && (
+        <IconButton
+          icon={BellOff}
+          label={mutedUntil === FOREVER ? 'Muted; unmute' : `Muted until ${deadlineOf(new Date(mutedUntil))}; unmute`}
+          onClick={() => mutes.set(place, undefined)}
+        />
+      )}
+      {row && !other && (
+        <button type="button" className="icon-button" title="Members" {...toggle('Members')}>
+          <Users size={18} />
+          <span className="visually-hidden">Members</span>
+          {!row.private && permissions.includes('list_members') && <MemberCount group={place.group} />}
+        </button>
+      )}
+      {row && <IconButton icon={Search} label="Search" {...toggle('Search')} />}
+      {row && <IconButton icon={Ellipsis} label="Channel actions" aria-haspopup="menu" onClick={more} />}
+    </header>
+  );
+}
+
+function MemberCount({ group }: { group: string }): ReactElement {
+  const client = useClient();
+  const changes = useStore(memberChanges);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `changes` signals another count
+  const { data } = useLoad(useCallback(() => client.memberCount(group), [client, group, changes]));
+  return <span className="count">{data?.toLocaleString()}</span>;
+}
+
+function TopicDialog({ place, topic }: { place: Place; topic: string }): ReactElement {
+  const client = useClient();
+  return (
+    <FormDialog title="Edit topic" action="Save" submit={(fields) => client.setChannelProfile(place.group, place.channel, { topic: fields('topic').trim() })}>
+      <Field label="Topic" name="topic" defaultValue={topic} maxLength={250} />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,144 @@
+// The messages of a channel, as a virtual list.
+import type { Entry } from '@throng/client';
+import { useChannelList, useChat, useClient } from '@throng/client/react';
+import { ArrowDown } from 'lucide-react';
+import { type FocusEvent, type KeyboardEvent, type ReactElement, type ReactNode, useEffect, useMemo, useRef, useState } from 'react';
+import { flushSync } from 'react-dom';
+import { summaryOf } from '../content/Excerpt.tsx';
+import { dayOf, plural } from '../format.ts';
+import { useEntry } from '../state/session.ts';
+import { useStore } from '../state/store.ts';
+import { countsOf, isCounted, readHere } from '../state/unread.ts';
+import type { MessageScope } from './actions.ts';
+import { Message, PendingMessage } from './Message.tsx';
+import type { Reader } from './reader.ts';
+import { indexAfter, type Row, segmentAt } from './rows.ts';
+import { HEAD_PX, useScrolling } from './useScrolling.ts';
+
+interface Props {
+  scope: MessageScope;
+  reader: Reader;
+  /** The seq of the message that the address names. */
+  linked: number | undefined;
+  /** Shown above the first message. */
+  intro: ReactNode;
+}
+
+export function Log({ scope, reader, linked, intro }: Props): ReactElement {
+  const client = useClient();
+  const chat = useChat(scope.place.group, scope.place.channel);
+  const { target, line, hold } = useStore(reader.state);
+  const [starts] = useState(() => new Set<number>());
+  const at = target?.seq ?? Number.POSITIVE_INFINITY;
+  const segment = useMemo(() => segmentAt(chat, at, client.userNumber, starts), [chat, at, client.userNumber, starts]);
+  const { rows } = segment;
+
+  const scroller = useRef<HTMLDivElement>(null);
+  const [focusedKey, setFocusedKey] = useState<Row['key']>();
+  const focused = useMemo(() => (focusedKey === undefined ? -1 : rows.findLastIndex(({ key }) => key === focusedKey)), [rows, focusedKey]);
+  const { list, onScroll, isAtEnd, hasUnreadAbove } = useScrolling({ scroller, channel: chat.channel, segment, reader, focused });
+  const isLineLoaded = line !== undefined && line >= (segment.before?.to ?? 0);
+  const firstNew = useMemo(() => (isLineLoaded ? indexAfter(rows, line, (entry) => isCounted(entry, client)) : -1), [rows, line, isLineLoaded, client]);
+
+  const indexOf = (element: EventTarget): number => Number((element as Element).closest<HTMLElement>('[data-index]')?.dataset['index'] ?? -1);
+  const onFocus = (event: FocusEvent): void => setFocusedKey(rows[indexOf(event.target)]?.key);
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const step = event.altKey ? undefined : { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (event.key === 'Escape') scope.focusComposer();
+    if (event.key === 'End') reader.showEnd();
+    if (step === undefined) return;
+    event.preventDefault();
+    let index = focused < 0 ? (list.range?.endIndex ?? 0) : focused + step;
+    if (rows[index]?.kind === 'day') index += step;
+    if (!rows[index]) return;
+    flushSync(() => setFocusedKey(rows[index]?.key));
+    scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] article`)?.focus();
+  };
+
+  const render = (row: Row): ReactNode => {
+    if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
+    if (row.kind === 'pending') return <PendingMessage message={row.message} isContinued={row.isContinued} scope={scope} />;
+    const { entry, isContinued } = row;
+    return <Message entry={entry} original={chat.channel.original(entry)} isContinued={isContinued} isTarget={entry.seq === linked} scope={scope} />;
+  };
+  return (
+    <div className="timeline">
+      {/* Rows come and go with scrolling, so the log itself must not announce them. */}
+      <div
+        ref={scroller}
+        className={target ? 'log' : 'log placing'}
+        role="log"
+        aria-label="Messages"
+        aria-live="off"
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages
+        tabIndex={0}
+        onScroll={onScroll}
+        onFocus={onFocus}
+        onKeyDown={onKeyDown}
+      >
+        <div className="canvas" style={{ height: list.getTotalSize() }}>
+          <div className="log-head" style={{ height: HEAD_PX }}>
+            {segment.before || (!target && rows.length === 0) ? <span className="spinner" /> : intro}
+          </div>
+          {list.getVirtualItems().map(({ key, index, start }) => (
+            <div key={key} ref={list.measureElement} className="item" data-index={index} style={{ top: start }}>
+              {index === firstNew && <div className="unread">New</div>}
+              {render(rows[index] as Row)}
+            </div>
+          ))}
+        </div>
+      </div>
+      <Shortcuts scope={scope} reader={reader} isAtEnd={isAtEnd} isHeld={hold === 'marked' || (hold === 'jump' && hasUnreadAbove)} />
+      <Announcer last={chat.messages.at(-1)} />
+    </div>
+  );
+}
+
+/** The controls that float over the log: to the first unread message, and to the newest one. */
+function Shortcuts({ scope, reader, isAtEnd, isHeld }: { scope: MessageScope; reader: Reader; isAtEnd: boolean; isHeld: boolean }): ReactElement {
+  const client = useClient();
+  useChannelList();
+  useEntry(readHere, scope.place);
+  const row = client.list.get(scope.place.group, scope.place.channel);
+  const unread = row ? countsOf(row).unread : 0;
+  const thenFocus = (action: () => void) => (): void => {
+    action();
+    scope.focusComposer();
+  };
+  return (
+    <>
+      {isHeld && unread > 0 && (
+        <div className="unread-bar">
+          <button type="button" onClick={thenFocus(() => reader.showUnread())}>
+            {plural(unread, 'unread message')}
+          </button>
+          <button type="button" onClick={thenFocus(() => reader.readAll())}>
+            Mark read
+          </button>
+        </div>
+      )}
+      {!isAtEnd && (
+        <button type="button" className="jump" onClick={thenFocus(() => reader.showEnd())}>
+          <ArrowDown size={16} />
+          {unread > 0 && !isHeld ? plural(unread, 'new message') : 'Jump to latest'}
+        </button>
+      )}
+    </>
+  );
+}
+
+/** Reads the messages of others to a screen reader as they arrive. */
+function Announcer({ last }: { last: Entry | undefined }): ReactElement {
+  const client = useClient();
+  const [since] = useState(() => client.now);
+  const [text, setText] = useState('');
+  // biome-ignore lint/correctness/useExhaustiveDependencies: an edit or a reaction is not a new message
+  useEffect(() => {
+    if (last && last.at > since && isCounted(last, client)) setText(`${last.sender}: ${summaryOf(last)}`);
+  }, [last?.seq]);
+  return (
+    <div className="visually-hidden" aria-live="polite" aria-atomic>
+      {text}
+    </div>
+  );
+}

@@ -1,0 +1,154 @@
+// One message in the log, stored or pending.
+
+import { type Entry, type Outgoing, text } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
+import { type MouseEvent, memo, type ReactElement } from 'react';
+import { draftOf, setText, updateDraft } from '../composer/drafts.ts';
+import { EDITED } from '../composer/sending.ts';
+import { pickEmoji } from '../content/EmojiPicker.tsx';
+import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
+import { Picture } from '../content/Picture.tsx';
+import { isPicture } from '../content/pictures.ts';
+import { RichText } from '../content/RichText.tsx';
+import { sentenceFor } from '../errors.ts';
+import { fullTimeOf, timeOf } from '../format.ts';
+import { Avatar, Name } from '../people/Name.tsx';
+import { openPerson } from '../people/PersonCard.tsx';
+import { signedIn } from '../state/session.ts';
+import { IconButton } from '../ui/IconButton.tsx';
+import { Link } from '../ui/Link.tsx';
+import { anchorOf, openMenu } from '../ui/Menu.tsx';
+import { showError } from '../ui/Toasts.tsx';
+import { allActions, type MessageScope, mainActions } from './actions.ts';
+import { Reactions } from './Reactions.tsx';
+
+interface Props {
+  entry: Entry;
+  /** The quoted message, if it is loaded. */
+  original: Entry | undefined;
+  /** Whether it continues the previous message of its sender, and so has no byline. */
+  isContinued: boolean;
+  /** Whether the address names it. */
+  isTarget: boolean;
+  scope: MessageScope;
+}
+
+export const Message = memo(function Message({ entry, original, isContinued, isTarget, scope }: Props): ReactElement {
+  const { user } = useClient();
+  const { quote, mentions, time } = entry;
+  const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
+  const classes = { message: true, continued: isContinued, target: isTarget, mentioned: mentions.all || mentions.users.includes(user) };
+  const clock = (
+    <time dateTime={time.toISOString()} title={fullTimeOf(time)}>
+      {timeOf(time)}
+    </time>
+  );
+  const openSender = (event: MouseEvent): void => openPerson(anchorOf(event), entry.sender, scope);
+  return (
+    <article
+      className={Object.entries(classes)
+        .flatMap(([name, isSet]) => (isSet ? name : []))
+        .join(' ')}
+      data-seq={entry.seq}
+      tabIndex={-1}
+      aria-label={`${entry.sender}, ${timeOf(time)}`}
+      aria-describedby={`content-${entry.seq}`}
+    >
+      {quote && !isGone && (
+        <Link className="quote" to={{ group: scope.place.group, channel: quote.channel ?? scope.place.channel, message: quote }}>
+          <CornerUpRight size={14} />
+          <Quoted entry={original} />
+        </Link>
+      )}
+      <div className="gutter">{isContinued ? clock : isApp ? <img className="avatar" src="/icon.svg" alt="" /> : <Avatar user={entry.sender} />}</div>
+      {!isContinued && (
+        <header className="byline">
+          <button type="button" tabIndex={-1} disabled={isApp} onClick={openSender}>
+            <Sender entry={entry} />
+          </button>
+          {clock}
+          {entry.targets.length > 0 && <small className="label">Only visible to some members</small>}
+        </header>
+      )}
+      <div className="content" id={`content-${entry.seq}`}>
+        {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} scope={scope} />}
+        {entry.expansion.has(EDITED) && <small className="edited">(edited)</small>}
+      </div>
+      {(entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} scope={scope} />}
+      {!isGone && <Toolbar entry={entry} scope={scope} />}
+    </article>
+  );
+});
+
+type ContentProps = Pick<Entry, 'body' | 'text' | 'contentType'> & { mentions: { users: string[]; all: boolean }; scope: MessageScope };
+
+function Content({ body, text, contentType, mentions, scope }: ContentProps): ReactElement {
+  if (isPicture(contentType)) return <Picture body={body} />;
+  if (!isText(contentType)) return <em className="gone">This app cannot show messages of the type {contentType}.</em>;
+  return <RichText text={text} isPlain={!isMarkdown(contentType)} mentions={mentions} onMention={(event, user) => openPerson(anchorOf(event), user, scope)} />;
+}
+
+function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): ReactElement {
+  const client = useClient();
+  const react = (emoji: string): void => void client.react(scope.place.group, scope.place.channel, entry.position, emoji).catch(showError);
+  const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
+  return (
+    <div className="tools">
+      {scope.canWrite && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react)} />}
+      {mainActions(client, entry, scope).map(
+        (action) => action && <IconButton key={action.label} icon={action.icon} label={action.label} onClick={action.run} />,
+      )}
+      <IconButton icon={Ellipsis} label="More" aria-haspopup="menu" onClick={(event) => more(anchorOf(event))} />
+    </div>
+  );
+}
+
+/** A message that the cluster has not stored yet, or has refused. */
+export function PendingMessage({ message, isContinued, scope }: { message: Outgoing; isContinued: boolean; scope: MessageScope }): ReactElement {
+  const { outbox } = useClient();
+  const { key, body, contentType, refused, code, quote } = message;
+  const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
+  const edit = (): void => {
+    const { place } = scope;
+    updateDraft(place, { editing: undefined, ...(quote && { replyTo: quote }) });
+    setText(place, [draftOf(place).text, text(body)].filter(Boolean).join('\n'));
+    void outbox.discard(key);
+    scope.focusComposer();
+  };
+  return (
+    <article
+      className={`message waiting${isContinued ? ' continued' : ''}${refused ? ' refused' : ''}`}
+      tabIndex={-1}
+      aria-label={refused ? 'Not sent' : 'Sending'}
+    >
+      <div className="gutter">{!isContinued && <Avatar user={signedIn.get()} />}</div>
+      {!isContinued && (
+        <header className="byline">
+          <Name user={signedIn.get()} />
+        </header>
+      )}
+      <div className="content">
+        <Content body={body} text={isText(contentType) ? text(body) : ''} contentType={contentType} mentions={mentions} scope={scope} />
+      </div>
+      {refused && (
+        <div className="refusal" role="alert">
+          Not sent. {sentenceFor(code)}
+          {code !== 'message_too_large' && (
+            <button type="button" className="link" onClick={() => outbox.again(key).catch(showError)}>
+              Retry
+            </button>
+          )}
+          {isText(contentType) && (
+            <button type="button" className="link" onClick={edit}>
+              Edit
+            </button>
+          )}
+          <button type="button" className="link" onClick={() => outbox.discard(key)}>
+            Delete
+          </button>
+        </div>
+      )}
+    </article>
+  );
+}

@@ -1,0 +1,69 @@
+// The actions on a message, for its toolbar and its menu.
+import type { Client, Entry, Position } from '@throng/client';
+import { Copy, EyeOff, Link2, MailWarning, Pencil, Reply, Trash2, UserRound } from 'lucide-react';
+import { beginEdit, draftOf, endEdit, updateDraft } from '../composer/drafts.ts';
+import { isText } from '../content/Excerpt.tsx';
+import { openPerson, type Scope } from '../people/PersonCard.tsx';
+import type { Place } from '../site.ts';
+import { urlOf } from '../state/route.ts';
+import { confirm } from '../ui/Form.tsx';
+import type { MenuItems } from '../ui/Menu.tsx';
+import { copy } from '../ui/Toasts.tsx';
+
+/** Everything that a message needs to know about its channel. Its identity is stable, so that messages can be memoized. */
+export interface MessageScope extends Scope {
+  canWrite: boolean;
+  focusComposer: () => void;
+}
+
+const isOwn = (entry: Entry, client: Client): boolean => entry.senderNumber === client.userNumber && entry.senderNumber !== 0n;
+
+export const isEditable = (entry: Entry, client: Client): boolean => isOwn(entry, client) && entry.hole === 'none' && isText(entry.contentType);
+
+/** Members recall their own messages, and moderators delete those of others. Both are "Delete" to the user. */
+export function deleteMessage(client: Client, place: Place, target: Position, method: 'recall' | 'delete'): void {
+  confirm('Delete this message?', 'It is deleted for everyone. This cannot be undone.', 'Delete', async () => {
+    await client[method](place.group, place.channel, target);
+    endEdit(place, target.seq);
+    if (draftOf(place).replyTo?.seq === target.seq) updateDraft(place, { replyTo: undefined });
+  });
+}
+
+/** The actions that the toolbar shows as well. */
+export function mainActions(client: Client, entry: Entry, { place, permissions, canWrite, focusComposer }: MessageScope): MenuItems {
+  const { position } = entry;
+  const reply = (): void => {
+    updateDraft(place, { replyTo: position, editing: undefined });
+    focusComposer();
+  };
+  const edit = (): void => {
+    beginEdit(place, position, entry.text);
+    focusComposer();
+  };
+  const method = isOwn(entry, client) || permissions.includes('recall_others') ? 'recall' : permissions.includes('delete_messages') && 'delete';
+  return [
+    canWrite && { label: 'Reply', icon: Reply, run: reply },
+    canWrite && isEditable(entry, client) && { label: 'Edit', icon: Pencil, run: edit },
+    method && { label: 'Delete', icon: Trash2, isDangerous: true, run: () => deleteMessage(client, place, position, method) },
+  ];
+}
+
+export function allActions(client: Client, entry: Entry, scope: MessageScope, anchor: DOMRect): MenuItems {
+  const { group, channel } = scope.place;
+  const { epoch, seq } = entry.position;
+  const [reply = false, edit = false, remove = false] = mainActions(client, entry, scope);
+  const hide = (): void =>
+    confirm('Hide this message?', 'It disappears on all of your devices, permanently. Others still see it.', 'Hide', () =>
+      client.hide(group, channel, epoch, [seq]),
+    );
+  return [
+    reply,
+    edit,
+    !isOwn(entry, client) && { label: 'Mark unread', icon: MailWarning, run: () => client.markUnread(group, channel, { epoch, seq: seq - 1 }) },
+    isText(entry.contentType) && { label: 'Copy text', icon: Copy, run: () => copy(entry.text, 'Text copied.') },
+    { label: 'Copy link', icon: Link2, run: () => copy(urlOf({ group, channel, message: entry.position }), 'Link copied.') },
+    entry.senderNumber !== 0n && { label: 'View sender', icon: UserRound, run: () => openPerson(anchor, entry.sender, scope) },
+    { label: 'Hide for me', icon: EyeOff, run: hide },
+    remove,
+  ];
+}

@@ -1,0 +1,46 @@
+// Turns failures into sentences for people. The messages of the SDK and the cluster are written for developers.
+import { type ErrorCode, ThrongError } from '@throng/client';
+import { AppError } from './site.ts';
+
+const OFFLINE = 'The server cannot be reached. Check your connection and try again.';
+const BUSY = 'The server is busy. Try again in a moment.';
+
+const SENTENCES: Partial<Record<ErrorCode, string>> = {
+  already_exists: 'This name is taken.',
+  channel_archived: 'This channel is archived, so it is read-only.',
+  channel_unknown: 'This channel does not exist, or you have no access to it.',
+  closed: 'You are disconnected. Reload the page to continue.',
+  expansion_full: 'This message has too many reactions.',
+  forbidden: 'You do not have permission to do this.',
+  group_limit: 'This is over a limit that the group has set.',
+  group_unknown: 'This group does not exist.',
+  invalid_field: 'This is too long, or contains characters that are not allowed.',
+  message_too_large: 'This message is too long. Split it into smaller ones.',
+  muted: 'You are muted in this group.',
+  no_answer: OFFLINE,
+  no_connection: OFFLINE,
+  not_member: 'You are not a member of this group.',
+  not_supported: 'The server is too old for this.',
+  overloaded: BUSY,
+  retry_too_old: 'This message was not confirmed in time.',
+  target_gone: 'This message was deleted.',
+  target_unknown: 'This message no longer exists.',
+  too_many_requests: BUSY,
+  unavailable: BUSY,
+};
+
+export const sentenceFor = (code: ErrorCode | undefined): string => SENTENCES[code ?? ''] ?? 'Something went wrong. Try again.';
+
+export function describe(error: unknown): string {
+  if (error instanceof AppError) return error.message;
+  if (error instanceof ThrongError) return sentenceFor(error.code);
+  console.error(error);
+  return sentenceFor(undefined);
+}
+
+/** A `catch` handler that gives one error code a more specific sentence. */
+export const explain =
+  (code: ErrorCode, sentence: string) =>
+  (error: unknown): never => {
+    throw error instanceof ThrongError && error.code === code ? new AppError(sentence) : error;
+  };

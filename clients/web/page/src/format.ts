@@ -1,0 +1,52 @@
+// Formats times and counts in the user's locale, and validates names.
+import { AppError } from './site.ts';
+
+const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
+const shortDate = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
+const longDate = new Intl.DateTimeFormat(undefined, { dateStyle: 'full' });
+const dateAndTime = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
+
+export const isSameDay = (one: Date, other: Date): boolean =>
+  one.getDate() === other.getDate() && one.getMonth() === other.getMonth() && one.getFullYear() === other.getFullYear();
+
+export const timeOf = (time: Date): string => clock.format(time);
+
+export const fullTimeOf = (time: Date): string => dateAndTime.format(time);
+
+/** The time for today, and the date for other days. */
+export const briefTimeOf = (time: Date): string => (isSameDay(time, new Date()) ? timeOf(time) : shortDate.format(time));
+
+/** The end of a mute. */
+export const deadlineOf = (time: Date): string => (isSameDay(time, new Date()) ? timeOf(time) : fullTimeOf(time));
+
+export function dayOf(time: Date): string {
+  const day = new Date();
+  if (isSameDay(time, day)) return 'Today';
+  day.setDate(day.getDate() - 1);
+  return isSameDay(time, day) ? 'Yesterday' : longDate.format(time);
+}
+
+export const plural = (count: number, noun: string): string => `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
+
+export const byteLength = (text: string): number => new TextEncoder().encode(text).length;
+
+/** The protocol's limit for the names of users, groups and channels. */
+export const NAME_BYTES_MAX = 64;
+
+/** Control characters and invisible ones, except the joiners and selectors that emoji and some scripts need. */
+const INVISIBLE = /(?!\u200c|\u200d|\ufe0f)[\p{Cc}\p{Default_Ignorable_Code_Point}]/u;
+
+/** Normalizes a name that the user has typed, or throws the reason why it is not valid. */
+export function checkName(typed: string, bytesMax: number = NAME_BYTES_MAX): string {
+  const name = typed.normalize().replace(/\s+/g, ' ').trim();
+  if (!/[\p{L}\p{N}\p{S}]/u.test(name)) throw new AppError('Enter a name with at least one letter.');
+  if (INVISIBLE.test(name)) throw new AppError('This name contains invisible characters.');
+  if (byteLength(name) > bytesMax) throw new AppError('This name is too long.');
+  return name;
+}
+
+/** Like {@link checkName}, for users and groups: `&` is reserved for the names of direct chats. */
+export function checkPlainName(typed: string, bytesMax?: number): string {
+  if (typed.includes('&')) throw new AppError('This name cannot contain “&”.');
+  return checkName(typed, bytesMax);
+}

@@ -1,0 +1,16 @@
+// The entry point of the web app. README.md in this directory is a map of the code.
+import type { ReactElement } from 'react';
+import { createRoot } from 'react-dom/client';
+import { signedIn } from './state/session.ts';
+import { useStore } from './state/store.ts';
+import { useTheme } from './state/theme.ts';
+import { SignIn } from './Welcome.tsx';
+import { Workspace } from './Workspace.tsx';
+
+function App(): ReactElement {
+  const user = useStore(signedIn);
+  useTheme();
+  return user ? <Workspace user={user} /> : <SignIn />;
+}
+
+createRoot(document.getElementById('root') as HTMLElement).render(<App />);

@@ -1,0 +1,99 @@
+// The members of a group or a private channel, paged and virtualized.
+import { useVirtualizer } from '@tanstack/react-virtual';
+import { useChat, useClient, useMembers } from '@throng/client/react';
+import { UserPlus } from 'lucide-react';
+import { type ReactElement, useCallback, useEffect, useRef, useState } from 'react';
+import { describe } from '../errors.ts';
+import { byteLength, NAME_BYTES_MAX, plural } from '../format.ts';
+import { allowMemberList, changeAccess, type Place } from '../site.ts';
+import { Field, FormDialog, namesIn } from '../ui/Form.tsx';
+import { anchorOf, moveFocus } from '../ui/Menu.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
+import { Panel } from '../ui/Panel.tsx';
+import { showError } from '../ui/Toasts.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { recentSenders } from './directory.ts';
+import { Avatar, Name } from './Name.tsx';
+import { memberChanges, noteMemberChange, openPerson, type Scope } from './PersonCard.tsx';
+
+const ROW_PX = 44;
+const RECENT_MAX = 20;
+
+export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPrivate: boolean; onClose: () => void }): ReactElement {
+  const client = useClient();
+  const { group, channel } = scope.place;
+  const { members, count, hasMore, error, loadMore, reload } = useMembers(group, isPrivate ? channel : undefined);
+  const [filter, setFilter] = useState('');
+  const wanted = filter.trim().replace(/^@/, '');
+  useEffect(() => memberChanges.subscribe(reload), [reload]);
+
+  // In a large group the pages never reach the people of interest. Recent senders and the typed name are looked up, and listed first.
+  const senders = recentSenders(useChat(group, channel).messages, RECENT_MAX);
+  const candidates = [client.user, ...senders, wanted].filter((user) => user && byteLength(user) <= NAME_BYTES_MAX);
+  const lookup = isPrivate || count === undefined ? '' : [...new Set(candidates)].sort().join('\n');
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `count` signals a kick
+  const active = useLoad(useCallback(async () => (lookup ? client.findMembers(group, lookup.split('\n')) : []), [client, group, lookup, count])).data ?? [];
+  const all = [...new Set([...active, ...members].map(({ user }) => user))];
+  const users = all.filter((user) => user.toLowerCase().includes(wanted.toLowerCase()));
+
+  const scroller = useRef<HTMLDivElement>(null);
+  const list = useVirtualizer({ count: users.length, getScrollElement: () => scroller.current, estimateSize: () => ROW_PX, overscan: 5 });
+  const isNearEnd = (list.range?.endIndex ?? 0) > users.length - 20;
+  useEffect(() => {
+    if (isNearEnd && !wanted && members.length > 0) loadMore();
+  }, [isNearEnd, wanted, members, loadMore]);
+
+  // The `count` of a private channel's page is that of the whole group.
+  const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(Math.max(count ?? 0, all.length), 'member');
+  return (
+    <Panel title={count === undefined ? 'Members' : total} onClose={onClose}>
+      <div className="panel-tools">
+        <input
+          type="search"
+          dir="auto"
+          aria-label="Find a member"
+          placeholder="Find a member"
+          value={filter}
+          onChange={(event) => setFilter(event.currentTarget.value)}
+        />
+        {isPrivate && (
+          <button type="button" className="button" onClick={() => openOverlay(<AddMembers place={scope.place} />)}>
+            <UserPlus size={16} /> Add people
+          </button>
+        )}
+      </div>
+      <div ref={scroller} className="members">
+        <ul style={{ height: list.getTotalSize() }} onKeyDown={(event) => moveFocus(event, 'button')}>
+          {list.getVirtualItems().map(({ index, start }) => {
+            const user = users[index] as string;
+            return (
+              <li key={user} style={{ top: start, height: ROW_PX }}>
+                <button type="button" onClick={(event) => openPerson(anchorOf(event), user, scope)}>
+                  <Avatar user={user} />
+                  <Name user={user} />
+                  {user === client.user && <small>you</small>}
+                </button>
+              </li>
+            );
+          })}
+        </ul>
+        {wanted && users.length === 0 && <p className="empty">{hasMore ? 'Type the full user name to search the whole group.' : 'No member has this name.'}</p>}
+        {error && <p className="empty">{error.code === 'forbidden' ? 'This group does not show its members.' : describe(error)}</p>}
+        {error?.code === 'forbidden' && (
+          <button type="button" className="button" onClick={() => allowMemberList(group).then(noteMemberChange, showError)}>
+            Show them to all members
+          </button>
+        )}
+      </div>
+    </Panel>
+  );
+}
+
+function AddMembers({ place }: { place: Place }): ReactElement {
+  const { user } = useClient();
+  return (
+    <FormDialog title="Add people" action="Add" submit={(fields) => changeAccess(user, place, namesIn(fields('members')), []).then(noteMemberChange)}>
+      <Field label="User names" name="members" hint="Members of the group, separated by commas. They can read the whole history." required />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,107 @@
+// The popover of a user: who it is, a direct chat, and moderation.
+import type { Client, Permission } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { LockKeyhole, MessageCircle, Mic, MicOff, Pencil, UserMinus } from 'lucide-react';
+import type { ReactElement } from 'react';
+import { explain } from '../errors.ts';
+import { changeAccess, direct, type Place, partner } from '../site.ts';
+import { navigate } from '../state/route.ts';
+import { Store } from '../state/store.ts';
+import { confirm, FormDialog } from '../ui/Form.tsx';
+import { Menu, type MenuItems } from '../ui/Menu.tsx';
+import { Modal, openOverlay } from '../ui/Overlay.tsx';
+import { showNotice } from '../ui/Toasts.tsx';
+import { Avatar, Name } from './Name.tsx';
+import { ProfileDialog } from './ProfileDialog.tsx';
+
+const MINUTE_MS = 60_000;
+const MUTES: [label: string, minutes: number][] = [
+  ['5 minutes', 5],
+  ['1 hour', 60],
+  ['1 day', 24 * 60],
+  ['1 week', 7 * 24 * 60],
+];
+
+/** Counts the user's own changes to memberships. The cluster does not announce them, so member lists reload on this signal. */
+export const memberChanges = new Store(0);
+export const noteMemberChange = (): void => memberChanges.set(memberChanges.get() + 1);
+
+/** The channel in which a user was clicked, and the viewer's permissions there. */
+export interface Scope {
+  place: Place;
+  permissions: readonly Permission[];
+}
+
+export function openPerson(anchor: DOMRect, user: string, scope: Scope): void {
+  openOverlay(<PersonCard anchor={anchor} user={user} scope={scope} />);
+}
+
+function PersonCard({ anchor, user, scope }: { anchor: DOMRect; user: string; scope: Scope }): ReactElement {
+  const client = useClient();
+  const own: MenuItems = [{ label: 'Edit profile', icon: Pencil, run: () => openOverlay(<ProfileDialog />) }];
+  return (
+    <Modal label={user} className="popover" anchor={anchor}>
+      <div className="card">
+        <Avatar user={user} />
+        <Name user={user} />
+        <small>
+          @<bdi>{user}</bdi>
+        </small>
+      </div>
+      <Menu label="Actions" items={user === client.user ? own : actionsOn(client, user, scope)} />
+    </Modal>
+  );
+}
+
+/** Explains why a moderator's action on a member was refused. */
+const moderated = (user: string, action: Promise<unknown>): Promise<unknown> =>
+  action
+    .catch(explain('not_member', `${user} is not a member of this group.`))
+    .catch(explain('forbidden', 'The creator of the group and other moderators cannot be kicked or muted.'));
+
+function actionsOn(client: Client, user: string, { place, permissions }: Scope): MenuItems {
+  if (partner(place, client.user)) return [{ label: 'Message', icon: MessageCircle, run: () => navigate(place) }];
+  const { group, channel } = place;
+  const kick = (): Promise<void> => moderated(user, client.kick(group, user)).then(noteMemberChange);
+  const unmute = (): Promise<void> => moderated(user, client.unmute(group, user)).then(() => showNotice(`${user} can write again.`));
+  const remove = (): Promise<void> => changeAccess(client.user, place, [], [user]).then(noteMemberChange);
+  const canRemove = permissions.includes('manage') && client.list.get(group, channel)?.private === true;
+  return [
+    { label: 'Message', icon: MessageCircle, run: async () => navigate(await direct(client.user, user)) },
+    permissions.includes('mute') && { label: 'Mute', icon: MicOff, run: () => openOverlay(<MuteDialog group={group} user={user} />) },
+    permissions.includes('mute') && { label: 'Unmute', icon: Mic, run: unmute },
+    canRemove && {
+      label: 'Remove from channel',
+      icon: LockKeyhole,
+      isDangerous: true,
+      run: () => confirm(`Remove ${user}?`, 'They lose access to this private channel.', 'Remove', remove),
+    },
+    permissions.includes('kick') && {
+      label: 'Kick',
+      icon: UserMinus,
+      isDangerous: true,
+      run: () => confirm(`Kick ${user}?`, 'They are removed from the group, and can join again if it is open.', 'Kick', kick),
+    },
+  ];
+}
+
+function MuteDialog({ group, user }: { group: string; user: string }): ReactElement {
+  const client = useClient();
+  const mute = async (minutes: number): Promise<void> => {
+    await moderated(user, client.mute(group, user, minutes * MINUTE_MS));
+    showNotice(`${user} is muted.`);
+  };
+  return (
+    <FormDialog title={`Mute ${user}`} action="Mute" submit={(fields) => mute(Number(fields('minutes')))}>
+      <fieldset className="choices">
+        <legend>They can read, but not write in this group, for</legend>
+        {MUTES.map(([label, minutes], index) => (
+          <label key={label}>
+            <input type="radio" name="minutes" value={minutes} defaultChecked={index === 0} />
+            {label}
+          </label>
+        ))}
+      </fieldset>
+    </FormDialog>
+  );
+}

@@ -1,0 +1,64 @@
+// The user's own name and avatar, with the settings of this window.
+import { AppWindow, Bell, Keyboard, LogOut, Monitor, Moon, Pencil, Settings, Sun } from 'lucide-react';
+import type { MouseEvent, ReactElement } from 'react';
+import { Avatar, Name } from '../people/Name.tsx';
+import { ProfileDialog } from '../people/ProfileDialog.tsx';
+import { signedIn, signOut } from '../state/session.ts';
+import { theme } from '../state/theme.ts';
+import { anchorOf, openMenu } from '../ui/Menu.tsx';
+import { Dialog, openOverlay } from '../ui/Overlay.tsx';
+import { openSecondWindow } from '../Welcome.tsx';
+
+const SHORTCUTS = [
+  ['Ctrl + K', 'Find a channel'],
+  ['Alt + ↑ or ↓', 'Previous or next channel; with Shift, an unread one'],
+  ['Enter', 'Send; with Shift, a new line'],
+  ['↑ in an empty box', 'Edit your last message'],
+  ['↑ or ↓ in the log', 'Select a message; Tab then reaches its actions'],
+  ['Esc', 'Cancel, close, or return to the box'],
+  ['**bold** *italics* `code`', 'Markdown, also with ``` blocks, > quotes and lists'],
+];
+
+function openSettings(event: MouseEvent): void {
+  openMenu(anchorOf(event), 'Account', [
+    { label: 'Edit profile', icon: Pencil, run: () => openOverlay(<ProfileDialog />) },
+    theme.get() !== 'Light' && { label: 'Light theme', icon: Sun, run: () => theme.set('Light') },
+    theme.get() !== 'Dark' && { label: 'Dark theme', icon: Moon, run: () => theme.set('Dark') },
+    theme.get() !== 'System' && { label: 'System theme', icon: Monitor, run: () => theme.set('System') },
+    globalThis.Notification?.permission === 'default' && { label: 'Turn on notifications', icon: Bell, run: () => Notification.requestPermission() },
+    { label: 'Keyboard shortcuts', icon: Keyboard, run: () => openOverlay(<Shortcuts />) },
+    { label: 'Open a second window', icon: AppWindow, run: openSecondWindow },
+    { label: 'Sign out', icon: LogOut, run: signOut },
+  ]);
+}
+
+export function Account(): ReactElement {
+  const user = signedIn.get();
+  return (
+    <button type="button" className="account" aria-haspopup="menu" title="Account and settings" onClick={openSettings}>
+      <Avatar user={user} />
+      <Name user={user} />
+      <small>
+        @<bdi>{user}</bdi>
+      </small>
+      <Settings size={18} />
+    </button>
+  );
+}
+
+function Shortcuts(): ReactElement {
+  return (
+    <Dialog title="Keyboard shortcuts">
+      <dl className="shortcuts">
+        {SHORTCUTS.map(([keys, effect]) => (
+          <div key={keys}>
+            <dt>
+              <kbd>{keys}</kbd>
+            </dt>
+            <dd>{effect}</dd>
+          </div>
+        ))}
+      </dl>
+    </Dialog>
+  );
+}

@@ -1,0 +1,146 @@
+// Dialogs to find, create and leave groups, channels and direct chats.
+import type { Client } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { type ReactElement, useCallback, useState } from 'react';
+import { describe, explain } from '../errors.ts';
+import { checkName, checkPlainName, plural } from '../format.ts';
+import { Tile } from '../people/Name.tsx';
+import { hueOf } from '../people/person.ts';
+import { AppError, allowMemberList, createPrivateChannel, direct, openGroups } from '../site.ts';
+import { navigate } from '../state/route.ts';
+import { confirm, Field, type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
+import { Dialog, openOverlay } from '../ui/Overlay.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { leaveView } from './channelActions.ts';
+
+const FIRST_CHANNEL = 'general';
+const TOPIC_CHARS_MAX = 250;
+
+export function leaveGroup(client: Client, group: string, title: string): void {
+  confirm(`Leave ${title}?`, 'You can join again if the group is open, but you lose your roles and private channels.', 'Leave', async () => {
+    await client.leave(group);
+    leaveView(group);
+  });
+}
+
+async function openGroup(client: Client, group: string): Promise<void> {
+  const channels = await client.groupChannels(group);
+  const first = channels.find((one) => one.isDefault) ?? channels.find((one) => one.channel === FIRST_CHANNEL) ?? channels[0];
+  if (first) navigate({ group, channel: first.channel });
+  else openOverlay(<CreateChannel group={group} />);
+}
+
+export function BrowseGroups(): ReactElement {
+  const client = useClient();
+  const { data, error } = useLoad(useCallback(() => Promise.all([openGroups(), client.groups()]), [client]));
+  const [filter, setFilter] = useState('');
+  const [failure, setFailure] = useState('');
+  const [open, joined = []] = data ?? [];
+  const shown = open?.groups.filter(({ group, title }) => `${group} ${title}`.toLowerCase().includes(filter.trim().toLowerCase()));
+  const enter = async (group: string): Promise<void> => {
+    if (!joined.includes(group)) await client.join(group);
+    await openGroup(client, group);
+  };
+  return (
+    <Dialog title="Browse groups">
+      <input
+        type="search"
+        dir="auto"
+        aria-label="Find a group"
+        placeholder="Find a group"
+        value={filter}
+        onChange={(event) => setFilter(event.currentTarget.value)}
+      />
+      <ul className="groups">
+        {shown?.map(({ group, title, topic, members }) => {
+          const action = joined.includes(group) ? 'Open' : 'Join';
+          return (
+            <li key={group}>
+              <Tile text={title || group} hue={hueOf(group)} />
+              <strong dir="auto">{title || group}</strong>
+              <small>
+                {plural(members, 'member')}
+                {topic && ' · '}
+                <bdi>{topic}</bdi>
+              </small>
+              <button
+                type="button"
+                className={action === 'Join' ? 'button primary' : 'button'}
+                aria-label={`${action} ${title || group}`}
+                onClick={() => enter(group).catch((why) => setFailure(describe(why)))}
+              >
+                {action}
+              </button>
+            </li>
+          );
+        })}
+      </ul>
+      <p className="empty">
+        {shown ? (open?.more ? 'There are more groups than this list can show.' : shown.length === 0 && 'No group has this name.') : !error && 'Loading…'}
+      </p>
+      <p className="form-error" role="alert">
+        {failure || error}
+      </p>
+      <footer>
+        <button type="button" className="button" onClick={() => openOverlay(<CreateGroup />)}>
+          Create a group
+        </button>
+      </footer>
+    </Dialog>
+  );
+}
+
+export function CreateGroup(): ReactElement {
+  const client = useClient();
+  // Each step is idempotent, so submitting again completes a group that a failure has left unfinished.
+  const create = async (fields: Fields): Promise<void> => {
+    const [group, topic] = [checkPlainName(fields('name')), fields('topic').trim()];
+    await client.createGroup(group).catch(explain('already_exists', 'A group with this name exists already.'));
+    await Promise.all([client.createChannel(group, FIRST_CHANNEL), allowMemberList(group), topic && client.setGroupProfile(group, { topic })]);
+    navigate({ group, channel: FIRST_CHANNEL });
+  };
+  return (
+    <FormDialog title="Create a group" action="Create" submit={create}>
+      <Field label="Name" name="name" hint="Anybody can find and join it. You will be its moderator." required />
+      <Field label="Description (optional)" name="topic" maxLength={TOPIC_CHARS_MAX} />
+    </FormDialog>
+  );
+}
+
+export function CreateChannel({ group }: { group: string }): ReactElement {
+  const client = useClient();
+  const [isPrivate, setPrivate] = useState(false);
+  const create = async (fields: Fields): Promise<void> => {
+    const place = { group, channel: checkName(fields('name').replace(/^\s*#/, '')) };
+    if (client.list.get(group, place.channel)) throw new AppError('A channel with this name exists already.');
+    if (isPrivate) await createPrivateChannel(client.user, place, namesIn(fields('members')));
+    else
+      await client
+        .createChannel(group, place.channel)
+        .catch(explain('forbidden', 'You cannot create this channel: its name is taken, or you lack the permission.'));
+    navigate(place);
+  };
+  return (
+    <FormDialog title="Create a channel" action="Create" submit={create}>
+      <Field label="Name" name="name" required />
+      <label className="check">
+        <input type="checkbox" name="private" checked={isPrivate} onChange={(event) => setPrivate(event.currentTarget.checked)} />
+        Private: only the people you add can see it
+      </label>
+      {isPrivate && <Field label="People to add (optional)" name="members" hint="User names of members of the group, separated by commas." />}
+    </FormDialog>
+  );
+}
+
+export function StartDirectChat(): ReactElement {
+  const { user } = useClient();
+  return (
+    <FormDialog
+      title="New direct message"
+      action="Open"
+      submit={async (fields) => navigate(await direct(user, checkName(fields('name').replace(/^\s*@/, ''))))}
+    >
+      <Field label="User name" name="name" hint="You can also click a name in a channel or in its member list." required />
+    </FormDialog>
+  );
+}

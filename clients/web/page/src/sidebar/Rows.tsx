@@ -1,0 +1,134 @@
+// The rows of the sidebar: a section's heading, and a channel with its last message and its badges.
+
+import type { LastMessage, Listed } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { BellOff, ChevronDown, ChevronRight, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
+import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
+import { drafts } from '../composer/drafts.ts';
+import { summaryOf } from '../content/Excerpt.tsx';
+import { briefTimeOf, plural } from '../format.ts';
+import { Avatar, Name } from '../people/Name.tsx';
+import { usePerson } from '../people/person.ts';
+import { partner } from '../site.ts';
+import { labelOf, mutes } from '../state/notifications.ts';
+import { urlOf } from '../state/route.ts';
+import { signedIn, useEntry } from '../state/session.ts';
+import { countsOf, readHere } from '../state/unread.ts';
+import { IconButton } from '../ui/IconButton.tsx';
+import { Link } from '../ui/Link.tsx';
+import { anchorOf, openMenu } from '../ui/Menu.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
+import { copy } from '../ui/Toasts.tsx';
+import { channelActions } from './channelActions.ts';
+import { CreateChannel, leaveGroup } from './GroupDialogs.tsx';
+import type { Section } from './sections.ts';
+
+/** A row that scrolls past, or whose message is replaced this soon, causes no request. */
+const PREVIEW_AFTER_MS = 300;
+const BADGE_MAX = 999;
+
+export function SectionRow({ section, tabIndex, onToggle }: { section: Section; tabIndex: number; onToggle: () => void }): ReactElement {
+  const client = useClient();
+  const { group, title, isCollapsed } = section;
+  const Chevron = isCollapsed ? ChevronRight : ChevronDown;
+  const create = (): void => void (group && openOverlay(<CreateChannel group={group} />));
+  const more = (event: MouseEvent): void => {
+    const first = section.rows.find((row) => !row.private);
+    openMenu(anchorOf(event), 'Group actions', [
+      { label: 'Create a channel', icon: Plus, run: create },
+      first !== undefined && { label: 'Copy invite link', icon: Link2, run: () => copy(urlOf(first), 'Link copied.') },
+      { label: 'Leave group', icon: LogOut, isDangerous: true, run: () => group && leaveGroup(client, group, title) },
+    ]);
+  };
+  return (
+    <>
+      <button type="button" className="section" aria-expanded={!isCollapsed} tabIndex={tabIndex} onClick={onToggle}>
+        <Chevron size={14} />
+        <bdi>{title}</bdi>
+        {isCollapsed && section.rows.some((row) => row.unread > 0) && <span className="dot" role="img" aria-label="has unread messages" />}
+      </button>
+      {group && <IconButton icon={Plus} label={`Create a channel in ${title}`} tabIndex={tabIndex} onClick={create} />}
+      {group && <IconButton icon={Ellipsis} label={`Actions for ${title}`} aria-haspopup="menu" tabIndex={tabIndex} onClick={more} />}
+    </>
+  );
+}
+
+export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { row: Listed; isOpen: boolean; tabIndex: number }): ReactElement {
+  const client = useClient();
+  const user = signedIn.get();
+  const isMuted = useEntry(mutes, row) !== undefined;
+  const draft = useEntry(drafts, row);
+  useEntry(readHere, row);
+  const { unread, mentions } = countsOf(row);
+  const other = partner(row, user);
+  const Icon = row.private ? Lock : Hash;
+  const hasDraft = !isOpen && (draft ? draft.text.trim() !== '' : row.draft);
+  const facts = [labelOf(row, user), unread > 0 && `${unread} unread`, mentions > 0 && plural(mentions, 'mention'), isMuted && 'muted', hasDraft && 'draft'];
+  const onContextMenu = (event: MouseEvent): void => {
+    event.preventDefault();
+    openMenu(new DOMRect(event.clientX, event.clientY), 'Channel actions', channelActions(client, row));
+  };
+  return (
+    <Link
+      className={`row${unread > 0 ? ' has-unread' : ''}${isMuted ? ' muted' : ''}`}
+      aria-label={facts.filter(Boolean).join(', ')}
+      aria-current={isOpen ? 'page' : undefined}
+      tabIndex={tabIndex}
+      onContextMenu={onContextMenu}
+      to={row}
+    >
+      {other ? <Avatar user={other} /> : <Icon size={18} />}
+      <span className="title">
+        {other ? <Name user={other} /> : <bdi>{row.title || row.channel}</bdi>}
+        {row.pinned && !other && <bdi className="where">{row.groupTitle || row.group}</bdi>}
+        {isMuted && <BellOff size={12} />}
+      </span>
+      <time>{row.last && briefTimeOf(row.last.time)}</time>
+      <span className="line">
+        {hasDraft ? <span className="draft">Draft</span> : <Preview row={row} />} {hasDraft && <bdi>{draft?.text.slice(0, 100)}</bdi>}
+      </span>
+      <span className="badges">
+        {mentions > 0 && <b className="mentions">@{mentions}</b>}
+        {unread > mentions && <b className="count">{unread > BADGE_MAX ? `${BADGE_MAX}+` : unread}</b>}
+      </span>
+    </Link>
+  );
+});
+
+type Content = Pick<NonNullable<LastMessage['content']>, 'sender' | 'contentType' | 'text'>;
+
+/** The list has the content of short messages in its first 50 rows. That of others is fetched. */
+function useLastContent(row: Listed): Content | undefined {
+  const client = useClient();
+  const { group, channel, epoch, last } = row;
+  const loaded = last && client.channel(group, channel).timeline.get(last.seq);
+  const known = last?.content ?? (loaded?.position.epoch === epoch ? loaded : undefined);
+  const wanted = known || last?.gone ? undefined : last?.seq;
+  const [fetched, setFetched] = useState<Content>();
+  useEffect(() => {
+    setFetched(undefined);
+    if (wanted === undefined) return;
+    const abort = new AbortController();
+    const fetch = async (): Promise<void> => setFetched((await client.messages(group, channel, epoch, [wanted], abort))[0]);
+    const timer = setTimeout(() => fetch().catch(() => {}), PREVIEW_AFTER_MS);
+    return () => {
+      clearTimeout(timer);
+      abort.abort();
+    };
+  }, [client, group, channel, epoch, wanted]);
+  return known ?? fetched;
+}
+
+function Preview({ row }: { row: Listed }): ReactNode {
+  const content = useLastContent(row);
+  const { label } = usePerson(content?.sender ?? '');
+  if (!row.last) return 'No messages yet';
+  if (row.last.gone) return 'Message deleted';
+  return (
+    content && (
+      <>
+        <bdi>{label}</bdi>: <bdi>{summaryOf(content)}</bdi>
+      </>
+    )
+  );
+}

@@ -1,0 +1,51 @@
+// Arranges the channel list into sections: pinned channels, direct chats, and one for each group.
+import type { Listed } from '@throng/client';
+import { partner } from '../site.ts';
+import { labelOf } from '../state/notifications.ts';
+import { keyOf } from '../state/session.ts';
+
+export interface Section {
+  kind: 'section';
+  key: string;
+  title: string;
+  /** `undefined` for the sections that are not a group. */
+  group: string | undefined;
+  isCollapsed: boolean;
+  rows: Listed[];
+}
+
+export type Item = Section | { kind: 'channel'; key: string; row: Listed };
+
+/** Channels with these names lead their group. The rest are alphabetical, so that rows stay in place while messages arrive. */
+const LEADING = ['welcome', 'general'];
+
+const compare = (one: string, other: string): number => Number(one > other) - Number(one < other);
+
+const rankOf = ({ channel, title }: Listed): string => (LEADING.includes(channel) ? `\0${LEADING.indexOf(channel)}` : (title || channel).toLowerCase());
+
+/** A collapsed section still shows the rows for which `stays` holds. */
+export function itemsOf(rows: readonly Listed[], user: string, filter: string, collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
+  const wanted = filter.trim().toLowerCase();
+  const section = (key: string, title: string, group?: string): Section => ({
+    kind: 'section',
+    key,
+    title,
+    group,
+    isCollapsed: !wanted && collapsed.includes(key),
+    rows: [],
+  });
+  const [pinned, direct] = [section('pinned', 'Pinned'), section('direct', 'Direct messages')];
+  const groups = new Map<string, Section>();
+  for (const row of rows) {
+    if (wanted && !labelOf(row, user).toLowerCase().includes(wanted)) continue;
+    const own = partner(row, user) ? direct : (groups.get(row.group) ?? section(`group ${row.group}`, row.groupTitle || row.group, row.group));
+    if (own.group) groups.set(row.group, own);
+    (row.pinned ? pinned : own).rows.push(row);
+  }
+  const sorted = [...groups.values()].sort((one, other) => compare(one.title.toLowerCase(), other.title.toLowerCase()));
+  for (const one of [pinned, ...sorted]) one.rows.sort((first, second) => compare(rankOf(first), rankOf(second)));
+  return [...[pinned, direct].filter((one) => one.rows.length > 0), ...sorted].flatMap((one) => [
+    one,
+    ...one.rows.filter((row) => !one.isCollapsed || stays(row)).map((row): Item => ({ kind: 'channel', key: keyOf(row), row })),
+  ]);
+}

@@ -1,0 +1,45 @@
+// The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/group/channel` or `#KEY/group/channel/epoch-seq`.
+import type { Position } from '@throng/client';
+import { key, type Place } from '../site.ts';
+import { Store } from './store.ts';
+
+export type Route = 'home' | 'mentions' | (Place & { message?: Position | undefined });
+
+function parse(): Route {
+  try {
+    const [, group, channel, message = ''] = location.hash.split('/').map(decodeURIComponent);
+    if (!group || !channel) return group === 'mentions' ? 'mentions' : 'home';
+    const [, epoch, seq] = /^(\d{1,9})-(\d{1,15})$/.exec(message) ?? [];
+    return { group, channel, message: seq ? { epoch: Number(epoch), seq: Number(seq) } : undefined };
+  } catch {
+    return 'home';
+  }
+}
+
+/** Each navigation yields a new object, so following a link to the same message twice jumps to it twice. */
+export const route = new Store<Route>(parse());
+
+addEventListener('popstate', () => {
+  // The link of another cluster on the same port differs only after the #.
+  if (location.hash.slice(1).split('/')[0] !== key) location.reload();
+  else route.set(parse());
+});
+
+export function hrefOf(to: Route): string {
+  if (typeof to === 'string') return to === 'home' ? `#${key}` : `#${key}/${to}`;
+  const message = to.message ? `/${to.message.epoch}-${to.message.seq}` : '';
+  return `#${key}/${encodeURIComponent(to.group)}/${encodeURIComponent(to.channel)}${message}`;
+}
+
+export const urlOf = (to: Route): string => new URL(hrefOf(to), location.href).href;
+
+export function navigate(to: Route): void {
+  if (hrefOf(to) !== location.hash) history.pushState({ from: location.hash }, '', hrefOf(to));
+  route.set(parse());
+}
+
+/** Returns to the channel list without growing the history, if the list was the previous view. */
+export function goHome(): void {
+  if (history.state?.from === hrefOf('home')) history.back();
+  else navigate('home');
+}

@@ -1,0 +1,63 @@
+// The signed-in user, and the tables that belong to that user. Each window has its own user.
+import { useSyncExternalStore } from 'react';
+import { key, type Place } from '../site.ts';
+import { persisted, type Store } from './store.ts';
+
+/** Separates the data of clusters that have run on the same port. */
+const SYSTEM = `throng ${key.slice(0, 8)}`;
+const RECENT_USERS_MAX = 5;
+
+export const signedIn: Store<string> = persisted(sessionStorage, `${SYSTEM} user`, '');
+export const recentUsers: Store<string[]> = persisted<string[]>(localStorage, `${SYSTEM} recent users`, []);
+
+/** The name of the user's storage. */
+export const storeName = (): string => `${SYSTEM} ${signedIn.get()}`;
+
+export function signIn(user: string): void {
+  recentUsers.set([user, ...recentUsers.get().filter((other) => other !== user)].slice(0, RECENT_USERS_MAX));
+  signedIn.set(user);
+}
+
+/** Drafts and unsent messages stay for the user's next sign-in. The reload discards all state in memory. */
+export function signOut(): void {
+  sessionStorage.removeItem(`${SYSTEM} user`);
+  history.replaceState(null, '', `#${key}`);
+  location.reload();
+}
+
+/** Names contain no control characters, so the key is unambiguous. */
+export const keyOf = ({ group, channel }: Place): string => `${group}\n${channel}`;
+
+export function placeOf(placeKey: string): Place {
+  const [group = '', channel = ''] = placeKey.split('\n');
+  return { group, channel };
+}
+
+/** A persisted value for each channel. Beyond `entriesMax`, the least recently written entry is dropped. */
+export class ChannelTable<T> {
+  private opened: Store<Record<string, T>> | undefined;
+
+  constructor(
+    private readonly storage: Storage,
+    private readonly name: string,
+    private readonly entriesMax: number,
+  ) {}
+
+  /** Opened on first use, when the user is known. */
+  get store(): Store<Record<string, T>> {
+    this.opened ??= persisted(this.storage, `${storeName()}\n${this.name}`, {});
+    return this.opened;
+  }
+
+  get(place: Place): T | undefined {
+    return this.store.get()[keyOf(place)];
+  }
+
+  set(place: Place, value: T | undefined): void {
+    const entries = Object.entries(this.store.get()).filter(([name]) => name !== keyOf(place));
+    if (value !== undefined) entries.push([keyOf(place), value]);
+    this.store.set(Object.fromEntries(entries.slice(-this.entriesMax)));
+  }
+}
+
+export const useEntry = <T>(table: ChannelTable<T>, place: Place): T | undefined => useSyncExternalStore(table.store.subscribe, () => table.get(place));

@@ -1,0 +1,87 @@
+// Forms that wait for the server. After a failure they show the reason and keep the input.
+import { type InputHTMLAttributes, type ReactElement, type ReactNode, type SyntheticEvent, useRef, useState } from 'react';
+import { describe } from '../errors.ts';
+import { closeOverlay, Dialog, openOverlay } from './Overlay.tsx';
+
+/** Returns the value of a field by its name. */
+export type Fields = (name: string) => string;
+
+type Submit = (fields: Fields) => Promise<unknown>;
+
+export function useSubmit(submit: Submit): { onSubmit: (event: SyntheticEvent<HTMLFormElement>) => void; isBusy: boolean; error: string } {
+  const [isBusy, setBusy] = useState(false);
+  const [error, setError] = useState('');
+  const onSubmit = (event: SyntheticEvent<HTMLFormElement>): void => {
+    event.preventDefault();
+    if (isBusy) return;
+    const data = new FormData(event.currentTarget);
+    setBusy(true);
+    setError('');
+    submit((name) => String(data.get(name) ?? ''))
+      .catch((failure) => setError(describe(failure)))
+      .finally(() => setBusy(false));
+  };
+  return { onSubmit, isBusy, error };
+}
+
+interface FormDialogProps {
+  title: string;
+  /** The label of the submit button. */
+  action: string;
+  isDangerous?: boolean;
+  submit: Submit;
+  children: ReactNode;
+}
+
+export function FormDialog({ title, action, isDangerous = false, submit, children }: FormDialogProps): ReactElement {
+  const form = useRef<HTMLFormElement>(null);
+  const { onSubmit, isBusy, error } = useSubmit(async (fields) => {
+    await submit(fields);
+    // The user may have opened another dialog meanwhile.
+    if (form.current) closeOverlay();
+  });
+  return (
+    <Dialog title={title}>
+      <form ref={form} onSubmit={onSubmit}>
+        {children}
+        <p className="form-error" role="alert">
+          {error}
+        </p>
+        <footer>
+          <button type="button" className="button" onClick={closeOverlay}>
+            Cancel
+          </button>
+          <button type="submit" className={`button ${isDangerous ? 'danger' : 'primary'}`} aria-busy={isBusy} data-initial-focus>
+            {action}
+          </button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+/** Asks before a destructive action. */
+export function confirm(title: string, consequence: string, action: string, run: () => Promise<unknown>): void {
+  openOverlay(
+    <FormDialog title={title} action={action} isDangerous submit={run}>
+      <p>{consequence}</p>
+    </FormDialog>,
+  );
+}
+
+export function Field({ label, hint, ...input }: InputHTMLAttributes<HTMLInputElement> & { label: string; hint?: string }): ReactElement {
+  return (
+    <label className="field">
+      <span>{label}</span>
+      <input dir="auto" autoComplete="off" {...input} />
+      {hint && <small>{hint}</small>}
+    </label>
+  );
+}
+
+/** Parses a list of user names that are separated by commas. */
+export const namesIn = (typed: string): string[] =>
+  typed
+    .split(',')
+    .map((name) => name.normalize().trim().replace(/^@/, ''))
+    .filter(Boolean);

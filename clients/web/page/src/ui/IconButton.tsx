@@ -1,0 +1,16 @@
+import type { LucideIcon } from 'lucide-react';
+import type { ButtonHTMLAttributes, ReactElement } from 'react';
+
+interface Props extends ButtonHTMLAttributes<HTMLButtonElement> {
+  icon: LucideIcon;
+  /** The accessible name and the tooltip. */
+  label: string;
+}
+
+export function IconButton({ icon: Icon, label, className = '', ...rest }: Props): ReactElement {
+  return (
+    <button type="button" className={`icon-button ${className}`} aria-label={label} title={label} {...rest}>
+      <Icon size={18} />
+    </button>
+  );
+}

@@ -1,0 +1,55 @@
+import type { LucideIcon } from 'lucide-react';
+import type { KeyboardEvent, MouseEvent, ReactElement } from 'react';
+import { closeOverlay, Modal, openOverlay } from './Overlay.tsx';
+import { showError } from './Toasts.tsx';
+
+export interface MenuItem {
+  label: string;
+  icon: LucideIcon;
+  /** A rejection is shown as an error. */
+  run: () => unknown;
+  isDangerous?: boolean;
+}
+
+/** `false` stands for an item that does not apply. */
+export type MenuItems = (MenuItem | false)[];
+
+export const anchorOf = (event: MouseEvent): DOMRect => event.currentTarget.getBoundingClientRect();
+
+export function openMenu(anchor: DOMRect, label: string, items: MenuItems): void {
+  openOverlay(
+    <Modal label={label} className="popover" anchor={anchor}>
+      <Menu label={label} items={items} />
+    </Modal>,
+  );
+}
+
+export function Menu({ label, items }: { label: string; items: MenuItems }): ReactElement {
+  const choose = async (item: MenuItem): Promise<void> => {
+    closeOverlay();
+    await item.run();
+  };
+  return (
+    <div className="menu" role="menu" aria-label={label} onKeyDown={(event) => moveFocus(event, '[role=menuitem]')}>
+      {items.map(
+        (item) =>
+          item && (
+            <button key={item.label} type="button" role="menuitem" className={item.isDangerous ? 'danger' : ''} onClick={() => choose(item).catch(showError)}>
+              <item.icon size={16} />
+              {item.label}
+            </button>
+          ),
+      )}
+    </div>
+  );
+}
+
+/** Moves the focus among the items of a list or a grid with the arrow keys, Home and End. */
+export function moveFocus(event: KeyboardEvent, selector: string, columns = 1): void {
+  const items = [...event.currentTarget.querySelectorAll<HTMLElement>(selector)];
+  const at = items.indexOf(event.target as HTMLElement);
+  const to = { ArrowDown: at + columns, ArrowUp: at - columns, ArrowRight: at + 1, ArrowLeft: at - 1, Home: 0, End: -1 }[event.key];
+  if (at < 0 || to === undefined) return;
+  event.preventDefault();
+  items.at(to % items.length)?.focus();
+}

@@ -1,0 +1,23 @@
+// The panel beside a conversation. At phone width it covers the conversation.
+import { X } from 'lucide-react';
+import { type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
+import { IconButton } from './IconButton.tsx';
+
+export function Panel({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }): ReactElement {
+  const ref = useRef<HTMLElement>(null);
+  useLayoutEffect(() => {
+    const opener = document.activeElement as HTMLElement | null;
+    (ref.current?.querySelector<HTMLElement>('[data-initial-focus]') ?? ref.current)?.focus();
+    // A frame later, when the opener is visible again.
+    return () => void requestAnimationFrame(() => document.activeElement === document.body && opener?.focus());
+  }, []);
+  return (
+    <aside ref={ref} className="panel" aria-label={title} tabIndex={-1} onKeyDown={(event) => event.key === 'Escape' && onClose()}>
+      <header className="bar">
+        <h2>{title}</h2>
+        <IconButton icon={X} label="Close" onClick={onClose} />
+      </header>
+      {children}
+    </aside>
+  );
+}

@@ -1,0 +1,25 @@
+import { useEffect, useState } from 'react';
+import { describe } from '../errors.ts';
+
+export interface Loaded<T> {
+  /** The last result, which stays while the next one loads. */
+  data?: T | undefined;
+  /** A sentence, if the last load failed. */
+  error?: string;
+}
+
+/** Runs `load` on mount and whenever its identity changes, and ignores outdated results. */
+export function useLoad<T>(load: () => Promise<T>): Loaded<T> {
+  const [state, setState] = useState<Loaded<T>>({});
+  useEffect(() => {
+    let isCurrent = true;
+    load().then(
+      (data) => isCurrent && setState({ data }),
+      (error) => isCurrent && setState(({ data }) => ({ data, error: describe(error) })),
+    );
+    return () => {
+      isCurrent = false;
+    };
+  }, [load]);
+  return state;
+}

@@ -1,0 +1,53 @@
+// Builds the files of the web app, which `throng up` embeds.
+import { readdirSync, readFileSync } from 'node:fs';
+import { build } from 'esbuild';
+
+/** Newer emoji are missing from the fonts of many devices. */
+const EMOJI_VERSION_MAX = 14;
+
+const options = {
+  bundle: true,
+  format: 'esm',
+  target: 'es2022',
+  minify: true,
+  legalComments: 'none',
+  write: false,
+  metafile: true,
+  logLevel: 'warning',
+  // The sources are written for React, and run on Preact, which is a sixth of its size.
+  alias: { react: 'preact/compat', 'react-dom': 'preact/compat' },
+};
+
+function emoji() {
+  const groups = JSON.parse(readFileSync('node_modules/unicode-emoji-json/data-by-group.json', 'utf8'));
+  const usable = (all) => all.filter((one) => Number(one.emoji_version) <= EMOJI_VERSION_MAX).map((one) => [one.emoji, one.name.toLowerCase()]);
+  return JSON.stringify(groups.map(({ name, emojis }) => ({ name, emoji: usable(emojis) })));
+}
+
+/** The licences of the packages that the files contain. */
+function licences(inputs) {
+  const bundled = inputs.flatMap((path) => /node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(path)?.[1] ?? []);
+  const notice = (name) => {
+    const file = readdirSync(`node_modules/${name}`).find((file) => /^licen[cs]e/i.test(file));
+    return `${name}\n\n${readFileSync(`node_modules/${name}/${file}`, 'utf8').trim()}\n`;
+  };
+  return [...new Set([...bundled, 'unicode-emoji-json'])]
+    .sort()
+    .map(notice)
+    .join(`\n${'-'.repeat(80)}\n\n`);
+}
+
+/** The content of each file, by its name. */
+export async function pageFiles() {
+  const bundle = (entry) => build({ ...options, entryPoints: [entry] });
+  const [app, worker, styles] = await Promise.all(['page/src/main.tsx', 'src/worker.ts', 'page/src/styles/app.css'].map(bundle));
+  return {
+    'index.html': readFileSync('page/src/index.html'),
+    'icon.svg': readFileSync('page/src/icon.svg'),
+    'app.js': app.outputFiles[0].contents,
+    'worker.js': worker.outputFiles[0].contents,
+    'app.css': styles.outputFiles[0].contents,
+    'emoji.json': emoji(),
+    'licenses.txt': licences(Object.keys(app.metafile.inputs)),
+  };
+}
