@@ -123,7 +123,7 @@ async fn query_nodes(
             return (node, Some(groups(cluster)));
         }
         let time_limit = cluster.peers.timeout_for(node, CALL_ATTEMPT_TIMEOUT);
-        let answer = cluster.peers.request(node, &groups_request(), time_limit).await;
+        let answer = cluster.peers.query(node, &groups_request(), time_limit).await;
         (node, answer.ok().and_then(reported))
     });
     join_all(asked).await.into_iter().collect()
@@ -189,7 +189,7 @@ async fn change_members(
 async fn query_candidate(cluster: &Cluster, new: &NewNode) -> Candidate {
     let answer = cluster
         .peers
-        .request_at(
+        .query_at(
             new.node,
             &new.address,
             &groups_request(),

@@ -1,5 +1,7 @@
 //! Connections to the other core nodes: their addresses, their liveness, and RPCs over the connection pool.
 
+mod query;
+
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -337,36 +339,7 @@ impl Peers {
         Ok(client.call(payload, timeout).await?)
     }
 
-    /// Sends a request to a node that may not be in the map yet, at an explicit address.
-    pub async fn request_at(
-        &self,
-        node: NodeId,
-        address: &str,
-        request: &Request,
-        timeout: Duration,
-    ) -> Result<Answer, PeerError> {
-        let asked = async {
-            let resolved = self.pool.look_up(address).await;
-            let resolved = resolved.map_err(|reason| PeerError::Address {
-                node,
-                address: address.to_owned(),
-                reason,
-            })?;
-            let peer = PeerId::Core(node);
-            let mut client = self.pool.rpc(peer, resolved, REQUEST_LANE).await;
-            // During a backoff the pool repeats its last error, which may be from before the node was started.
-            if client.is_err()
-                && let Ok(Ok(())) = tokio::time::timeout(timeout / 2, self.pool.renew(peer, resolved)).await
-            {
-                client = self.pool.rpc(peer, resolved, REQUEST_LANE).await;
-            }
-            send_request(&client?, node, request, timeout).await
-        };
-        let answered = tokio::time::timeout(timeout, asked).await;
-        answered.unwrap_or(Err(PeerError::Rpc(RpcError::Timeout)))
-    }
-
-    /// Sends a request to a node.
+    /// Sends a request to a node, once. Where a failure is reported to an operator, use [`Self::query`].
     pub async fn request(
         &self,
         node: NodeId,

@@ -59,7 +59,7 @@ async fn send(cluster: &Cluster, node: NodeId, request: UpgradeRequest) -> Resul
     let time_limit = cluster.peers.timeout_for(node, CALL_ATTEMPT_TIMEOUT);
     cluster
         .peers
-        .request(node, &Request::Node(NodeRequest::Upgrade(request)), time_limit)
+        .query(node, &Request::Node(NodeRequest::Upgrade(request)), time_limit)
         .await
 }
 
