@@ -405,6 +405,29 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_refused_node_gets_the_reason_however_late_the_acceptor_handles_the_refusal() {
+        let folder = tempfile::tempdir().unwrap();
+        let ca = DevCa::open(folder.path()).unwrap();
+        let [one, two] = [1_u16, 2].map(|id| {
+            let files = ca.node(PeerId::Core(NodeId(id.into())), "dev").unwrap();
+            let tls = ClusterTls::load(&files.ca, &files.cert, &files.key, "dev").unwrap();
+            ClusterEndpoint::bind_with_versions(SocketAddr::from(([127, 0, 0, 1], 0)), &tls, vec![id])
+                .unwrap()
+        });
+        // Stops where the task of `finish` can be preempted: the control lane is dropped, and the link is still held.
+        let refuse = async {
+            let established = two.accept().await.unwrap().connecting.await.unwrap();
+            two.hello.answer(&established.link, one.me()).await.unwrap_err();
+            established
+        };
+        let (connected, _held) = tokio::join!(one.connect(two.local_addr().unwrap(), two.me()), refuse);
+        assert!(
+            matches!(connected, Err(ClusterConnectError::Version { .. })),
+            "{connected:?}"
+        );
+    }
+
+    #[tokio::test]
     async fn who_connects_again_does_not_wait_for_the_answer_and_a_node_of_another_release_is_noticed() {
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
