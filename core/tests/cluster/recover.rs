@@ -67,7 +67,7 @@ async fn the_last_node_goes_on_alone_and_takes_others_in_again() {
     for place in 0..2 {
         std::fs::remove_dir_all(cluster.closed_store(place).await).unwrap();
     }
-    let (config, store) = (cluster.configs[2].clone(), cluster.store(2));
+    let (config, store) = (cluster.configs[2].clone(), cluster.closed_store(2).await);
     let left = left_over(&store).unwrap();
     assert_eq!(
         (
