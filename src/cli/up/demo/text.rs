@@ -1,8 +1,8 @@
 //! The Markdown that the demo's bots send. In a template, `<a|b|c>` stands for one of the alternatives.
 
 pub const GUIDE_TEXT: &[&str] = &[
-    "**Welcome to throng**, group chat without a member limit. This group runs on your machine, with 100,000 generated members \
-     and four bots. I am one of the bots.",
+    "**Welcome to throng**, group chat without a member limit. This group runs on your machine, with four bots (I am one) and \
+     100,000 generated members, who join during the first few minutes.",
     "**Chat**\n\
      - Open the link in a second window, and sign in as a second user\n\
      - Write Markdown: **bold**, *italics*, `code`, lists and links\n\
@@ -13,7 +13,7 @@ pub const GUIDE_TEXT: &[&str] = &[
      - Open the member panel, and start a direct chat\n\
      - Create a group or a private channel",
     "**Break it**\n\
-     `throng up` printed the pid of `edge-1`, the server that this page is connected to. Kill it and keep typing:\n\
+     `throng up` printed the pid of `edge-1`, a server that clients connect to. Kill it and keep typing:\n\
      ```\nkill -9 PID\n```\n\
      The edge is restarted, and each of your messages arrives once, in order.",
 ];
