@@ -51,6 +51,7 @@ mod roles;
 mod screen;
 mod server_api;
 mod signals;
+mod site;
 mod slow_link;
 mod stale_rows;
 mod stopping;

@@ -49,6 +49,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls metrics before a deadline, as Prometheus does",
     ),
     (
+        "tests/cluster/whole/site/demo.rs",
+        "polls a member count before a deadline: there is no notification of it",
+    ),
+    (
         "tests/cluster/whole/phone.rs",
         "that a client in the background sends nothing is no event",
     ),

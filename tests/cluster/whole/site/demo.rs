@@ -1,0 +1,202 @@
+//! `throng up --demo`. The import takes minutes in a debug build, so only `.ci/release demo` waits for its end.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use throng_client::{
+    ChannelId, Client, Delivery, EntryKind, From, GroupId, OutgoingMessage, Subscription, UserId,
+};
+use throng_cluster::process::Running;
+use throng_cluster::sdk::connect;
+use tokio::time::timeout;
+
+use super::Site;
+use crate::back_end::BackEnd;
+use crate::{SERVES, START, throng};
+
+const BOTS: [&str; 4] = ["guide-bot", "tinker-bot", "sprout-bot", "comet-bot"];
+
+/// The bots and `ann`.
+const NAMED_MEMBERS: u64 = 5;
+
+/// How long the whole import may take on a busy machine.
+const IMPORT: Duration = Duration::from_secs(900);
+
+fn start(dir: &Path) -> Running {
+    let dir = dir.display().to_string();
+    let args = ["up", "--dir", &dir, "--core-nodes", "1", "--demo"];
+    let mut up = throng().start(args).expect("up starts");
+    up.wait_for_line(SERVES, START).expect("up serves");
+    up
+}
+
+/// Polls, because there is no notification of the member count.
+async fn until_imported(back_end: &BackEnd, members: u64) {
+    let poll = async {
+        while generated_members(back_end) < members {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(IMPORT, poll).await.expect("the import advances");
+}
+
+fn place(group: &str, channel: &str) -> (GroupId, ChannelId) {
+    (
+        GroupId::new(group).expect("valid"),
+        ChannelId::new(channel).expect("valid"),
+    )
+}
+
+/// The next message that a bot sends.
+async fn next_of_a_bot(entries: &mut Subscription) -> Delivery {
+    loop {
+        let entry = timeout(START, entries.recv())
+            .await
+            .expect("a bot sends")
+            .expect("subscribed");
+        if entry.kind == EntryKind::Message.number() && BOTS.contains(&entry.sender.as_str()) {
+            return entry;
+        }
+    }
+}
+
+fn messages(back_end: &BackEnd, channel: &str) -> Vec<Value> {
+    let page = back_end.read(&format!("groups/{channel}/messages?limit=100"));
+    page["messages"]
+        .as_array()
+        .cloned()
+        .unwrap_or_else(|| panic!("{page}"))
+}
+
+fn head(back_end: &BackEnd, channel: &str) -> u64 {
+    let page = back_end.read(&format!("groups/crowd/channels/{channel}/messages?limit=1"));
+    page["head"].as_u64().expect("a head")
+}
+
+fn generated_members(back_end: &BackEnd) -> u64 {
+    back_end.read("groups/crowd")["members"]
+        .as_u64()
+        .expect("a count")
+        - NAMED_MEMBERS
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_demo_has_labelled_bots_that_talk_and_resumes_after_a_kill() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut system = start(dir.path());
+    let Some(back_end) = BackEnd::of(dir.path()) else {
+        return;
+    };
+    let site = Site::of(dir.path());
+    let welcome = json!({"group": "crowd", "channel": "welcome"});
+    assert_eq!(site.ok("/connect", Value::Null)["demo"], true);
+    assert_eq!(site.ok("/enter", json!({"user": "ann"})), welcome);
+    for user in ["guide-bot", "member-000500"] {
+        site.refuses("/enter", json!({"user": user}), 403, "belongs to the demo");
+    }
+    first_impression(&back_end);
+    let sign_in = async || connect(&throng(), dir.path(), "ann", 0).await.expect("connected");
+    bots_answer(&site, sign_in().await).await;
+
+    until_imported(&back_end, 1).await;
+    let before = messages(&back_end, "crowd/channels/welcome");
+    system.kill().expect("killed");
+    let _system = start(dir.path());
+    // Ports may have moved.
+    let (site, back_end) = (Site::of(dir.path()), BackEnd::of(dir.path()).expect("curl"));
+    assert_eq!(site.ok("/enter", json!({"user": "ann"})), welcome);
+    let members = generated_members(&back_end);
+    let (ann, (crowd, firehose)) = (sign_in().await, place("crowd", "firehose"));
+    next_of_a_bot(
+        &mut ann
+            .subscribe(&crowd, &firehose, From::Head)
+            .await
+            .expect("subscribed"),
+    )
+    .await;
+    let target = match std::env::var_os("THRONG_DEMO_FULL") {
+        Some(_) => 100_000,
+        None => 100_000.min(members + 1),
+    };
+    until_imported(&back_end, target).await;
+
+    // Without gaps, the count is also the number of the last member.
+    let count = generated_members(&back_end);
+    let last = back_end.read(&format!("groups/crowd/members/member-{count:06}"));
+    assert!(last["user"].is_string(), "{last}");
+    let next = format!("groups/crowd/members/member-{:06}", count + 1);
+    let is_next_in = back_end.read(&next)["user"].is_string();
+    assert!(
+        !is_next_in || generated_members(&back_end) > count,
+        "a batch was skipped"
+    );
+    assert!(count <= 100_000);
+    assert_eq!(messages(&back_end, "crowd/channels/welcome"), before);
+}
+
+fn first_impression(back_end: &BackEnd) {
+    assert_eq!(back_end.read("groups/crowd")["default_channel"], "welcome");
+    let permissions = super::permissions_of_everyone(back_end, "crowd");
+    assert_eq!(
+        permissions,
+        json!(["send", "expand", "create_channels", "list_members"])
+    );
+    for bot in BOTS {
+        let profile = back_end.read(&format!("users/{bot}/profile"));
+        let data: Value = serde_json::from_str(profile["data"].as_str().expect("data")).expect("JSON");
+        assert!(data["bot"] == true && data["emoji"].is_string(), "{profile}");
+        assert_ne!(profile["display_name"], "");
+    }
+    for name in ["general", "random", "firehose"] {
+        let channel = format!("crowd/channels/{name}");
+        assert!(back_end.read(&format!("groups/{channel}"))["retention"]["max_entries"].is_u64());
+        let messages = messages(back_end, &channel);
+        assert!(messages.len() >= 24, "{name} has {} messages", messages.len());
+        for message in messages {
+            assert!(BOTS.iter().any(|bot| message["sender"] == *bot), "{message}");
+            let text = message["text"].as_str().unwrap_or_default();
+            assert!(!text.contains(['<', '|']), "a template was not expanded: {text}");
+        }
+    }
+    // The seeded history precedes the membership, so only newer entries and the greeting can be unread.
+    let unread = back_end.read("users/ann/unread");
+    assert_eq!(unread["mentions"], 1, "{unread}");
+    let entries: u64 = ["general", "random", "firehose"]
+        .map(|name| head(back_end, name))
+        .iter()
+        .sum();
+    assert!(
+        unread["unread"].as_u64().expect("a count") <= entries - 3 * 24,
+        "{unread}"
+    );
+}
+
+async fn bots_answer(site: &Site, ann: Client) {
+    site.ok("/direct", json!({"user": "ann", "with": "guide-bot"}));
+    let (pair, direct) = place("ann & guide-bot", "direct");
+    let mut chat = ann
+        .subscribe(&pair, &direct, From::Head)
+        .await
+        .expect("subscribed");
+    ann.send_message(&pair, &direct, OutgoingMessage::new("hello"))
+        .await
+        .expect("sent");
+
+    let (crowd, welcome) = place("crowd", "welcome");
+    let mut channel = ann
+        .subscribe(&crowd, &welcome, From::Head)
+        .await
+        .expect("subscribed");
+    let comet = UserId::new("comet-bot").expect("valid");
+    let mention = OutgoingMessage::new("@comet-bot hi").mention_users([comet.clone()]);
+    ann.send_message(&crowd, &welcome, mention).await.expect("sent");
+
+    let answer = next_of_a_bot(&mut channel).await;
+    assert!(
+        answer.sender == comet && answer.body.starts_with(b"@ann "),
+        "{answer:?}"
+    );
+    assert_eq!(next_of_a_bot(&mut chat).await.sender.as_str(), "guide-bot");
+    ann.close().await;
+}
