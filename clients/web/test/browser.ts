@@ -10,12 +10,12 @@ import puppeteer, { type Browser, type BrowserContext, type HTTPRequest, type Pa
 const BUILT = process.env['PAGE'];
 
 /** How long anything may take on a busy machine. */
-export const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = Number(process.env['PATIENCE_MS'] ?? 60_000);
 
 export async function launch(name: 'chrome' | 'firefox' = 'chrome'): Promise<Browser> {
   const executablePath = name === 'chrome' ? '/usr/bin/chromium' : '/usr/bin/firefox-esr';
   const args = name === 'chrome' ? ['--no-sandbox'] : [];
-  return puppeteer.launch({ browser: name, executablePath, headless: true, args, timeout: 3 * PATIENCE_MS, protocolTimeout: 10 * PATIENCE_MS });
+  return puppeteer.launch({ browser: name, executablePath, headless: true, args, timeout: 180_000, protocolTimeout: 600_000 });
 }
 
 /** What a page is told instead of the truth, by the path of the request. */
@@ -52,10 +52,7 @@ export class Person {
     page.on('console', (said) => {
       if (said.type() === 'error') person.errors.push(said.text());
     });
-    if (Object.keys(told).length > 0 || BUILT) {
-      await page.setRequestInterception(true);
-      page.on('request', (request) => void answer(request, told));
-    }
+    await serveBuilt(page, told);
     await page.evaluateOnNewDocument(() => {
       const watch = new MutationObserver(() => {
         if (!document.querySelector('.message')) return;
@@ -154,6 +151,13 @@ export class Person {
     await blank.close();
     return count;
   }
+}
+
+/** Intercepts requests, if `PAGE` is set or some responses are to be changed. */
+export async function serveBuilt(page: Page, told: Told = {}): Promise<void> {
+  if (Object.keys(told).length === 0 && !BUILT) return;
+  await page.setRequestInterception(true);
+  page.on('request', (request) => void answer(request, told));
 }
 
 async function answer(request: HTTPRequest, told: Told): Promise<void> {

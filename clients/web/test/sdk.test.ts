@@ -1,22 +1,17 @@
 // The SDK in Chromium against a real cluster. LINK is the link of `throng up`, CLUSTER its data directory.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { request } from 'node:https';
-import { join } from 'node:path';
-import { json } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
 import { build } from 'esbuild';
 import type { Browser, BrowserContext, Page } from 'puppeteer-core';
 import type { Addresses } from '../src/index.ts';
 import { launch, PATIENCE_MS } from './browser.ts';
+import { api, link } from './cluster.ts';
 import type { Harness, Setup } from './harness.ts';
 import { addressesOf, type Conditions, Network, tcpNetwork } from './network.ts';
 
 /** In the browser: the client under test. */
 declare const sdk: Harness;
 
-const link = process.env['LINK'] ?? '';
-const cluster = JSON.parse(readFileSync(join(process.env['CLUSTER'] ?? '', 'cluster.json'), 'utf8'));
 const OFFLINE: Addresses = { edges: [], webSockets: [] };
 /** The limit of each wait. It only ends a test that hangs: six run at once, on a machine that may be busy with others. */
 const WAIT_MS = 5 * PATIENCE_MS;
@@ -30,17 +25,6 @@ before(async () => {
   harness = (await build({ entryPoints: ['test/harness.ts'], bundle: true, format: 'esm', target: 'es2022', write: false })).outputFiles[0]?.text ?? '';
 });
 after(() => browser.close());
-
-/** Calls the Server API. */
-function api(method: string, path: string, body?: object): Promise<unknown> {
-  const options = { method, ca: readFileSync(cluster.ca_cert), headers: { authorization: `Bearer ${cluster.api_key}` } };
-  return new Promise((resolve, reject) => {
-    const call = request(`${cluster.server_api}/v1/groups/${path}`, options, (response) => {
-      json(response).then((answer) => (Number(response.statusCode) < 300 ? resolve(answer) : reject(new Error(JSON.stringify(answer)))), reject);
-    });
-    call.on('error', reject).end(body && JSON.stringify(body));
-  });
-}
 
 /** A new group with a public channel `a` and a private one `b`, and a user who is in no other group. */
 async function newGroup(...texts: string[]): Promise<Setup> {
