@@ -15,7 +15,7 @@ const options = {
   metafile: true,
   logLevel: 'warning',
   // The sources are written for React, and run on Preact, which is a sixth of its size.
-  alias: { react: 'preact/compat', 'react-dom': 'preact/compat' },
+  alias: { react: 'preact/compat', 'react-dom': 'preact/compat', entities: './page/src/no-entities.ts' },
 };
 
 function emoji() {

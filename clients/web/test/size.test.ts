@@ -1,7 +1,7 @@
-// How much a page loads for one import of the client.
+// The download sizes of the SDK and of the web app.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -9,6 +9,8 @@ import { gzipSync } from 'node:zlib';
 
 /** The most bytes, gzipped, of the package's client with its worker. */
 const BYTES_MAX = 35_000;
+/** The same for the files that the web app loads before it shows a message. */
+const APP_BYTES_MAX = 150_000;
 
 test('the client is small', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'throng-size-'));
@@ -18,4 +20,12 @@ test('the client is small', (t) => {
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
   console.log(`${bytes} bytes: ${sizes.join(' + ')}`);
   assert.ok(bytes > 1_000 && bytes <= BYTES_MAX, `${bytes} bytes`);
+});
+
+test('the web app is small', () => {
+  const lazy = ['emoji.json', 'licenses.txt'];
+  const files = readdirSync('page/dist').filter((file) => !lazy.includes(file));
+  const bytes = files.reduce((sum, file) => sum + gzipSync(readFileSync(join('page/dist', file))).length, 0);
+  console.log(`${bytes} bytes in ${files.join(', ')}`);
+  assert.ok(files.includes('app.js') && bytes <= APP_BYTES_MAX, `${bytes} bytes`);
 });
