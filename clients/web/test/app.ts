@@ -92,7 +92,7 @@ export class User {
     try {
       await this.page.waitForFunction(holds as (...args: unknown[]) => unknown, {}, ...args);
     } catch (error) {
-      const text = await this.page.evaluate(() => document.body.innerText.slice(0, 2_000));
+      const text = await this.page.evaluate(() => document.body.textContent.slice(0, 2_000));
       throw new Error(`${this.name} did not get ${what}: ${(error as Error).message}\n${text}\n${this.errors.join('\n')}`);
     }
   }

@@ -113,6 +113,20 @@ export class Person {
     );
   }
 
+  /** Opens the direct chat with the sender of a message. */
+  async writesTo(sender: string, text: string): Promise<void> {
+    await this.presses('More', text);
+    await this.page.locator('[role=menuitem]::-p-text(View sender)').click();
+    await this.page.locator('[role=menuitem]::-p-text(Message)').click();
+    await this.until('the direct chat', (name) => document.querySelector('main h1')?.textContent === name, sender);
+  }
+
+  /** Opens the channel whose row begins with a label. */
+  async opens(label: string): Promise<void> {
+    await this.page.bringToFront();
+    await this.page.locator(`.row[aria-label^="${label}"]`).click();
+  }
+
   /** How long after the page began to connect the first message was there: it connects once it has its token and the edges. */
   firstMessageMs(): Promise<number> {
     return this.page.evaluate(() => {

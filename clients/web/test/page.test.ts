@@ -27,8 +27,7 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   await ann.sees('<b>good</b> morning');
 
   // What the other one does not look at is unread, until it is on the screen.
-  await bob.presses(names[0], '<b>good</b> morning');
-  await bob.until('a channel of two', (name) => document.querySelector('h2')?.textContent === name, names[0]);
+  await bob.writesTo(names[0], '<b>good</b> morning');
   await ann.writes(`coffee, @${names[1]}?`);
   await bob.until('a mention in the list', () => document.querySelector('.row b.mentions')?.textContent === '@1');
   assert.match(await bob.page.title(), /^\(1\) /);
@@ -39,7 +38,7 @@ async function twoPeople(by: string, told: Told): Promise<void> {
       [...document.querySelectorAll('.row')].some((row) => row.querySelector('.title')?.textContent === name && row.querySelector('b')?.textContent === '1'),
     names[1],
   );
-  await bob.page.click('.row ::-p-text(lobby)');
+  await bob.opens('general');
   await bob.until('a line above what is new', () => document.querySelector('.unread')?.nextElementSibling?.textContent?.includes('coffee'));
   await bob.until('nothing that is unread', () => document.title === 'throng');
 
@@ -47,8 +46,9 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   await bob.presses('Reply', 'coffee');
   await bob.writes('gladly');
   await ann.sees('gladly');
-  await ann.until('the quote', (name) => document.querySelector('.message:last-child blockquote')?.textContent?.startsWith(`${name}: coffee`), names[0]);
-  await ann.presses('React with 🎉', 'gladly');
+  await ann.until('the quote', (name) => document.querySelector('.quote')?.textContent?.startsWith(`${name}coffee`), names[0]);
+  await ann.presses('Add reaction', 'gladly');
+  await ann.page.locator('.emoji-picker .grid ::-p-text(🎉)').click();
   await bob.until('a reaction', () => document.querySelector('.reactions')?.textContent === '🎉 1');
   await ann.page.bringToFront();
   await ann.page.focus('textarea');
@@ -56,6 +56,7 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   await ann.page.keyboard.type(' Or tea?');
   await ann.page.keyboard.press('Enter');
   await bob.until('the change', () => [...document.querySelectorAll('.message p')].some((one) => one.textContent === 'coffee, @bob? Or tea?'));
+  await ann.page.waitForSelector('button.send[aria-label=Send]');
 
   // A picture of one colour, larger than a message may be.
   await ann.page.evaluate(async () => {
@@ -67,7 +68,8 @@ async function twoPeople(by: string, told: Told): Promise<void> {
     data.items.add(new File([await canvas.convertToBlob()], 'a.png', { type: 'image/png' }));
     document.querySelector('textarea')?.dispatchEvent(new ClipboardEvent('paste', { clipboardData: data, bubbles: true }));
   });
-  await bob.until('the picture', () => (document.querySelector('.message:last-child img') as HTMLImageElement | null)?.naturalWidth);
+  await ann.page.locator('button.send[aria-label=Send][aria-disabled=false]').click();
+  await bob.until('the picture', () => (document.querySelector('.picture img') as HTMLImageElement | null)?.naturalWidth);
   assert.ok((await bob.dots(200, 0, 150)) > 20_000, 'the picture is on the screen');
 
   // The page comes back as it was.
@@ -108,14 +110,12 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   await ann.writes('good morning');
   await bob.sees('good morning');
 
-  // What comes to a channel that was kept is more than the screen shows: it begins with the first of it, and the rest stays unread.
-  await bob.presses('ann', 'good morning');
-  await bob.until('a channel of two', () => document.querySelector('h2')?.textContent === 'ann');
+  // A stored channel has missed more than one screen: it opens at the first new message, and the rest stays unread.
+  await bob.writesTo('ann', 'good morning');
   await bob.writes('only for you');
-  await ann.page.bringToFront();
-  await ann.page.locator('.row ::-p-text(only for you)').click();
+  await ann.opens('bob');
   await ann.sees('only for you');
-  await ann.page.locator('.row ::-p-text(lobby)').click();
+  await ann.opens('general');
   await ann.until('messages that are kept', async () => {
     const [kept] = await indexedDB.databases();
     const open = indexedDB.open(kept?.name ?? '');
@@ -128,8 +128,7 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   await ann.page.reload();
   for (let place = 1; place <= UNSEEN; place += 1) await bob.writes(`news ${place}`);
   await ann.until('all of it in the list', (count) => document.title === `(${count}) throng`, UNSEEN);
-  await ann.page.bringToFront();
-  await ann.page.locator(`.row ::-p-text(news ${UNSEEN})`).click();
+  await ann.opens('bob');
   await ann.until('the first new message on the screen', () => {
     const first = document.querySelector('.unread')?.nextElementSibling;
     const place = first?.getBoundingClientRect();
@@ -138,10 +137,7 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   await ann.until('what is left', () => Number(document.title.match(/^\((\d+)\)/)?.[1]) > 0);
   await ann.page.click('.jump');
   await ann.until('nothing that is unread', () => document.title === 'throng');
-  for (const one of [ann, bob]) {
-    await one.page.bringToFront();
-    await one.page.locator('.row ::-p-text(lobby)').click();
-  }
+  for (const one of [ann, bob]) await one.opens('general');
 
   // A window without a connection is closed: another one of the same user sends what it has left.
   const second = await Person.at(browser, link, 'ann', elsewhere(network, false), { context: ann.page.browserContext() });
@@ -154,7 +150,7 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   const cid = await Person.at(browser, link, 'cid', {}, { quota: 1 });
   await cid.sees('left behind');
   await cid.writes('there is no room');
-  await cid.until('what the browser does not do', () => document.querySelector('.banner')?.textContent?.includes('browser storage failed'));
+  await cid.until('what the browser does not do', () => document.querySelector('.toast')?.textContent?.includes('cannot save data'));
   await bob.sees('there is no room');
   await cid.sees('there is no room');
   network.close();
