@@ -82,6 +82,11 @@ fn what_a_window_cannot_send_or_keep_is_not_lost() {
 }
 
 #[test]
+fn the_web_app_works_at_desktop_and_phone_width() {
+    in_a_browser("app", ".*");
+}
+
+#[test]
 fn the_sdk_keeps_order_drops_removed_messages_and_crosses_slow_links() {
     in_a_browser("sdk", ".*");
 }
