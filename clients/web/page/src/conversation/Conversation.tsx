@@ -9,6 +9,7 @@ import { describe, explain } from '../errors.ts';
 import { MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { type Place, partner } from '../site.ts';
+import { hrefOf, route } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
 import { showError } from '../ui/Toasts.tsx';
 import { openSecondWindow } from '../Welcome.tsx';
@@ -45,7 +46,9 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
     // On a touch screen the keyboard would cover the messages.
     if (matchMedia('(pointer: coarse)').matches) return;
     focusComposer();
-  }, [focusComposer]);
+    // Choosing the channel that is open already leads to the box too.
+    return route.subscribe(() => location.hash === hrefOf(place) && focusComposer());
+  }, [focusComposer, place]);
 
   const { permissions, restriction } = access;
   const scope: MessageScope = useMemo(() => ({ place, permissions, canWrite: !restriction, focusComposer }), [place, permissions, restriction, focusComposer]);

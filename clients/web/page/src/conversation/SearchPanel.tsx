@@ -32,7 +32,7 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
           onChange={(event) => setQuery(event.currentTarget.value)}
           data-initial-focus
         />
-        <p>
+        <p role="status">
           {summary} {found.length > RESULTS_MAX && `The newest ${RESULTS_MAX} are shown.`}
         </p>
       </div>

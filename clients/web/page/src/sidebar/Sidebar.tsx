@@ -1,13 +1,12 @@
-// The list of groups and channels. It is virtual, so thousands of channels cost no more than one screen.
-
-import { useVirtualizer } from '@tanstack/react-virtual';
+// The sidebar: its tools, the search for a channel, the list of channels and the account.
 import { useChannelList, useClient } from '@throng/client/react';
 import { AtSign, CheckCheck, Compass, MessageCircle, Plus, UsersRound } from 'lucide-react';
-import { type KeyboardEvent, type ReactElement, useCallback, useEffect, useMemo, useRef, useState } from 'react';
+import { type KeyboardEvent, type ReactElement, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
+import { flushSync } from 'react-dom';
 import { isMuted } from '../state/notifications.ts';
 import { navigate, route } from '../state/route.ts';
 import { keyOf, signedIn, storeName } from '../state/session.ts';
-import { persisted, useStore } from '../state/store.ts';
+import { persisted, Store, useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
@@ -15,11 +14,9 @@ import { anchorOf, type MenuItems, openMenu } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { Account } from './Account.tsx';
+import { ChannelList } from './ChannelList.tsx';
 import { BrowseGroups, CreateGroup, StartDirectChat } from './GroupDialogs.tsx';
-import { ChannelRow, SectionRow } from './Rows.tsx';
 import { type Item, itemsOf } from './sections.ts';
-
-const HEIGHTS = { section: 40, channel: 50 };
 
 const NEW: MenuItems = [
   { label: 'Browse groups', icon: Compass, run: () => openOverlay(<BrowseGroups />) },
@@ -41,44 +38,17 @@ export function Sidebar(): ReactElement {
   );
   const toggle = (key: string): void => collapsedStore.set(collapsed.includes(key) ? collapsed.filter((other) => other !== key) : [...collapsed, key]);
 
-  const scroller = useRef<HTMLDivElement>(null);
   const search = useRef<HTMLInputElement>(null);
-  const list = useVirtualizer({
-    count: items.length,
-    getScrollElement: () => scroller.current,
-    getItemKey: useCallback((index: number) => items[index]?.key ?? index, [items]),
-    estimateSize: (index) => HEIGHTS[items[index]?.kind ?? 'channel'],
-    overscan: 8,
-  });
-  const shown = list.getVirtualItems();
-  // The list is one stop for Tab, and the arrow keys move within it.
-  const [focusedKey, setFocusedKey] = useState<string>();
-  const tabStop = [focusedKey, openKey].find((key) => shown.some((one) => one.key === key)) ?? shown[0]?.key;
-  const focusRow = (index: number): void => scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] > :first-child`)?.focus();
-  const onListKey = (event: KeyboardEvent, index: number): void => {
-    const step = event.altKey ? undefined : { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    if (step === undefined) return;
-    event.preventDefault();
-    if (index + step < 0) search.current?.focus();
-    else focusRow(index + step);
-  };
+  const focusRequest = useReturningFocus(openKey);
   const onSearchKey = (event: KeyboardEvent): void => {
-    const first = items.findIndex(({ kind }) => kind === 'channel');
-    const item = items[first];
-    if (event.nativeEvent.isComposing || item?.kind !== 'channel' || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
+    const first = items.find((item) => item.kind === 'channel');
+    if (event.nativeEvent.isComposing || !first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
     event.preventDefault();
-    if (event.key === 'ArrowDown') return focusRow(first);
-    navigate(item.row);
-    setFilter('');
+    if (event.key === 'ArrowDown') focusRequest.set(first.key);
+    else navigate(first.row);
   };
-
-  useShortcuts(items, openKey, search.current);
-  const openIndex = items.findIndex(({ key }) => key === openKey);
-  const isListed = openIndex >= 0;
-  // biome-ignore lint/correctness/useExhaustiveDependencies: only another channel scrolls the list, not another order
-  useEffect(() => {
-    if (isListed) list.scrollToIndex(openIndex);
-  }, [openKey, isListed]);
+  useEffect(() => route.subscribe(() => setFilter('')), []);
+  useShortcuts(items, openKey, search);
 
   return (
     <nav className="sidebar" aria-label="Channels">
@@ -102,36 +72,26 @@ export function Sidebar(): ReactElement {
         onChange={(event) => setFilter(event.currentTarget.value)}
         onKeyDown={onSearchKey}
       />
-      <div ref={scroller} className="scroller">
-        <ul className="rows" style={{ height: list.getTotalSize() }}>
-          {shown.map(({ key, index, start, size }) => {
-            const item = items[index] as Item;
-            const tabIndex = key === tabStop ? 0 : -1;
-            return (
-              <li
-                key={key}
-                data-index={index}
-                style={{ top: start, height: size }}
-                onFocus={() => setFocusedKey(item.key)}
-                onKeyDown={(event) => onListKey(event, index)}
-              >
-                {item.kind === 'section' ? (
-                  <SectionRow section={item} tabIndex={tabIndex} onToggle={() => toggle(item.key)} />
-                ) : (
-                  <ChannelRow row={item.row} isOpen={key === openKey} tabIndex={tabIndex} />
-                )}
-              </li>
-            );
-          })}
-        </ul>
+      <ChannelList items={items} openKey={openKey} focusRequest={focusRequest} search={search} onToggle={toggle}>
         {items.length === 0 && client.list.isCurrent && <p className="empty">{filter ? 'No channel has this name.' : 'You are in no group yet.'}</p>}
         <button type="button" className="browse" onClick={() => openOverlay(<BrowseGroups />)}>
           <Compass size={16} /> Browse groups
         </button>
-      </div>
+      </ChannelList>
       <Account />
     </nav>
   );
+}
+
+/** Closing a channel removes the focused element. The focus then returns to the channel's row. */
+function useReturningFocus(openKey: string | undefined): Store<string | undefined> {
+  const [request] = useState(() => new Store<string | undefined>(undefined));
+  const before = useRef(openKey);
+  useEffect(() => {
+    request.set(openKey === undefined && document.activeElement === document.body ? before.current : undefined);
+    before.current = openKey;
+  }, [openKey, request]);
+  return request;
 }
 
 function MentionsLink({ isOpen }: { isOpen: boolean }): ReactElement {
@@ -152,12 +112,15 @@ function MentionsLink({ isOpen }: { isOpen: boolean }): ReactElement {
 }
 
 /** Ctrl+K finds a channel. Alt+Up and Alt+Down open the previous and the next one, and with Shift the unread ones. */
-function useShortcuts(items: Item[], openKey: string | undefined, search: HTMLElement | null): void {
+function useShortcuts(items: Item[], openKey: string | undefined, search: RefObject<HTMLElement | null>): void {
   useEffect(() => {
     const onKey = (event: globalThis.KeyboardEvent): void => {
       if (document.querySelector('dialog')) return;
-      if (event.key === 'k' && (event.ctrlKey || event.metaKey)) search?.focus();
-      else if (event.altKey && (event.key === 'ArrowDown' || event.key === 'ArrowUp')) {
+      if (event.key === 'k' && (event.ctrlKey || event.metaKey)) {
+        // At phone width the open view hides the sidebar.
+        if (!search.current?.offsetParent) flushSync(() => navigate('home'));
+        search.current?.focus();
+      } else if (event.altKey && (event.key === 'ArrowDown' || event.key === 'ArrowUp')) {
         const rows = items.flatMap((item) => (item.kind === 'channel' ? item.row : []));
         if (event.key === 'ArrowUp') rows.reverse();
         const at = rows.findIndex((row) => keyOf(row) === openKey);
