@@ -2,21 +2,20 @@
 import type { Listed } from '@throng/client';
 import { useChannelProfile, useClient } from '@throng/client/react';
 import { ArrowLeft, BellOff, Ellipsis, Hash, Lock, Pencil, Search, Users } from 'lucide-react';
-import { type MouseEvent, type ReactElement, useCallback } from 'react';
+import type { MouseEvent, ReactElement } from 'react';
 import { deadlineOf } from '../format.ts';
+import { noteMemberChange, useMemberCount } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
-import { memberChanges, type Scope } from '../people/PersonCard.tsx';
+import type { Scope } from '../people/PersonCard.tsx';
 import { channelActions } from '../sidebar/channelActions.ts';
 import { type Place, partner } from '../site.ts';
 import { FOREVER, mutes } from '../state/notifications.ts';
 import { goHome } from '../state/route.ts';
 import { signedIn, useEntry } from '../state/session.ts';
-import { useStore } from '../state/store.ts';
 import { Field, FormDialog } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
-import { useLoad } from '../ui/useLoad.ts';
 
 export type PanelName = 'Members' | 'Search';
 
@@ -33,10 +32,15 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
   const topic = useChannelProfile(place.group, place.channel).data?.topic ?? '';
   const mutedUntil = useEntry(mutes, place);
   const other = partner(place, signedIn.get());
+  const count = useMemberCount(place.group, row?.private === false && !other && permissions.includes('list_members'));
   const Icon = row?.private ? Lock : Hash;
   const toggle = (name: PanelName): { 'aria-pressed': boolean; onClick: () => void } => ({
     'aria-pressed': panel === name,
-    onClick: () => setPanel(panel === name ? undefined : name),
+    onClick: () => {
+      // The header and the panel then count at the same moments.
+      if (name === 'Members') noteMemberChange();
+      setPanel(panel === name ? undefined : name);
+    },
   });
   const more = (event: MouseEvent): void => {
     const editTopic = { label: 'Edit topic', icon: Pencil, run: () => openOverlay(<TopicDialog place={place} topic={topic} />) };
@@ -67,21 +71,13 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
         <button type="button" className="icon-button" title="Members" {...toggle('Members')}>
           <Users size={18} />
           <span className="visually-hidden">Members</span>
-          {!row.private && permissions.includes('list_members') && <MemberCount group={place.group} />}
+          {count !== undefined && <span className="count">{count.toLocaleString()}</span>}
         </button>
       )}
       {row && <IconButton icon={Search} label="Search" {...toggle('Search')} />}
       {row && <IconButton icon={Ellipsis} label="Channel actions" aria-haspopup="menu" onClick={more} />}
     </header>
   );
-}
-
-function MemberCount({ group }: { group: string }): ReactElement {
-  const client = useClient();
-  const changes = useStore(memberChanges);
-  // biome-ignore lint/correctness/useExhaustiveDependencies: `changes` signals another count
-  const { data } = useLoad(useCallback(() => client.memberCount(group), [client, group, changes]));
-  return <span className="count">{data?.toLocaleString()}</span>;
 }
 
 function TopicDialog({ place, topic }: { place: Place; topic: string }): ReactElement {

@@ -1,6 +1,6 @@
 // The members of a group or a private channel, paged and virtualized.
 import { useVirtualizer } from '@tanstack/react-virtual';
-import { useChat, useClient, useMembers } from '@throng/client/react';
+import { type MemberList, useChat, useClient, useMembers, useProfiles } from '@throng/client/react';
 import { UserPlus } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useRef, useState } from 'react';
 import { describe } from '../errors.ts';
@@ -13,19 +13,28 @@ import { Panel } from '../ui/Panel.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
 import { recentSenders } from './directory.ts';
+import { memberChanges, noteMemberChange, useMemberCount } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
-import { memberChanges, noteMemberChange, openPerson, type Scope } from './PersonCard.tsx';
+import { openPerson, type Scope } from './PersonCard.tsx';
 
 const ROW_PX = 44;
 const RECENT_MAX = 20;
+/** The members at the top of the list, who are also found by their display names. */
+const PROFILES_MAX = 200;
+/** Up to this size, the list reloads when the number of members changes. A longer one would lose its pages. */
+const LIVE_MEMBERS_MAX = 100;
 
-export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPrivate: boolean; onClose: () => void }): ReactElement {
+/** The members whose names contain `wanted`, and the panel's title. */
+function useFoundMembers({ group, channel }: Place, isPrivate: boolean, wanted: string): MemberList & { users: string[]; title: string } {
   const client = useClient();
-  const { group, channel } = scope.place;
-  const { members, count, hasMore, error, loadMore, reload } = useMembers(group, isPrivate ? channel : undefined);
-  const [filter, setFilter] = useState('');
-  const wanted = filter.trim().replace(/^@/, '');
+  const list = useMembers(group, isPrivate ? channel : undefined);
+  const { members, hasMore, reload } = list;
+  const count = useMemberCount(group, !isPrivate && list.count !== undefined) ?? list.count;
+  const isStale = count !== list.count && members.length <= LIVE_MEMBERS_MAX;
   useEffect(() => memberChanges.subscribe(reload), [reload]);
+  useEffect(() => {
+    if (isStale) reload();
+  }, [isStale, reload]);
 
   // In a large group the pages never reach the people of interest. Recent senders and the typed name are looked up, and listed first.
   const senders = recentSenders(useChat(group, channel).messages, RECENT_MAX);
@@ -34,8 +43,18 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `count` signals a kick
   const active = useLoad(useCallback(async () => (lookup ? client.findMembers(group, lookup.split('\n')) : []), [client, group, lookup, count])).data ?? [];
   const all = [...new Set([...active, ...members].map(({ user }) => user))];
-  const users = all.filter((user) => user.toLowerCase().includes(wanted.toLowerCase()));
+  const profiles = useProfiles(wanted ? all.slice(0, PROFILES_MAX) : []).data;
+  const users = all.filter((user) => `${user}\n${profiles?.get(user)?.displayName ?? ''}`.toLowerCase().includes(wanted.toLowerCase()));
+  // The `count` of a private channel's page is that of the whole group.
+  const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(count ?? 0, 'member');
+  return { ...list, users, title: count === undefined ? 'Members' : total };
+}
 
+export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPrivate: boolean; onClose: () => void }): ReactElement {
+  const client = useClient();
+  const [filter, setFilter] = useState('');
+  const wanted = filter.trim().replace(/^@/, '');
+  const { users, title, members, hasMore, error, loadMore } = useFoundMembers(scope.place, isPrivate, wanted);
   const scroller = useRef<HTMLDivElement>(null);
   const list = useVirtualizer({ count: users.length, getScrollElement: () => scroller.current, estimateSize: () => ROW_PX, overscan: 5 });
   const isNearEnd = (list.range?.endIndex ?? 0) > users.length - 20;
@@ -43,10 +62,8 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
     if (isNearEnd && !wanted && members.length > 0) loadMore();
   }, [isNearEnd, wanted, members, loadMore]);
 
-  // The `count` of a private channel's page is that of the whole group.
-  const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(Math.max(count ?? 0, all.length), 'member');
   return (
-    <Panel title={count === undefined ? 'Members' : total} onClose={onClose}>
+    <Panel title={title} onClose={onClose}>
       <div className="panel-tools">
         <input
           type="search"
@@ -79,8 +96,8 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
         </ul>
         {wanted && users.length === 0 && <p className="empty">{hasMore ? 'Type the full user name to search the whole group.' : 'No member has this name.'}</p>}
         {error && <p className="empty">{error.code === 'forbidden' ? 'This group does not show its members.' : describe(error)}</p>}
-        {error?.code === 'forbidden' && (
-          <button type="button" className="button" onClick={() => allowMemberList(group).then(noteMemberChange, showError)}>
+        {error?.code === 'forbidden' && scope.permissions.includes('manage') && (
+          <button type="button" className="button" onClick={() => allowMemberList(scope.place.group).then(noteMemberChange, showError)}>
             Show them to all members
           </button>
         )}

@@ -6,11 +6,11 @@ import type { ReactElement } from 'react';
 import { explain } from '../errors.ts';
 import { changeAccess, direct, type Place, partner } from '../site.ts';
 import { navigate } from '../state/route.ts';
-import { Store } from '../state/store.ts';
 import { confirm, FormDialog } from '../ui/Form.tsx';
 import { Menu, type MenuItems } from '../ui/Menu.tsx';
 import { Modal, openOverlay } from '../ui/Overlay.tsx';
 import { showNotice } from '../ui/Toasts.tsx';
+import { noteMemberChange } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
 import { ProfileDialog } from './ProfileDialog.tsx';
 
@@ -21,10 +21,6 @@ const MUTES: [label: string, minutes: number][] = [
   ['1 day', 24 * 60],
   ['1 week', 7 * 24 * 60],
 ];
-
-/** Counts the user's own changes to memberships. The cluster does not announce them, so member lists reload on this signal. */
-export const memberChanges = new Store(0);
-export const noteMemberChange = (): void => memberChanges.set(memberChanges.get() + 1);
 
 /** The channel in which a user was clicked, and the viewer's permissions there. */
 export interface Scope {

@@ -1,0 +1,31 @@
+// The size of a group. The cluster announces no changes of membership.
+import { useClient } from '@throng/client/react';
+import { useEffect, useState } from 'react';
+import { Store, useStore } from '../state/store.ts';
+
+const RECOUNT_MS = 5_000;
+
+/** Counts the user's own changes to memberships. Member lists and counts reload on this signal. */
+export const memberChanges = new Store(0);
+export const noteMemberChange = (): void => memberChanges.set(memberChanges.get() + 1);
+
+/** The number of members, polled while the page is visible. */
+export function useMemberCount(group: string, isEnabled: boolean): number | undefined {
+  const client = useClient();
+  const changes = useStore(memberChanges);
+  const [count, setCount] = useState<number>();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `changes` signals another count
+  useEffect(() => {
+    if (!isEnabled) return;
+    const abort = new AbortController();
+    // On a failure the last count stays.
+    const recount = (): void => void client.memberCount(group, abort).then(setCount, () => {});
+    const timer = setInterval(() => !document.hidden && client.state.is === 'open' && recount(), RECOUNT_MS);
+    recount();
+    return () => {
+      clearInterval(timer);
+      abort.abort();
+    };
+  }, [client, group, isEnabled, changes]);
+  return isEnabled ? count : undefined;
+}
