@@ -1,6 +1,6 @@
 // The rows of the sidebar: a section's heading, and a channel with its last message and its badges.
 
-import type { LastMessage, Listed } from '@throng/client';
+import type { Entry, LastMessage, Listed } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { BellOff, ChevronDown, ChevronRight, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
@@ -26,6 +26,8 @@ import type { Section } from './sections.ts';
 /** A row that scrolls past, or whose message is replaced this soon, causes no request. */
 const PREVIEW_AFTER_MS = 300;
 const BADGE_MAX = 999;
+
+const badgeOf = (count: number): string => (count > BADGE_MAX ? `${BADGE_MAX}+` : String(count));
 
 export function SectionRow({ section, tabIndex, onToggle }: { section: Section; tabIndex: number; onToggle: () => void }): ReactElement {
   const client = useClient();
@@ -88,8 +90,8 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
         {hasDraft ? <span className="draft">Draft</span> : <Preview row={row} />} {hasDraft && <bdi>{draft?.text.slice(0, 100)}</bdi>}
       </span>
       <span className="badges">
-        {mentions > 0 && <b className="mentions">@{mentions}</b>}
-        {unread > mentions && <b className="count">{unread > BADGE_MAX ? `${BADGE_MAX}+` : unread}</b>}
+        {mentions > 0 && <b className="mentions">@{badgeOf(mentions)}</b>}
+        {unread > mentions && <b className="count">{badgeOf(unread)}</b>}
       </span>
     </Link>
   );
@@ -100,13 +102,13 @@ type Content = Pick<NonNullable<LastMessage['content']>, 'sender' | 'contentType
 /** The list has the content of short messages in its first 50 rows. That of others is fetched. */
 function useLastContent(row: Listed): Content | undefined {
   const client = useClient();
-  const { group, channel, epoch, last } = row;
+  const { group, channel, epoch, head, last } = row;
   const loaded = last && client.channel(group, channel).timeline.get(last.seq);
   const known = last?.content ?? (loaded?.position.epoch === epoch ? loaded : undefined);
   const wanted = known || last?.gone ? undefined : last?.seq;
-  const [fetched, setFetched] = useState<Content>();
+  const [fetched, setFetched] = useState<Entry>();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: an edit changes only `head`
   useEffect(() => {
-    setFetched(undefined);
     if (wanted === undefined) return;
     const abort = new AbortController();
     const fetch = async (): Promise<void> => setFetched((await client.messages(group, channel, epoch, [wanted], abort))[0]);
@@ -115,8 +117,8 @@ function useLastContent(row: Listed): Content | undefined {
       clearTimeout(timer);
       abort.abort();
     };
-  }, [client, group, channel, epoch, wanted]);
-  return known ?? fetched;
+  }, [client, group, channel, epoch, head, wanted]);
+  return known ?? (fetched?.seq === wanted ? fetched : undefined);
 }
 
 function Preview({ row }: { row: Listed }): ReactNode {
