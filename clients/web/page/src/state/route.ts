@@ -1,14 +1,17 @@
 // The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/group/channel` or `#KEY/group/channel/epoch-seq`.
 import type { Position } from '@throng/client';
+import { byteLength, NAME_BYTES_MAX } from '../format.ts';
 import { key, type Place } from '../site.ts';
 import { Store } from './store.ts';
 
 export type Route = 'home' | 'mentions' | (Place & { message?: Position | undefined });
 
+const isName = (name: string): boolean => name !== '' && byteLength(name) <= NAME_BYTES_MAX && !/\p{Cc}/u.test(name);
+
 function parse(): Route {
   try {
-    const [, group, channel, message = ''] = location.hash.split('/').map(decodeURIComponent);
-    if (!group || !channel) return group === 'mentions' ? 'mentions' : 'home';
+    const [, group = '', channel = '', message = ''] = location.hash.split('/').map(decodeURIComponent);
+    if (!isName(group) || !isName(channel)) return group === 'mentions' ? 'mentions' : 'home';
     const [, epoch, seq] = /^(\d{1,9})-(\d{1,15})$/.exec(message) ?? [];
     return { group, channel, message: seq ? { epoch: Number(epoch), seq: Number(seq) } : undefined };
   } catch {
