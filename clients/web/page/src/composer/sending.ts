@@ -1,6 +1,6 @@
 // Sends what the user has composed. Mentions are looked up first, so a journal holds each text until the SDK's outbox has it.
 import type { Client, Mentions, Position } from '@throng/client';
-import { mentionsIn } from '../content/mentions.ts';
+import { mentionsAfterEdit, mentionsIn } from '../content/mentions.ts';
 import type { PictureData } from '../content/pictures.ts';
 import { directoryOf } from '../people/directory.ts';
 import type { Place } from '../site.ts';
@@ -81,7 +81,8 @@ export async function saveEdit(client: Client, { group, channel }: Place, target
   const original = client.channel(group, channel).timeline.get(target.seq);
   if (original?.text === text) return;
   directoryOf(client, group).add(original?.mentions.users ?? []);
-  await client.modify(group, channel, target, text, { mentions: await resolveMentions(client, group, text, mayMentionAll) });
+  const named = await resolveMentions(client, group, text, mayMentionAll);
+  await client.modify(group, channel, target, text, { mentions: original && mentionsAfterEdit(original, named) });
   // The text is saved, even if the user lacks the permission for the mark.
   if (!original?.expansion.has(EDITED)) client.expand(group, channel, target, { [EDITED]: '' }).catch(() => {});
 }

@@ -1,5 +1,5 @@
 // Renders a message's text: Markdown tokens become elements, and mentions are highlighted.
-import { createElement, Fragment, type MouseEvent, type ReactElement, type ReactNode, useMemo, useState } from 'react';
+import { type CSSProperties, createElement, Fragment, type MouseEvent, type ReactElement, type ReactNode, useMemo, useState } from 'react';
 import { parse, type Token } from './markdown.ts';
 import { EVERYONE, isEveryone, matchNames } from './mentions.ts';
 
@@ -49,33 +49,43 @@ function toNodes(tokens: Token[], prose: (run: string) => ReactNode): ReactNode 
     if (closed) add(container(closed.token, closed.children));
     else if (token.nesting > 0) open.push({ token, children: [] });
     else if (token.type === 'code_inline') add(<code>{token.content}</code>);
-    else if (token.type === 'fence') add(<CodeBlock code={token.content} />);
-    else if (token.type.endsWith('break')) add('\n');
+    else if (token.type === 'fence') add(<CodeBlock title={token.info.trim()} code={token.content} />);
     else add(open.some((one) => one.token.tag === 'a') ? token.content : prose(token.content));
   }
   return join(root);
 }
 
 function container(token: Token, children: ReactNode[]): ReactNode {
-  if (token.tag === 'a') return link(String(token.attrGet('href')), children);
+  if (token.tag === 'a') return link(token, children);
   if (token.hidden || !TAGS.has(token.tag)) return join(children);
   // Only the outermost element of a text can have `dir="auto"`: it ignores descendants that have their own direction.
   const dir = token.block && token.level === 0 ? 'auto' : undefined;
-  return createElement(token.tag, { dir, start: token.attrGet('start') ?? undefined }, ...children);
+  return createElement(token.tag, { dir, style: token.tag === 'li' ? markerOf(token) : undefined }, ...children);
 }
 
-function link(href: string, children: ReactNode[]): ReactNode {
+/** An item keeps the number or the sign that was typed: `2024.` may be a year. */
+function markerOf({ info, markup }: Token): CSSProperties | undefined {
+  if (markup === '-' || markup === '*') return undefined;
+  return { listStyleType: `"${info}${markup} "`, listStylePosition: info.length > 2 ? 'inside' : 'outside' };
+}
+
+/** A link with a text of its own also shows its real host. */
+function link(token: Token, children: ReactNode[]): ReactNode {
+  const href = String(token.attrGet('href'));
   const isOwn = href.startsWith(`${location.origin}/#`);
   return (
     <a href={href} title={href} target={isOwn ? undefined : '_blank'} rel="noopener noreferrer">
-      {join(children)}
+      <bdi>{join(children)}</bdi>
+      {token.markup !== 'linkify' && <small> ({new URL(href).host || href})</small>}
     </a>
   );
 }
 
-function CodeBlock({ code }: { code: string }): ReactElement {
+/** `title` is the rest of the opening line: a language, or text that must not be dropped. */
+function CodeBlock({ title, code }: { title: string; code: string }): ReactElement {
   return (
     <pre dir="ltr">
+      {title && <small>{`${title}\n`}</small>}
       <code>{code.replace(/\n$/, '')}</code>
     </pre>
   );

@@ -7,9 +7,47 @@ const TOKENS_MAX = 600;
 const NESTING_MAX = 20;
 
 const parser = new MarkdownIt('zero', { linkify: true, maxNesting: NESTING_MAX });
-parser.enable(['blockquote', 'fence', 'list', 'newline', 'escape', 'backticks', 'emphasis', 'strikethrough', 'link', 'autolink', 'linkify']);
+// Without the rules for escapes, entities and line breaks, backslashes, `&amp;` and indentation stay as they were typed.
+parser.enable(['blockquote', 'fence', 'list', 'backticks', 'emphasis', 'strikethrough', 'link', 'linkify']);
 parser.linkify.set({ fuzzyLink: false });
-parser.validateLink = (url: string): boolean => /^(https?:\/\/|mailto:)/i.test(url);
+parser.validateLink = (url: string): boolean => /^(https?:\/\/|mailto:)/i.test(url) && URL.canParse(url);
+// Decoded Punycode can look like another host.
+parser.normalizeLinkText = (url: string): string => url;
+
+// In a chat, the line after a quote or a list item is the writer's own text, not a lazy continuation.
+parser.block.ruler.before(
+  'paragraph',
+  'no_lazy_lines',
+  (state, line, _end, isProbe) => isProbe && (state.parentType === 'blockquote' || Number(state.sCount[line]) < state.blkIndent),
+  { alt: ['paragraph', 'blockquote'] },
+);
+
+// A paragraph keeps its indentation and the blank lines above it.
+parser.core.ruler.after('block', 'keep_spaces', ({ src, tokens }) => {
+  const lines = src.split('\n');
+  let end = 0;
+  for (const [index, { type, level, map }] of tokens.entries()) {
+    if (level > 0 || !map) continue;
+    if (type === 'paragraph_open') (tokens[index + 1] as Token).content = lines.slice(end, map[1]).join('\n');
+    end = map[1];
+  }
+});
+
+// Emphasis does not begin inside a word or a path, as in `2*3*4` or `¯\_(ツ)_/¯`, and `__init__` is a name.
+parser.core.ruler.after('inline', 'keep_marks', ({ tokens }) => {
+  for (const { children } of tokens) {
+    const open: boolean[] = [];
+    let before = '';
+    for (const token of children ?? []) {
+      if (token.nesting !== 0 && token.tag !== 'a') {
+        if (token.nesting > 0) open.push(token.markup === '__' || /[\w/\\]/.test(before));
+        if (token.nesting > 0 ? open.at(-1) : open.pop()) Object.assign(token, { type: 'text', tag: '', nesting: 0, content: token.markup });
+      }
+      if (token.type !== 'text') before = '';
+      else before = token.content.at(-1) ?? before;
+    }
+  }
+});
 
 export type { Token };
 
@@ -35,6 +73,8 @@ export function proseOf(source: string): string[] {
 
 /** The text without its markup, on one line. */
 export function plainOf(source: string): string {
-  const parts = parse(source)?.map(({ type, block, content }) => (block || type.endsWith('break') ? ` ${content}` : content));
+  const parts = parse(source)?.map(({ type, block, info, markup, content }) =>
+    block ? ` ${info}${type === 'list_item_open' && info ? markup : ''} ${content}` : content,
+  );
   return (parts?.join('') ?? source).replace(/\s+/g, ' ').trim();
 }

@@ -1,4 +1,5 @@
 // Finds `@name` in text. Sender and reader use the same rule, so a name is highlighted exactly if its user was notified.
+import type { Entry, Mentions } from '@throng/client';
 import { proseOf } from './markdown.ts';
 
 /** The protocol's limit for one message. */
@@ -42,4 +43,11 @@ export function mentionsIn(source: string, users: readonly string[]): { users: s
   if (!source.includes('@')) return { users: [], all: false };
   const names = proseOf(source).flatMap((text) => matchNames(text, [...EVERYONE, ...users]).map(({ name }) => name));
   return { users: [...new Set(names.filter((name) => !isEveryone(name)))].slice(0, MENTIONS_MAX), all: names.some(isEveryone) };
+}
+
+/** The mentions of an edited message. Those that its text never named, such as roles set by another client, stay. */
+export function mentionsAfterEdit({ text, mentions }: Pick<Entry, 'text' | 'mentions'>, named: Pick<Mentions, 'users' | 'all'>): Mentions {
+  const before = mentionsIn(text, mentions.users);
+  const unnamed = mentions.users.filter((user) => !before.users.includes(user));
+  return { ...mentions, all: named.all || (mentions.all && !before.all), users: [...new Set([...unnamed, ...named.users])] };
 }

@@ -1,0 +1,63 @@
+// The web app's rules for Markdown and mentions, which need no browser.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parse, plainOf } from '../page/src/content/markdown.ts';
+import { mentionsAfterEdit, mentionsIn } from '../page/src/content/mentions.ts';
+
+/** The tokens as text, with elements in braces. */
+function outline(source: string): string | undefined {
+  return parse(source)
+    ?.filter(({ tag }) => tag !== 'p')
+    .map(({ nesting, tag, content }) => (nesting > 0 ? `{${tag} ` : nesting < 0 ? '}' : tag ? `{${tag} ${content}}` : content))
+    .join('');
+}
+
+test('Markdown becomes elements', () => {
+  const cases = {
+    '**a** *b* _c_ ~~d~~ `*e*` ***f***': '{strong a} {em b} {em c} {s d} {code *e*} {em {strong f}}',
+    '```\n<b>\n```': '{code <b>\n}',
+    '> quoted\nmy answer': '{blockquote quoted}my answer',
+    '- a\n- b\nafter': '{ul {li a}{li b}}after',
+    '(https://a.test/x_y_(z)_w).': '({a https://a.test/x_y_(z)_w}).',
+    'https://a.test/_x_/%41': '{a https://a.test/_x_/%41}',
+    'https://xn--80ak6aa92e.test': '{a https://xn--80ak6aa92e.test}',
+    '![cat](https://a.test/cat.png)': '!{a cat}',
+  };
+  for (const [source, expected] of Object.entries(cases)) assert.equal(outline(source), expected);
+});
+
+test('text that is not meant as markup stays as it was typed', () => {
+  const texts = [
+    ...String.raw`\\server\share\*.txt C:\_a\.b ¯\_(ツ)_/¯ snake_case_name __init__.py 2*3*4 src/*/lib/*`.split(' '),
+    ...['2 * 3 * 4', '&amp; &#65;', '<img src=x onerror=alert(1)>', '# 1', 'a\\\nb', '    if a:\n        b  \nc'],
+    ...['[a](javascript:alert(1))', '[a](data:text/html,b)', '<javascript:alert(1)>', '[a](https://)', '[a]: b'],
+  ];
+  for (const text of texts) assert.equal(outline(text), text);
+  assert.equal(outline('a\n\n\nb'), 'a\n\nb', 'the second paragraph begins with both blank lines');
+  assert.equal(plainOf('2024. A **good**\nyear'), '2024. A good year');
+});
+
+test('bare markers and texts beyond the limits are not parsed', () => {
+  for (const text of ['1.', '>', '-', `${'>'.repeat(10_000)} deep`, `a\n${'>'.repeat(30)} deep`, '*a* '.repeat(1_000), 'a'.repeat(128 * 1_024)]) {
+    assert.equal(parse(text), undefined);
+  }
+});
+
+test('a mention is a whole known name outside code, links and addresses', () => {
+  const known = ['Bob', 'Bob Miller', 'ann', 'all'];
+  const cases = {
+    'hi @Bob Miller, and **@ANN**!': ['Bob Miller', 'ann'],
+    '@Bob Millers': ['Bob'],
+    '@anna x@ann `@ann` ann@ann.test https://a.test/@ann\n```\n@ann\n```': [],
+  };
+  for (const [text, users] of Object.entries(cases)) assert.deepEqual(mentionsIn(text, known), { users, all: false });
+  assert.deepEqual(mentionsIn('@bob', ['Bob Miller']), { users: [], all: false });
+  assert.deepEqual(mentionsIn('@all', known), { users: [], all: true });
+});
+
+test('an edit changes only the mentions that the text names', () => {
+  const mentions = { all: true, roles: ['cooks'], userGroups: ['staff'], users: ['ann', 'bob'] };
+  const named = { all: false, users: ['eve'] };
+  assert.deepEqual(mentionsAfterEdit({ text: '@ann', mentions }, named), { ...mentions, users: ['bob', 'eve'] });
+  assert.equal(mentionsAfterEdit({ text: '@all', mentions }, named).all, false);
+});
