@@ -1,6 +1,6 @@
 // Pictures that wait in the composer, with their previews.
-import { X } from 'lucide-react';
-import type { ReactElement } from 'react';
+import { ImagePlus, X } from 'lucide-react';
+import { type ReactElement, useRef } from 'react';
 import { Thumbnail } from '../content/Picture.tsx';
 import { type PictureData, prepare } from '../content/pictures.ts';
 import { AppError, type Place } from '../site.ts';
@@ -55,5 +55,26 @@ export function Attachments({ all }: { all: Attachment[] }): ReactElement {
         </li>
       ))}
     </ul>
+  );
+}
+
+export function AttachButton({ place, disabled, onPicked }: { place: Place; disabled: boolean; onPicked: () => void }): ReactElement {
+  const picker = useRef<HTMLInputElement>(null);
+  return (
+    <>
+      <IconButton icon={ImagePlus} label="Add a picture" disabled={disabled} onClick={() => picker.current?.click()} />
+      <input
+        ref={picker}
+        type="file"
+        accept="image/png,image/jpeg,image/gif,image/webp,image/avif"
+        multiple
+        hidden
+        onChange={({ currentTarget: input }) => {
+          void attach(place, [...(input.files ?? [])]);
+          input.value = '';
+          onPicked();
+        }}
+      />
+    </>
   );
 }

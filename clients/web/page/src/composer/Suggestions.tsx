@@ -2,8 +2,8 @@
 import type { Entry } from '@throng/client';
 import { useClient, useProfiles } from '@throng/client/react';
 import { Users } from 'lucide-react';
-import { type KeyboardEvent, type ReactElement, useEffect, useState } from 'react';
-import { WORD } from '../content/mentions.ts';
+import { type KeyboardEvent, type ReactElement, useEffect, useMemo, useState } from 'react';
+import { isEveryone, WORD } from '../content/mentions.ts';
 import { directoryOf, recentSenders } from '../people/directory.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { useStore } from '../state/store.ts';
@@ -43,7 +43,8 @@ export function useCompletion({ group, messages, before, mayMentionAll, replace 
   const [choice, setChoice] = useState({ query, selected: 0 });
   const [dismissedAt, setDismissedAt] = useState(-1);
 
-  useEffect(() => directory.add(recentSenders(messages, PROFILES_MAX)), [directory, messages]);
+  const senders = useMemo(() => recentSenders(messages, PROFILES_MAX), [messages]);
+  useEffect(() => directory.add(senders), [directory, senders]);
   useEffect(() => {
     if (isActive) void directory.sample();
     else setDismissedAt(-1);
@@ -56,11 +57,12 @@ export function useCompletion({ group, messages, before, mayMentionAll, replace 
   const profiles = useProfiles(isActive ? names.slice(0, PROFILES_MAX) : []).data;
   const wanted = query?.toLowerCase() ?? '';
   const matches = (user: string): boolean => [user, profiles?.get(user)?.displayName ?? ''].some((name) => ` ${name.toLowerCase()}`.includes(` ${wanted}`));
-  const candidates = isActive && dismissedAt !== start ? [...names.filter((user) => user !== client.user), ...(mayMentionAll ? ['everyone'] : [])] : [];
-  // Alphabetical, so that the list holds still while others write. A name that is typed in full comes first, and needs no list if it is the only one.
-  const all = candidates.filter(matches).slice(0, SUGGESTIONS_MAX);
-  all.sort((one, other) => Number(other === query) - Number(one === query) || one.localeCompare(other));
-  const users = all.length === 1 && all[0] === query ? [] : all;
+  const people = (): string[] => names.filter((user) => user !== client.user && !isEveryone(user));
+  const candidates = isActive && dismissedAt !== start ? [...people(), ...(mayMentionAll ? ['everyone'] : [])] : [];
+  // A name that is typed in full comes first, then those who have written. Alphabetical otherwise, so that the list holds still while others write.
+  const rank = (user: string): number => (user === query ? 0 : senders.includes(user) ? 1 : 2);
+  const all = candidates.filter(matches).sort((one, other) => rank(one) - rank(other) || one.localeCompare(other));
+  const users = all.length === 1 && all[0] === query ? [] : all.slice(0, SUGGESTIONS_MAX);
 
   const selected = choice.query === query ? Math.min(choice.selected, users.length - 1) : 0;
   const accept = (user: string): void => {

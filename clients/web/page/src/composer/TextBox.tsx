@@ -1,0 +1,97 @@
+// The composer's text area, with its keys and the completion of names.
+import { useChat, useClient } from '@throng/client/react';
+import { type KeyboardEvent, type ReactElement, type RefObject, type SyntheticEvent, useLayoutEffect, useState } from 'react';
+import type { Access } from '../conversation/access.ts';
+import { isEditable } from '../conversation/actions.ts';
+import type { Place } from '../site.ts';
+import { attach } from './Attachments.tsx';
+import { beginEdit, draftOf, setText } from './drafts.ts';
+import { LIST_ID, Suggestions, useCompletion } from './Suggestions.tsx';
+
+interface Props {
+  place: Place;
+  access: Access;
+  /** The channel's name, for the placeholder. */
+  label: string;
+  box: RefObject<HTMLTextAreaElement | null>;
+  text: string;
+  onSubmit: () => void;
+  onCancel: () => void;
+}
+
+/** Replaces the selection, or the text from an index up to the caret, as if the user had typed. */
+export function insert(input: HTMLTextAreaElement | null, text: string, from?: number): void {
+  input?.focus();
+  input?.setRangeText(text, from ?? input.selectionStart, input.selectionEnd, 'end');
+  input?.dispatchEvent(new Event('input', { bubbles: true }));
+}
+
+export function TextBox({ place, access, label, box, text, onSubmit, onCancel }: Props): ReactElement {
+  const client = useClient();
+  const { channel, messages } = useChat(place.group, place.channel);
+  const { editing } = draftOf(place);
+  /** 0 without the focus, which closes the suggestions. */
+  const [caret, setCaret] = useState(0);
+  const trackCaret = (event: SyntheticEvent<HTMLTextAreaElement>): void => setCaret(event.currentTarget.selectionEnd);
+  const completion = useCompletion({
+    group: place.group,
+    messages,
+    before: text.slice(0, caret),
+    mayMentionAll: access.permissions.includes('mention_all'),
+    replace: (from, name) => insert(box.current, name, from),
+  });
+  const isCompleting = completion.users.length > 0;
+
+  const onKeyDown = (event: KeyboardEvent): void => {
+    // Enter also ends a word in a Chinese or Japanese input method. Safari reports that only by the key code.
+    if (event.nativeEvent.isComposing || event.keyCode === 229) return;
+    const last = event.key === 'ArrowUp' && !event.altKey && !text && !editing && messages.findLast((entry) => isEditable(entry, client));
+    if (completion.handleKey(event)) event.stopPropagation();
+    else if (event.key === 'Enter' && !event.shiftKey && !matchMedia('(pointer: coarse)').matches) onSubmit();
+    else if (event.key === 'Escape') onCancel();
+    else if (last) beginEdit(place, last.position, last.text);
+    else return;
+    event.preventDefault();
+  };
+  useAutoHeight(box, text);
+  return (
+    <>
+      {isCompleting && <Suggestions {...completion} />}
+      <textarea
+        ref={box}
+        rows={1}
+        dir="auto"
+        value={text}
+        aria-label="Write a message"
+        placeholder={access.restriction ? 'You cannot write here' : `Message ${label}`}
+        aria-autocomplete="list"
+        aria-controls={isCompleting ? LIST_ID : undefined}
+        aria-activedescendant={isCompleting ? `${LIST_ID}-${completion.selected}` : undefined}
+        onKeyDown={onKeyDown}
+        onKeyUp={trackCaret}
+        onClick={trackCaret}
+        onBlur={() => setCaret(0)}
+        onChange={(event) => {
+          const { value } = event.currentTarget;
+          setText(place, value);
+          trackCaret(event);
+          access.revalidate();
+          if (value && !editing && !access.restriction) channel.typing();
+        }}
+        onPaste={({ clipboardData }) => void attach(place, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
+      />
+    </>
+  );
+}
+
+function useAutoHeight(box: RefObject<HTMLTextAreaElement | null>, text: string): void {
+  useLayoutEffect(() => {
+    const input = box.current as HTMLTextAreaElement;
+    const parent = input.parentElement as HTMLElement;
+    // The parent holds its height meanwhile. Otherwise the log above would grow for a moment, and lose its scroll position.
+    parent.style.minHeight = `${parent.offsetHeight}px`;
+    input.style.height = '';
+    if (text) input.style.height = `${input.scrollHeight}px`;
+    parent.style.minHeight = '';
+  }, [box, text]);
+}

@@ -1,0 +1,61 @@
+// Sends the content of the composer, or saves its edit.
+import { useClient } from '@throng/client/react';
+import { useState } from 'react';
+import type { Access } from '../conversation/access.ts';
+import { deleteMessage } from '../conversation/actions.ts';
+import { sentenceFor } from '../errors.ts';
+import { byteLength } from '../format.ts';
+import type { Place } from '../site.ts';
+import { showError } from '../ui/Toasts.tsx';
+import { detach, useAttachments } from './Attachments.tsx';
+import { type Draft, draftOf, endEdit, setText, updateDraft } from './drafts.ts';
+import { saveEdit, sendPicture, sendText } from './sending.ts';
+
+const BODY_BYTES_MAX = 128 * 1_024;
+
+interface Submission {
+  submit: () => void;
+  canSubmit: boolean;
+  /** A sentence, if the text cannot be sent. */
+  problem: string | undefined;
+}
+
+export function useSubmit(place: Place, access: Access, typed: string, onSent: () => void): Submission {
+  const client = useClient();
+  const pictures = useAttachments(place);
+  const [isSaving, setSaving] = useState(false);
+  const { editing, replyTo } = draftOf(place);
+  // The indentation of the first line belongs to the text.
+  const text = typed.trimEnd().replace(/^\s*\n/, '');
+  const mayMentionAll = access.permissions.includes('mention_all');
+  const problem = access.restriction ?? (byteLength(text) > BODY_BYTES_MAX ? sentenceFor('message_too_large') : undefined);
+  const canSubmit = !problem && (editing ? !isSaving : (text !== '' || pictures.length > 0) && pictures.every(({ picture }) => picture));
+
+  const send = (): void => {
+    pictures.forEach(({ id, picture }, index) => {
+      if (picture) sendPicture(client, place, picture, index === 0 ? replyTo : undefined);
+      detach(id);
+    });
+    if (text) sendText(client, place, { text, quote: pictures.length === 0 ? replyTo : undefined, mayMentionAll });
+    updateDraft(place, { replyTo: undefined });
+    setText(place, '');
+    onSent();
+  };
+  // The text stays in the box until the cluster has it.
+  const save = async (target: NonNullable<Draft['editing']>): Promise<void> => {
+    if (!text) return deleteMessage(client, place, target, 'recall');
+    setSaving(true);
+    try {
+      await saveEdit(client, place, target, text, mayMentionAll);
+      if (draftOf(place).edits[target.seq] === typed) endEdit(place, target.seq);
+    } catch (error) {
+      showError(error);
+      access.refresh();
+    }
+    setSaving(false);
+  };
+  const submit = (): void => {
+    if (canSubmit) void (editing ? save(editing) : send());
+  };
+  return { submit, canSubmit, problem };
+}

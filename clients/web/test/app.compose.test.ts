@@ -1,0 +1,205 @@
+// Writing in the web app: drafts, edits, refusals and mentions. Nothing that the user has typed may be lost.
+import assert from 'node:assert/strict';
+import { after, type TestContext, test } from 'node:test';
+import { Group, User, unique, WIDTHS } from './app.ts';
+import { launch, serveBuilt } from './browser.ts';
+import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
+
+const browser = await launch();
+after(() => browser.close());
+
+/** An ordinary member in `general`. */
+async function member(context: TestContext, width: number, others: string[] = []): Promise<{ ann: User; group: Group; owner: string }> {
+  const [owner, name] = [unique('owner'), unique('ann')];
+  const group = await Group.create([owner, name, ...others]);
+  return { ann: await User.signIn(context, browser, width, name, group.url('general')), group, owner };
+}
+
+async function reload(user: User): Promise<void> {
+  await user.page.reload();
+  await user.placed();
+}
+
+for (const width of WIDTHS) {
+  test(`a draft survives reloads, other devices and a kick at ${width} px`, async (context) => {
+    const { ann, group } = await member(context, width);
+    const long = 'é'.repeat(3_000);
+    await fill(ann, long);
+    await reload(ann);
+    await boxHas(ann, long);
+
+    // The cluster keeps 4 KiB, which must not replace the whole text.
+    const phone = await User.signIn(context, browser, width, ann.name, group.url('general'));
+    await boxHas(phone, long.slice(0, 2_048));
+    await reload(ann);
+    await group.say('general', ann.name, 'first marker');
+    await ann.sees('.message', 'first marker');
+    await boxHas(ann, long);
+
+    await group.api('DELETE', `members/${ann.name}`);
+    await ann.sees('.restriction', 'not a member');
+    await ann.press(`Join ${group.name}`);
+    await ann.placed();
+    await reload(ann);
+    await ann.page.focus('textarea');
+    await ann.page.keyboard.press('Enter');
+    assert.equal((await delivered(ann, group, long)).text, long);
+    await boxHas(phone, '');
+    await reload(ann);
+    await boxHas(ann, '');
+  });
+
+  test(`a text is stored once across reloads, windows and lost connections at ${width} px`, async (context) => {
+    const { ann, group } = await member(context, width);
+    await fill(ann, 'hello @stranger');
+    await Promise.all([
+      ann.page.waitForNavigation(),
+      ann.page.$eval('textarea', (box) => {
+        box.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter', bubbles: true }));
+        location.reload();
+      }),
+    ]);
+    await delivered(ann, group, 'hello @stranger');
+    await boxHas(ann, '');
+
+    // Without a token the page cannot connect.
+    const network = await ann.page.createCDPSession();
+    await network.send('Network.enable');
+    await network.send('Network.setBlockedURLs', { urls: ['*/token'] });
+    await ann.page.reload();
+    await ann.page.waitForSelector('textarea');
+    await ann.send('sent offline');
+    await ann.sees('.waiting', 'sent offline');
+    await fill(ann, 'typed offline');
+    await ann.page.goto(group.url('other'));
+    await boxHas(ann, '');
+    await ann.page.goto(group.url('general'));
+    await boxHas(ann, 'typed offline');
+    await network.send('Network.setBlockedURLs', { urls: [] });
+    await reload(ann);
+    ann.errors.splice(0, Number.POSITIVE_INFINITY, ...ann.errors.filter((error) => !error.includes('ERR_BLOCKED')));
+
+    const second = await ann.page.browserContext().newPage();
+    await serveBuilt(second);
+    await second.goto(group.url('general'));
+    await second.locator('form.choose input').fill(ann.name);
+    await second.keyboard.press('Enter');
+    await second.waitForFunction(() => document.querySelector('textarea')?.value === 'typed offline');
+    await second.focus('textarea');
+    await second.keyboard.press('Enter');
+    await ann.page.bringToFront();
+    await delivered(ann, group, 'typed offline');
+    await boxHas(ann, '');
+    assert.deepEqual(
+      (await stored(group)).map(({ text }) => text),
+      ['hello @stranger', 'sent offline', 'typed offline'],
+    );
+  });
+
+  test(`edits and refusals keep the text at ${width} px`, async (context) => {
+    const { ann, group } = await member(context, width);
+    const mute = `members/${ann.name}/mute`;
+    await ann.send('  indented');
+    const { place, text } = await delivered(ann, group, 'indented');
+    assert.equal(text, '  indented');
+    await fill(ann, 'my draft');
+    await act(ann, place, 'Edit');
+    await boxHas(ann, text);
+    await ann.page.keyboard.press('Escape');
+    await boxHas(ann, 'my draft');
+
+    await act(ann, place, 'Edit');
+    await fill(ann, 'better');
+    await group.api('PUT', mute, { seconds: 3_600 });
+    await ann.page.keyboard.press('Enter');
+    await ann.sees('.restriction', 'A moderator has muted you until');
+    await boxHas(ann, 'better');
+    await group.api('DELETE', mute);
+    await reload(ann);
+    await ann.press('Save');
+    await ann.sees(at(place), 'better(edited)');
+    await boxHas(ann, 'my draft');
+
+    // The page learns of an archived channel from the refusal, which is shown at the message.
+    for (const choice of ['Edit', 'Retry', 'Delete']) {
+      await fill(ann, `refused, then ${choice}`);
+      await group.api('PUT', 'channels/general/archive');
+      await ann.page.keyboard.press('Enter');
+      await ann.sees('.refusal', 'Not sent. This channel is archived');
+      await ann.page.waitForSelector('textarea[placeholder="You cannot write here"] ~ [aria-label=Emoji]:disabled');
+      await group.api('DELETE', 'channels/general/archive');
+      await ann.press(choice, '.refusal');
+      await gone(ann, '.waiting');
+      await boxHas(ann, choice === 'Edit' ? 'refused, then Edit' : '');
+      await ann.page.evaluate(() => dispatchEvent(new Event('focus')));
+      await ann.page.waitForSelector('.restriction:empty');
+    }
+    assert.deepEqual(
+      (await stored(group)).map(({ text }) => text),
+      ['better', 'refused, then Retry'],
+    );
+  });
+
+  test(`the box handles input methods, the size limit and mentions at ${width} px`, async (context) => {
+    const [bob, zoe, far] = [`Bob ${unique('Miller')}`, unique('zoe'), `Far ${unique('Away')}`];
+    const { ann, group } = await member(context, width, [bob, zoe, 'all', ...Array.from({ length: 9 }, () => unique('abe'))]);
+    const { keyboard } = ann.page;
+
+    await context.test('Enter that ends a composition does not send', async () => {
+      await fill(ann, '日本');
+      await ann.page.$eval('textarea', (box) => box.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter', isComposing: true, bubbles: true })));
+      await ann.send('語');
+      assert.equal((await delivered(ann, group, '語')).text, '日本語');
+    });
+    await context.test('128 KiB are sent, and more get an explanation', async () => {
+      const line = 'limit '.repeat(21_846).slice(0, 128 * 1_024);
+      await fill(ann, `${line}x`);
+      await keyboard.press('Enter');
+      await ann.sees('.restriction', 'This message is too long.');
+      await keyboard.press('Backspace');
+      await keyboard.press('Enter');
+      assert.equal((await delivered(ann, group, 'Show more')).text, line);
+    });
+    await context.test('a member who has never written is found by the full name', async () => {
+      await group.api('POST', 'members', { users: [far] });
+      await ann.send(`@${far}, not @bob or @all or \`@${zoe}\`.`);
+      const { place, qualities } = await delivered(ann, group, 'not @bob');
+      assert.deepEqual([qualities?.mentions?.users, Boolean(qualities?.mentions?.all)], [[far], false]);
+      assert.deepEqual(await ann.page.$$eval(`${at(place)} .mention`, (all) => all.map((one) => one.textContent)), [`@${far}`]);
+    });
+    await context.test('names are completed by keyboard and mouse, and writers come first', async () => {
+      await group.say('general', zoe, 'I write');
+      await ann.sees('.message', 'I write');
+      await fill(ann, '@');
+      await ann.sees('.suggestions', '@abe');
+      assert.equal(await ann.page.$eval('.suggestions [aria-selected=true] > small', (one) => one.textContent), `@${zoe}`);
+      await ann.shoot('suggestions');
+      await ann.page.focus('.log');
+      await gone(ann, '.suggestions');
+      await fill(ann, '@a');
+      await ann.sees('.suggestions', '@abe');
+      await ann.type('l');
+      await gone(ann, '.suggestions');
+      await fill(ann, '@bob');
+      await ann.sees('.suggestions', bob);
+      await keyboard.press('Enter');
+      await ann.type('and @zo');
+      await ann.sees('.suggestions', zoe);
+      await ann.page.click('.suggestions [role=option]');
+      await boxHas(ann, `@${bob} and @${zoe} `);
+      await keyboard.press('Enter');
+      assert.deepEqual((await delivered(ann, group, ` and @${zoe}`)).qualities?.mentions?.users?.sort(), [bob, zoe]);
+    });
+    await context.test('an edit keeps the mentions that another client has set', async () => {
+      await group.api('PUT', 'roles/cooks', { permissions: ['mention_all'] });
+      await group.api('PUT', `members/${ann.name}/roles`, { roles: ['cooks'] });
+      await group.say('general', ann.name, 'dinner', { mentions: { roles: ['cooks'], users: [zoe] } });
+      await ann.sees('.message', 'dinner');
+      await keyboard.press('ArrowUp');
+      await boxHas(ann, 'dinner');
+      await ann.send(' is ready');
+      const mentions = (await delivered(ann, group, 'dinner is ready')).qualities?.mentions;
+      assert.deepEqual([mentions?.roles, mentions?.users], [['cooks'], [zoe]]);
+    });
+  });
+}
