@@ -52,7 +52,7 @@ export const Message = memo(function Message({ entry, original, isContinued, isT
         .join(' ')}
       data-seq={entry.seq}
       tabIndex={-1}
-      aria-label={`${entry.sender}, ${timeOf(time)}`}
+      aria-label={`${entry.sender}${isApp ? ' (app)' : ''}, ${timeOf(time)}`}
       aria-describedby={`content-${entry.seq}`}
     >
       {quote && !isGone && (
@@ -73,7 +73,7 @@ export const Message = memo(function Message({ entry, original, isContinued, isT
       )}
       <div className="content" id={`content-${entry.seq}`}>
         {isGone ? <em className="gone">This message was deleted.</em> : <Content {...entry} scope={scope} />}
-        {entry.expansion.has(EDITED) && <small className="edited">(edited)</small>}
+        {!isGone && entry.expansion.has(EDITED) && <small className="edited">(edited)</small>}
       </div>
       {(entry.reactions.length > 0 || entry.expansionElsewhere) && <Reactions entry={entry} scope={scope} />}
       {!isGone && <Toolbar entry={entry} scope={scope} />}

@@ -4,7 +4,9 @@ import { useClient } from '@throng/client/react';
 import { Users } from 'lucide-react';
 import { type ReactElement, useEffect } from 'react';
 import { plural } from '../format.ts';
+import { directoryOf } from '../people/directory.ts';
 import { Avatar, Name } from '../people/Name.tsx';
+import { useStore } from '../state/store.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
@@ -48,25 +50,40 @@ export function Reactions({ entry, scope }: { entry: Entry; scope: MessageScope 
           {one.reaction} {one.count}
         </button>
       ))}
-      <IconButton icon={Users} label="See who reacted" onClick={() => openOverlay(<Reactors all={entry.reactions} />)} />
+      <IconButton icon={Users} label="See who reacted" onClick={() => openOverlay(<Reactors entry={entry} group={group} />)} />
     </div>
   );
 }
 
-function Reactors({ all }: { all: Reaction[] }): ReactElement {
+function Reactors({ entry, group }: { entry: Entry; group: string }): ReactElement {
+  const client = useClient();
+  const directory = directoryOf(client, group);
+  const known = useStore(directory.names);
+  // A hashed name is recognised among the known members.
+  const hashed = new Map([...entry.expansion].filter(([key]) => key.includes('/~')));
+  useEffect(() => {
+    if (hashed.size > 0) void directory.sample();
+  }, [directory, hashed.size]);
+  const found = [...new Set([client.user, ...known])].flatMap((user) =>
+    reactions(hashed, user).flatMap(({ reaction, isOwn }) => (isOwn ? { reaction, user } : [])),
+  );
+  const all = entry.reactions.map((one) => ({
+    ...one,
+    users: [...namesOf(one), ...found.flatMap(({ reaction, user }) => (reaction === one.reaction ? user : []))],
+  }));
   return (
     <Dialog title="Reactions">
       <dl className="reactors">
         {all.map((one) => (
           <div key={one.reaction}>
             <dt>{one.reaction}</dt>
-            {namesOf(one).map((user) => (
+            {one.users.map((user) => (
               <dd key={user}>
                 <Avatar user={user} />
                 <Name user={user} />
               </dd>
             ))}
-            {namesOf(one).length < one.count && <dd>{plural(one.count - namesOf(one).length, 'member')} with a long name</dd>}
+            {one.users.length < one.count && <dd>{plural(one.count - one.users.length, 'member')} with a long name</dd>}
           </div>
         ))}
       </dl>
