@@ -122,6 +122,11 @@ for (const width of WIDTHS) {
 
     // The page learns of an archived channel from the refusal, which is shown at the message.
     for (const choice of ['Edit', 'Retry', 'Delete']) {
+      // A round trip, so that the page has no older request for its rights in flight.
+      await ann.frames();
+      await fill(ann, '');
+      await ann.send(`before ${choice}`);
+      await delivered(ann, group, `before ${choice}`);
       await fill(ann, `refused, then ${choice}`);
       await group.api('PUT', 'channels/general/archive');
       await ann.page.keyboard.press('Enter');
@@ -136,7 +141,7 @@ for (const width of WIDTHS) {
     }
     assert.deepEqual(
       (await stored(group)).map(({ text }) => text),
-      ['better', 'refused, then Retry'],
+      ['better', 'before Edit', 'before Retry', 'refused, then Retry', 'before Delete'],
     );
   });
 

@@ -9,10 +9,10 @@ interface Stored {
   qualities: { content_type?: string; mentions?: { all?: boolean; users?: string[]; roles?: string[] } } | null;
 }
 
-/** The messages that the cluster has. */
-export async function stored(group: Group, channel = 'general'): Promise<Stored[]> {
-  const { messages } = await group.api<{ messages: Stored[] }>('GET', `channels/${channel}/messages?limit=100`);
-  return messages.filter(({ kind }) => kind === 'message');
+/** The messages that the cluster has in `general`. A page of history is limited in bytes. */
+export async function stored(group: Group, query = ''): Promise<Stored[]> {
+  const { messages, next } = await group.api<{ messages: Stored[]; next: string | null }>('GET', `channels/general/messages${query}`);
+  return [...(next ? await stored(group, `?before=${next}`) : []), ...messages.filter(({ kind }) => kind === 'message')];
 }
 
 /** The selector of the message with an id such as `1-7`. */

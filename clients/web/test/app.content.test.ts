@@ -1,0 +1,186 @@
+// The content of messages in the web app, and the actions on them: text, pictures, reactions, replies and deletion.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { Group, User, unique, WIDTHS } from './app.ts';
+import { launch } from './browser.ts';
+import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
+
+const browser = await launch();
+const directory = mkdtempSync(join(tmpdir(), 'pictures-'));
+after(async () => {
+  await browser.close();
+  rmSync(directory, { recursive: true });
+});
+
+/** Two frames of one pixel. */
+const GIF = Buffer.from(`47494638396101000100800000ff00000000ff${'21f904000a0000002c0000000001000100000202440100'.repeat(2)}3b`, 'hex');
+/** The same with a header that declares 30,000 x 30,000 pixels. */
+const HUGE = Buffer.concat([GIF.subarray(0, 6), Buffer.from('30753075', 'hex'), GIF.subarray(10)]);
+const SVG = Buffer.from('<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>');
+
+/** A square PNG whose left half is transparent, and whose right half is noise that does not compress. */
+async function png(user: User, side: number): Promise<Buffer> {
+  const url = await user.page.evaluate((side) => {
+    const canvas = Object.assign(document.createElement('canvas'), { width: side, height: side });
+    const noise = new ImageData(side / 2, side);
+    for (let index = 0; index < noise.data.length; index += 1) noise.data[index] = index % 4 === 3 ? 255 : Math.random() * 256;
+    canvas.getContext('2d')?.putImageData(noise, side / 2, 0);
+    return canvas.toDataURL();
+  }, side);
+  return Buffer.from(url.split(',')[1] as string, 'base64');
+}
+
+function offer(user: User, how: 'paste' | 'drop', name: string, bytes: Buffer): Promise<void> {
+  const dispatch = (box: Element, how: string, name: string, base64: string): void => {
+    const data = new DataTransfer();
+    data.items.add(new File([Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))], name));
+    const init = { bubbles: true, cancelable: true, clipboardData: data, dataTransfer: data };
+    box.dispatchEvent(how === 'paste' ? new ClipboardEvent(how, init) : new DragEvent(how, init));
+  };
+  return user.page.$eval('textarea', dispatch, how, name, bytes.toString('base64'));
+}
+
+const alphaOfCorner = (user: User, selector: string): Promise<number | undefined> =>
+  user.page.$eval(selector, async (picture) => {
+    await (picture as HTMLImageElement).decode();
+    const canvas = new OffscreenCanvas(1, 1).getContext('2d');
+    canvas?.drawImage(picture as HTMLImageElement, 0, 0);
+    return canvas?.getImageData(0, 0, 1, 1).data[3];
+  });
+
+for (const width of WIDTHS) {
+  test(`pictures at ${width} px`, async (context) => {
+    const name = unique('ann');
+    const group = await Group.create([name]);
+    const ann = await User.signIn(context, browser, width, name, group.url('general'));
+    const [small, large] = [await png(ann, 120), await png(ann, 400)];
+    const sendWith = async (caption: string) => {
+      await ann.page.waitForSelector('.attachments .thumbnail');
+      await ann.send(caption);
+      await delivered(ann, group, caption);
+      const { place = '', body = '' } = (await stored(group)).at(-2) ?? {};
+      return { place, body: Buffer.from(body, 'base64') };
+    };
+
+    await context.test('a chosen picture has a preview, a large view, and a thumbnail in quotes', async () => {
+      writeFileSync(join(directory, 'small.png'), small);
+      const [chooser] = await Promise.all([ann.page.waitForFileChooser(), ann.press('Add a picture')]);
+      await chooser.accept([join(directory, 'small.png')]);
+      const { place } = await sendWith('small');
+      assert.equal(await alphaOfCorner(ann, `${at(place)} .picture img`), 0);
+      await ann.page.click(`${at(place)} .picture`);
+      await ann.page.waitForSelector('.large-view img');
+      await ann.press('Close');
+      await act(ann, place, 'Reply');
+      await ann.page.waitForSelector('.about .thumbnail');
+      await ann.send('nice');
+      await ann.page.waitForSelector('.quote .thumbnail');
+    });
+    await context.test('a large picture keeps its transparency, and a small GIF its frames', async () => {
+      assert.ok(large.length > 128 * 1_024);
+      await offer(ann, 'drop', 'large.png', large);
+      assert.equal(await alphaOfCorner(ann, `${at((await sendWith('large')).place)} .picture img`), 0);
+      await offer(ann, 'paste', 'moving.gif', GIF);
+      assert.deepEqual((await sendWith('moving')).body, GIF);
+    });
+    await context.test('a bad file gets a sentence that can be dismissed and moves nothing', async () => {
+      const top = (): Promise<number> => ann.page.$eval('.timeline', (log) => log.getBoundingClientRect().top);
+      const before = await top();
+      for (const [file, bytes] of Object.entries({ huge: HUGE, svg: SVG, cut: small.subarray(0, 40), text: Buffer.from('text') })) {
+        await offer(ann, 'drop', file, bytes);
+        await ann.sees('.toast', `“${file}” ${file === 'huge' ? 'is too large' : 'cannot be read as a picture'}`);
+        assert.equal(await top(), before);
+        await ann.press('Dismiss');
+        await gone(ann, '.toast, .attachments');
+      }
+    });
+    await context.test('a bad picture of another client is not shown, and keeps the size of its header', async () => {
+      let place = '';
+      for (const bytes of [HUGE, SVG, small.subarray(0, 40)]) {
+        const message = { body: bytes.toString('base64'), qualities: { content_type: bytes === SVG ? 'image/svg+xml' : 'image/png' } };
+        ({ place } = await group.api<{ place: string }>('POST', 'channels/general/messages', message));
+        await ann.sees(at(place), 'This picture cannot be shown.');
+      }
+      assert.equal(await ann.page.$eval(`${at(place)} .picture`, (picture) => picture.clientHeight), 120);
+      await ann.shoot('pictures');
+    });
+  });
+
+  test(`text, reactions and actions at ${width} px`, async (context) => {
+    const [name, bobName] = [unique('ann'), unique('Bartholomew-Alexander')];
+    const group = await Group.create([name, bobName]);
+    const ann = await User.signIn(context, browser, width, name, group.url('general'));
+    const bob = await User.signIn(context, browser, width, bobName, group.url('general'));
+    const ok = await group.say('general', bobName, 'ok');
+
+    await context.test('a short message takes reactions, and shows who reacted', async () => {
+      await ann.page.locator(at(ok)).hover();
+      await ann.press('Add reaction', at(ok));
+      await ann.page.waitForSelector('dialog input:focus');
+      await ann.type('avocado');
+      await ann.press('avocado');
+      await bob.sees('.chip[aria-pressed=false]', '🥑 1');
+      await bob.page.click('.chip');
+      await ann.sees('.chip[aria-pressed=true]', '🥑 2');
+      await act(ann, ok, 'See who reacted');
+      await ann.sees('.reactors', bobName);
+      await ann.press('Close');
+      await bob.page.locator('.chip[aria-pressed=true]').click();
+      await ann.sees('.chip', '🥑 1');
+    });
+    await context.test('an edit shows no typing, and a message ends it', async () => {
+      await act(bob, ok, 'Edit');
+      await bob.send('ay');
+      await ann.sees(at(ok), 'okay');
+      assert.equal(await ann.page.$eval('.typing', (line) => line.textContent), '');
+      await boxHas(bob, '');
+      await Promise.all([ann.sees('.typing', 'is typing'), fill(bob, 'typed')]);
+      await bob.page.keyboard.press('Enter');
+      await ann.sees('.message', 'typed');
+      await ann.frames();
+      assert.equal(await ann.page.$eval('.typing', (line) => line.textContent), '');
+    });
+    await context.test('the keyboard deletes an own message, after a question', async () => {
+      const { place } = await delivered(bob, group, 'typed');
+      await bob.page.focus(at(ok));
+      await bob.frames();
+      await bob.page.keyboard.press('ArrowDown');
+      await bob.page.waitForSelector(`${at(place)}:focus`);
+      for (const key of ['Tab', 'Tab', 'Tab', 'Tab', 'Enter'] as const) await bob.page.keyboard.press(key);
+      await bob.sees('dialog', 'Delete this message?');
+      await bob.page.keyboard.press('Enter');
+      await ann.sees(at(place), 'This message was deleted.');
+    });
+    await context.test('a tap shows the actions: a member hides, and a moderator deletes', async () => {
+      const [mine, spam] = [await group.say('general', name, 'mine'), await group.say('general', bobName, 'spam')];
+      await bob.sees('.message', 'spam');
+      await bob.frames();
+      await bob.page.tap(`${at(mine)} .content`);
+      await bob.press('More', at(mine));
+      await bob.sees('.menu', 'Hide for me');
+      assert.doesNotMatch(await bob.page.$eval('.menu', (menu) => menu.textContent), /Delete|Edit/);
+      await bob.press('Hide for me');
+      await bob.press('Hide');
+      await gone(bob, at(mine));
+      await act(ann, spam, 'Delete');
+      await ann.press('Delete');
+      await bob.sees(at(spam), 'This message was deleted.');
+      await ann.sees(at(mine), 'mine');
+    });
+    await context.test('text keeps its meaning, and a link shows where it leads', async () => {
+      const text = '[https://bank.test](https://evil.test/) <b>x</b> **bold**\n\nمرحبا\n\n2024. A year\n\n```do not drop\ncode\n```\n> quote\n- item\n\n  end';
+      const { place } = await group.api<{ place: string }>('POST', 'channels/general/messages', { text });
+      await ann.sees(`${at(place)} .label`, 'App');
+      await ann.sees('.text a[href="https://evil.test/"]', 'https://bank.test (evil.test)');
+      await ann.sees('.text p', '<b>x</b>');
+      await ann.sees('.text strong', 'bold');
+      await ann.sees('.text p:dir(rtl)', 'مرحبا');
+      await ann.sees('.text pre', 'do not drop\ncode');
+      assert.equal(await ann.page.$eval('.text ol li', (item) => getComputedStyle(item).listStyleType), '"2024. "');
+      await ann.shoot('text');
+    });
+  });
+}
