@@ -39,7 +39,7 @@ export function ChannelList({ items, openKey, focusRequest, search, onToggle, ch
   useLayoutEffect(() => {
     if (requested === undefined) return;
     const index = items.findIndex(({ key }) => key === requested);
-    const row = scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] > :first-child`);
+    const row = scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] :is(a, button)`);
     if (row || index < 0) focusRequest.set(undefined);
     else list.scrollToIndex(index);
     row?.focus();

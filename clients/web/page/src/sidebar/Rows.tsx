@@ -11,7 +11,7 @@ import { Avatar, Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
 import { partner } from '../site.ts';
 import { labelOf, mutes } from '../state/notifications.ts';
-import { urlOf } from '../state/route.ts';
+import { navigate, urlOf } from '../state/route.ts';
 import { signedIn, useEntry } from '../state/session.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
@@ -71,20 +71,22 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
     openMenu(new DOMRect(event.clientX, event.clientY), 'Channel actions', channelActions(client, row));
   };
   return (
-    <Link
+    // Only the title is a link, so that screen readers can read the rest as text.
+    // biome-ignore lint/a11y/useSemanticElements: a fieldset is for forms
+    // biome-ignore lint/a11y/useKeyWithClickEvents: the keyboard uses the link
+    <div
+      role="group"
       className={`row${unread > 0 ? ' has-unread' : ''}${isMuted ? ' muted' : ''}`}
       aria-label={facts.filter(Boolean).join(', ')}
-      aria-current={isOpen ? 'page' : undefined}
-      tabIndex={tabIndex}
+      onClick={(event) => (event.target as Element).closest('a') ?? navigate(row)}
       onContextMenu={onContextMenu}
-      to={row}
     >
       {other ? <Avatar user={other} /> : <Icon size={18} />}
-      <span className="title">
+      <Link className="title" aria-current={isOpen ? 'page' : undefined} tabIndex={tabIndex} to={row}>
         {other ? <Name user={other} /> : <bdi>{row.title || row.channel}</bdi>}
         {row.pinned && !other && <bdi className="where">{row.groupTitle || row.group}</bdi>}
         {isMuted && <BellOff size={12} />}
-      </span>
+      </Link>
       <time>{row.last && briefTimeOf(row.last.time)}</time>
       <span className="line">
         {hasDraft ? <span className="draft">Draft</span> : <Preview row={row} />} {hasDraft && <bdi>{draft?.text.slice(0, 100)}</bdi>}
@@ -93,7 +95,7 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
         {mentions > 0 && <b className="mentions">@{badgeOf(mentions)}</b>}
         {unread > mentions && <b className="count">{badgeOf(unread)}</b>}
       </span>
-    </Link>
+    </div>
   );
 });
 
@@ -129,7 +131,7 @@ function Preview({ row }: { row: Listed }): ReactNode {
   return (
     content && (
       <>
-        <bdi>{label}</bdi>: <bdi>{summaryOf(content)}</bdi>
+        <bdi className="sender">{label}</bdi>: <bdi>{summaryOf(content)}</bdi>
       </>
     )
   );
