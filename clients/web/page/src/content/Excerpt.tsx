@@ -58,7 +58,8 @@ interface Props {
 
 /** A link to a message. */
 export function Excerpt({ place, entry, where, match }: Props): ReactElement {
-  const found = match?.exec(entry.text);
+  // The source has the matches that lie in markup or beyond the summary.
+  const found = match?.exec(summaryOf(entry)) ?? match?.exec(entry.text);
   return (
     <Link className="excerpt" to={{ ...place, message: entry.position }}>
       {entry.senderNumber !== 0n && <Avatar user={entry.sender} />}

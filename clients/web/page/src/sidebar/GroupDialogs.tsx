@@ -125,7 +125,7 @@ export function CreateChannel({ group }: { group: string }): ReactElement {
       <Field label="Name" name="name" required />
       <label className="check">
         <input type="checkbox" name="private" checked={isPrivate} onChange={(event) => setPrivate(event.currentTarget.checked)} />
-        Private: only the people you add can see it
+        Private: only for people you add
       </label>
       {isPrivate && <Field label="People to add (optional)" name="members" hint="User names of members of the group, separated by commas." />}
     </FormDialog>
