@@ -1,0 +1,154 @@
+// Accessibility and layout of every screen, panel, menu and dialog of the web app, with real content and the longest names.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import axe from 'axe-core';
+import type { Browser } from 'puppeteer-core';
+import { Group, User, unique, WIDTHS } from './app.ts';
+import { launch } from './browser.ts';
+import { link } from './cluster.ts';
+import { choose, dismiss, fill, go, has, keys, rowOf, submit } from './shell.ts';
+
+let browser: Browser;
+before(async () => {
+  browser = await launch();
+});
+after(() => browser.close());
+
+/** Runs in the page. Content that its container clips on purpose, such as a long name, does not count. */
+function overflowing(): string[] {
+  const scrolls = (one: Element): boolean => one.scrollWidth > one.clientWidth + 1 && one.checkVisibility({ visibilityProperty: true });
+  const panes = document.querySelectorAll('html, .app, .bar, .scroller, .row, .log, .members, .results, .choose, .toast, dialog');
+  return [...panes].filter(scrolls).map((one) => `${one.localName}.${one.className} overflows`);
+}
+
+/** Runs in the page. */
+async function violations(onlyContrast: boolean): Promise<string[]> {
+  const options: axe.RunOptions = { resultTypes: ['violations'], preload: false, ...(onlyContrast && { runOnly: ['color-contrast'] }) };
+  const results = await (window as unknown as { axe: typeof axe }).axe.run(document.querySelector('dialog') ?? document, options);
+  const serious = results.violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
+  return serious.flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html.slice(0, 200)} ${failureSummary}`));
+}
+
+/** Returns the faults of what is on the screen. The themes differ only in their colours. */
+async function audit(user: User, screen: string): Promise<string[]> {
+  const faults = await user.page.evaluate(overflowing);
+  for (const value of ['light', 'dark']) {
+    await user.page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value }]);
+    faults.push(...(await user.page.evaluate(violations, value === 'dark')).map((fault) => `${value}: ${fault}`));
+    await user.shoot(`${screen}-${value}`);
+  }
+  return faults.map((fault) => `${screen}: ${fault}`);
+}
+
+async function furnish(name: string, longest: string): Promise<Group> {
+  const group = await Group.create([name, 'Bob Miller', longest], ['general', 'other', longest]);
+  const mentions = { users: [name] };
+  const first = await group.say('general', 'Bob Miller', 'See **this**, `code` and https://example.com/docs\n```\nlet x = 1;\n```');
+  await Promise.all([
+    group.api('PATCH', `channels/${longest}/profile`, { topic: longest }),
+    group.api('POST', `channels/general/messages/${first}/expansion`, { by: name, set: { [`👍/${name}`]: '', '🎉/Bob Miller': '' } }),
+    group.say('general', longest, `@${name} مرحبا`, { mentions, quote: { place: first } }),
+    group.say('other', longest, `Ready, @${name}?`, { mentions }),
+    group.say('other', 'Bob Miller', 'Lunch is here'),
+    group.say(longest, longest, longest),
+  ]);
+  return group;
+}
+
+async function attachPicture(user: User): Promise<void> {
+  await user.page.$eval('input[type=file]', async (input) => {
+    const canvas = new OffscreenCanvas(480, 160);
+    Object.assign(canvas.getContext('2d') as OffscreenCanvasRenderingContext2D, { fillStyle: 'teal' }).fillRect(0, 0, 480, 160);
+    const transfer = new DataTransfer();
+    transfer.items.add(new File([await canvas.convertToBlob()], 'teal.png', { type: 'image/png' }));
+    input.files = transfer.files;
+    input.dispatchEvent(new Event('change', { bubbles: true }));
+  });
+  await has(user, '.attachments img');
+}
+
+/** Audits the screen once it has an element, and closes its dialog, if any. */
+type Check = (screen: string, selector: string) => Promise<void>;
+
+async function tourChannel(user: User, check: Check): Promise<void> {
+  const click = (selector: string): Promise<void> => user.page.$eval(selector, (one) => (one as HTMLElement).click());
+  // The count appears once the user's permissions are known.
+  await has(user, '.bar .count');
+  await attachPicture(user);
+  await click('.message [aria-label=Reply]');
+  await fill(user, 'textarea', '@Bo');
+  await check('composing', '[role=option]');
+  await fill(user, 'textarea', 'A picture');
+  await keys(user, 'Enter');
+  await check('channel', '.message:not(.waiting) .content img');
+  await click('.message .content button:has(img)');
+  await check('picture', 'dialog img');
+  await click('.message [aria-label="Add reaction"]');
+  await check('emoji', '.emoji-picker .grid button');
+  await click('.message [aria-label=More]');
+  await check('message-menu', '[role=menu]');
+  await user.press('Search');
+  await fill(user, '.panel input', 'e');
+  await check('search', '.excerpt');
+  await user.press('Close', '.panel');
+  await click('button[title=Members]');
+  await check('members', '.members li:nth-child(3)');
+  const openLongest = (): Promise<void> => click('.members li:has([data-initial=W]) button');
+  await openLongest();
+  await check('person', '.card');
+  await openLongest();
+  await user.press('Mute');
+  await check('mute', '.choices');
+  await openLongest();
+  await user.press('Kick');
+  await check('confirm', 'dialog form');
+}
+
+async function tourSidebar(user: User, group: Group, check: Check): Promise<void> {
+  await go(user, link);
+  await check('home', `.at-home ${rowOf('other', group.name)} .mentions`);
+  await choose(user, 'Add a group or chat', 'Browse groups');
+  await has(user, '.groups li');
+  await fill(user, 'dialog input', group.name);
+  await check('browse', '.groups li:only-child');
+  await user.press(`Create a channel in ${group.name}`);
+  await user.page.locator('input[name=private]').click();
+  await submit(user, 'name', 'general');
+  await check('new-channel', '.form-error:not(:empty)');
+  await choose(user, 'Add a group or chat', 'Create a group');
+  await check('new-group', 'dialog form');
+  for (const [item, selector] of Object.entries({ 'Edit profile': '.avatars', 'Keyboard shortcuts': '.shortcuts' })) {
+    await user.page.click('.account');
+    await user.press(item);
+    await check(selector.slice(1), selector);
+  }
+  await user.page.click('a[title=Mentions]');
+  await check('mentions', '.excerpt');
+}
+
+for (const width of WIDTHS) {
+  test(`no screen has a serious accessibility violation or overflows at ${width} px`, async (context) => {
+    const [name, longest] = [unique('ann'), 'W'.repeat(64)];
+    const group = await furnish(name, longest);
+    const user = await User.visit(context, browser, width, name, group.url('general'));
+    await user.page.evaluate(axe.source);
+    const faults: string[] = [];
+    const check: Check = async (screen, selector) => {
+      await has(user, selector);
+      faults.push(...(await audit(user, screen)));
+      if (await user.page.$('dialog')) await dismiss(user);
+    };
+    await check('sign-in', 'form.choose');
+    await submit(user, 'name', name);
+    await user.placed();
+    await tourChannel(user, check);
+    await tourSidebar(user, group, check);
+    await go(user, group.url('missing'));
+    await check('closed', '.closed');
+    await go(user, group.url(longest));
+    await user.placed();
+    await choose(user, 'Channel actions', 'Mute for 1 hour', 'Channel actions', 'Copy link');
+    await check('long-names', '.toast');
+    assert.deepEqual(faults, []);
+  });
+}

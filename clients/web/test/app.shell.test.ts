@@ -1,0 +1,447 @@
+// The shell of the web app: sign-in, groups, channels, people, the sidebar, addresses and the keyboard.
+import assert from 'node:assert/strict';
+import { after, before, type TestContext, test } from 'node:test';
+import type { Browser } from 'puppeteer-core';
+import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
+import { launch } from './browser.ts';
+import { api, link } from './cluster.ts';
+import { choose, dismiss, fill, forgive, go, has, keys, lacks, rowOf, submit, textsOf } from './shell.ts';
+
+let browser: Browser;
+before(async () => {
+  browser = await launch();
+});
+after(() => browser.close());
+
+interface Scene {
+  context: TestContext;
+  width: number;
+  /** The creator of the group. */
+  ann: User;
+  /** Another member. */
+  bob: string;
+  group: Group;
+}
+
+/** Runs a test at each width, with a user who has the channel `general` of a new group open. */
+function scene(name: string, run: (scene: Scene) => Promise<void>): void {
+  for (const width of WIDTHS) {
+    test(`${name} at ${width} px`, async (context) => {
+      const [creator, bob] = [unique('ann'), unique('bob')];
+      const group = await Group.create([creator, bob]);
+      await run({ context, width, ann: await User.signIn(context, browser, width, creator, group.url('general')), bob, group });
+    });
+  }
+}
+
+/** The header's member count, which appears once the user's permissions are known. */
+const COUNT = '.bar .count';
+
+const mentioning = (user: User): object => ({ mentions: { users: [user.name] } });
+
+async function openMembers(user: User): Promise<void> {
+  await user.page.locator('button[title=Members]').click();
+  await has(user, '.members li');
+}
+
+async function openMember(user: User, name: string): Promise<void> {
+  await lacks(user, 'dialog');
+  await fill(user, '.panel input', name);
+  await user.until(name, (name) => document.querySelector('.members bdi')?.textContent === name, name);
+  await user.page.focus('.members li button');
+  await keys(user, 'Enter');
+  await has(user, 'dialog .card');
+}
+
+async function openAccount(user: User, item: string): Promise<void> {
+  await user.showList();
+  await user.page.click('.account');
+  await user.press(item);
+}
+
+for (const width of WIDTHS) {
+  test(`a visitor signs in and out at ${width} px`, async (context) => {
+    const name = unique('Zoë');
+    const user = await User.visit(context, browser, width, name, link.replace(/#.*/, '#wrong'));
+    await user.sees('.form-error', 'Open the one that “throng up” printed.');
+    await go(user, link);
+    await user.until('the right link', () => document.querySelector('.form-error')?.textContent === '');
+    await user.sees('.hint', 'open a second window');
+    for (const [typed, sentence] of Object.entries({
+      '  ': 'at least one letter',
+      ['é'.repeat(15)]: 'too long',
+      'a\u200bb': 'invisible',
+      'a & b': '“&”',
+      All: '“all”',
+    })) {
+      await submit(user, 'name', typed);
+      await user.sees('.form-error', sentence);
+    }
+    await submit(user, 'name', ` ${name.normalize('NFD')} `);
+    await user.sees('main h1', 'general');
+    await user.sees('.account', `@${name}`);
+    await has(user, '.account .avatar[data-initial=Z]');
+    forgive(user, /401/);
+    await openAccount(user, 'Sign out');
+    await has(user, 'form.choose');
+    await user.press(name);
+    await user.sees('.account', `@${name}`);
+  });
+}
+
+test('the page has an icon, and its policy refuses an inline script', async (context) => {
+  const policy = (await fetch(link)).headers.get('content-security-policy') ?? '';
+  assert.match(policy, /default-src 'none'; script-src 'self';/);
+  assert.doesNotMatch(policy, /unsafe/);
+  const user = await User.visit(context, browser, PHONE, 'visitor', link);
+  const icon = await fetch(await user.page.$eval('link[rel=icon]', (icon) => icon.href));
+  assert.equal(icon.headers.get('content-type'), 'image/svg+xml');
+  await user.page.evaluate(async () => {
+    const refused = new Promise((resolve) => addEventListener('securitypolicyviolation', resolve));
+    document.head.append(Object.assign(document.createElement('script'), { textContent: 'document.title = "ran"' }));
+    if (document.title !== 'ran') await refused;
+  });
+  assert.equal(await user.page.title(), 'throng');
+  forgive(user, /Content Security Policy/);
+});
+
+scene('two people share groups and channels', async ({ context, width, ann, bob: name, group }) => {
+  const bob = await User.signIn(context, browser, width, name, group.url('general'));
+  const club = unique('a/b #1 100%');
+
+  await context.test('a profile is seen by others, and names that look alike are tagged', async () => {
+    const twins = [bob.name.toUpperCase(), bob.name.replace('o', 'о')];
+    await group.api('POST', 'members', { users: twins });
+    await openAccount(ann, 'Edit profile');
+    await ann.page.locator('input[aria-label="🦊"]').click();
+    await submit(ann, 'displayName', bob.name);
+    await has(ann, '.account .avatar[data-initial="🦊"]');
+    for (const sender of [ann.name, bob.name, ...twins]) await group.say('general', sender, 'hello');
+    await has(bob, '.message .avatar[data-initial="🦊"]');
+    await bob.until('four different tags', () => new Set([...document.querySelectorAll('.message .tag')].map((tag) => tag.textContent)).size === 4);
+    await openAccount(ann, 'Edit profile');
+    await submit(ann, 'displayName', ann.name);
+    await lacks(ann, 'dialog');
+  });
+
+  await context.test('a group is created, found and joined', async () => {
+    await choose(ann, 'Add a group or chat', 'Create a group');
+    await submit(ann, 'name', club);
+    await ann.sees('.heading', club);
+    await bob.showList();
+    await choose(bob, 'Add a group or chat', 'Create a group');
+    await submit(bob, 'name', club);
+    await bob.sees('.form-error', 'A group with this name exists already.');
+    await dismiss(bob);
+    await choose(bob, 'Add a group or chat', 'Browse groups');
+    await fill(bob, 'dialog input', club);
+    await bob.press(`Join ${club}`);
+    await bob.sees('.heading', club);
+  });
+
+  await context.test('a channel is created, unless its name is too long or taken', async () => {
+    await ann.showList();
+    await ann.press(`Create a channel in ${club}`);
+    await submit(ann, 'name', 'é'.repeat(33));
+    await ann.sees('.form-error', 'This name is too long.');
+    await submit(ann, 'name', '#general');
+    await ann.sees('.form-error', 'exists already');
+    await submit(ann, 'name', 'q/a #2 %41');
+    await ann.sees('main h1', 'q/a #2 %41');
+    await has(ann, 'textarea:focus');
+    await go(bob, ann.page.url());
+    await ann.send('first');
+    await bob.sees('.message', 'first');
+  });
+
+  await context.test('a private channel is visible only to those who were added', async () => {
+    const row = rowOf('secret', club);
+    const add = async (): Promise<void> => {
+      await ann.press('Add people');
+      await submit(ann, 'members', bob.name);
+      await ann.sees('.panel h2', '2 members');
+      await has(bob, row);
+    };
+    await Promise.all([ann.showList(), bob.showList()]);
+    await ann.press(`Create a channel in ${club}`);
+    await ann.page.locator('input[name=private]').click();
+    await submit(ann, 'name', 'secret');
+    await ann.sees('main h1', 'secret');
+    await api('PUT', `${encodeURIComponent(club)}/channels/marker`);
+    await has(bob, rowOf('marker', club));
+    assert.equal(await bob.page.$(row), null);
+    await openMembers(ann);
+    await add();
+    await openMember(ann, bob.name);
+    await choose(ann, 'Remove from channel', 'Remove');
+    await Promise.all([lacks(bob, row), lacks(ann, 'dialog'), ann.sees('.panel h2', '1 member')]);
+    await add();
+    await bob.page.locator(row).click();
+    await choose(bob, 'Channel actions', 'Leave channel', 'Leave');
+    await Promise.all([has(bob, '.at-home'), lacks(bob, row)]);
+  });
+
+  await context.test('a group is left, and a link offers to join it', async () => {
+    await choose(bob, `Actions for ${club}`, 'Leave group', 'Leave');
+    await lacks(bob, rowOf('general', club));
+    await go(bob, [link, encodeURIComponent(club), 'general'].join('/'));
+    await bob.press(`Join ${club}`);
+    await bob.placed();
+    await has(bob, COUNT);
+  });
+
+  await context.test('a member can start a direct chat, but not moderate', async () => {
+    await openMembers(bob);
+    await openMember(bob, ann.name);
+    assert.deepEqual(await textsOf(bob, '[role=menuitem]'), ['Message']);
+    await bob.press('Message');
+    await bob.sees('main h1', ann.name);
+    await bob.send('just us');
+    await go(ann, link);
+    await ann.sees(`.row[aria-label="${bob.name}, 1 unread"]`, 'just us');
+  });
+
+  await context.test('only a manager is offered to show a hidden member list', async () => {
+    await group.api('PUT', 'roles/everyone', { permissions: ['send'] });
+    await go(bob, group.url('other'));
+    await bob.sees('main h1', 'other');
+    await bob.page.locator('button[title=Members]').click();
+    await bob.sees('.members', 'This group does not show its members.');
+    assert.deepEqual(await textsOf(bob, '.members button'), []);
+  });
+});
+
+scene('the member panel', async ({ context, ann, bob, group }) => {
+  await context.test('follows joins, as the header does', async () => {
+    await openMembers(ann);
+    await ann.sees('.panel h2', '2 members');
+    await group.api('POST', 'members', { users: ['newcomer'] });
+    await Promise.all([ann.sees(COUNT, '3'), ann.sees('.panel h2', '3 members'), ann.sees('.members', 'newcomer')]);
+  });
+
+  await context.test('finds a member by the display name', async () => {
+    await api('PATCH', `../users/${bob}/profile`, { display_name: 'Robert Miller' });
+    await fill(ann, '.panel input', 'miller');
+    await ann.sees('.members li:only-child', 'Robert Miller');
+    await api('PATCH', `../users/${bob}/profile`, { display_name: bob });
+  });
+
+  await context.test('lets a moderator mute, unmute and kick', async () => {
+    await openMember(ann, bob);
+    await choose(ann, 'Mute', 'Mute');
+    await ann.sees('.toast', 'is muted');
+    await assert.rejects(group.say('general', bob, 'hello'), /muted/);
+    await openMember(ann, bob);
+    await ann.press('Unmute');
+    await ann.sees('.toast', 'can write again');
+    await group.say('general', bob, 'hello');
+    await openMember(ann, bob);
+    await choose(ann, 'Kick', 'Kick');
+    await ann.sees('.members', 'No member has this name.');
+    await assert.rejects(group.say('general', bob, 'hello'), /not_member/);
+    await ann.press('Close', '.panel');
+  });
+
+  await context.test('pages, and finds a member beyond the loaded pages', async () => {
+    const users = Array.from({ length: 600 }, (_, index) => `member ${index}`);
+    for (const part of [users.slice(0, 300), users.slice(300), ['last one']]) await group.api('POST', 'members', { users: part });
+    await openMembers(ann);
+    await ann.sees('.panel h2', '603 members');
+    await fill(ann, '.panel input', 'last one');
+    await ann.sees('.members li', 'last one');
+    await keys(ann, 'Control+a', 'Backspace');
+    await ann.until('all pages', () => {
+      const list = document.querySelector('.members') as HTMLElement;
+      list.scrollTop = list.scrollHeight;
+      return list.querySelector('ul')?.offsetHeight === 603 * 44;
+    });
+  });
+});
+
+scene('the sidebar', async ({ context, width, ann, bob, group }) => {
+  const row = rowOf('other', group.name);
+  const inAnHour = (): Promise<string> => ann.page.evaluate(() => new Date(Date.now() + 3_600_000).toLocaleTimeString(undefined, { timeStyle: 'short' }));
+  /** The clock may show another minute after the click than before it. */
+  const ends: string[] = [];
+
+  await context.test('marks a draft, and shows the sender and the start of the last message', async () => {
+    await fill(ann, 'textarea', 'unsent');
+    await go(ann, link);
+    await ann.sees(rowOf('general', group.name), 'Draft unsent');
+    await group.say('other', bob, 'bytes', { content_type: 'image/png' });
+    await ann.sees(row, `${bob}: Picture`);
+    const long = await group.say('other', bob, `**Long** ${'text '.repeat(500)}`);
+    await ann.sees(row, `${bob}: Long text`);
+    await group.api('PUT', `channels/other/messages/${long}`, { text: `Edited ${'text '.repeat(500)}` });
+    await ann.sees(row, `${bob}: Edited text`);
+  });
+
+  await context.test('counts mentions apart from unread messages, in narrow badges', async () => {
+    await group.say('other', bob, `look, @${ann.name}`, mentioning(ann));
+    await has(ann, `${row}[aria-label$="3 unread, 1 mention"]`);
+    assert.deepEqual(await textsOf(ann, `${row} b`), ['@1', '3']);
+    assert.ok(await ann.page.$eval(`${row} b.count`, (badge) => badge.offsetWidth <= 20));
+  });
+
+  await context.test('leads to the list of mentions, and that to the message', async () => {
+    await ann.page.click('a[title=Mentions]');
+    await ann.sees('.excerpt', `other · ${group.name}`);
+    await ann.page.click('.excerpt');
+    await ann.sees('.message.target', 'look');
+  });
+
+  if (width !== PHONE) {
+    await context.test('tells the hovered row from the open one, under a header as high as the channel’s', async () => {
+      await ann.page.hover(rowOf('general', group.name));
+      const colours = await ann.page.$$eval('.row:hover, .row:has([aria-current])', (all) => all.map((one) => getComputedStyle(one).backgroundColor));
+      assert.equal(new Set(colours).size, 2);
+      assert.equal(new Set(await ann.page.$$eval('header.bar', (all) => all.map((bar) => bar.offsetHeight))).size, 1);
+    });
+  }
+
+  await context.test('notifies of mentions and direct messages, except in a muted channel', async () => {
+    ends.push(await inAnHour());
+    await choose(ann, 'Channel actions', 'Mute for 1 hour');
+    ends.push(await inAnHour());
+    await go(ann, link);
+    await ann.page.evaluate(() => {
+      // A headless browser shows no notifications.
+      const titles: string[] = [];
+      class Notification {
+        static permission = 'granted';
+        constructor(title: string) {
+          titles.push(title);
+        }
+      }
+      Object.assign(window, { titles, Notification });
+      document.hasFocus = () => false;
+    });
+    await group.say('other', bob, 'muted', mentioning(ann));
+    await ann.sees(row, 'muted');
+    await group.say('general', bob, 'no mention');
+    await group.say('general', bob, 'a mention', mentioning(ann));
+    await has(ann, `${rowOf('general', group.name)} .mentions`);
+    const chat = encodeURIComponent(`${ann.name} & ${bob}`);
+    await api('PUT', chat, { creator: bob });
+    await api('POST', `${chat}/members`, { users: [ann.name] });
+    await api('PUT', `${chat}/channels/direct`);
+    await api('POST', `${chat}/channels/direct/messages`, { sender: bob, text: 'hello' });
+    await has(ann, `.row[aria-label="${bob}, 1 unread"]`);
+    assert.deepEqual(await ann.page.evaluate('titles'), [`You were mentioned in general · ${group.name}`, `New message from ${bob}`]);
+  });
+
+  await context.test('pins a channel, and keeps the end of a mute over a reload, for this user only', async () => {
+    await ann.open(group, 'other');
+    await choose(ann, 'Channel actions', 'Pin');
+    await ann.showList();
+    await ann.until(
+      'the pinned channel first',
+      (row) => document.querySelector('.section')?.textContent === 'Pinned' && document.querySelector('.row')?.matches(row),
+      row,
+    );
+    await ann.open(group, 'other');
+    await ann.page.reload();
+    await has(ann, '.bar [aria-label^="Muted until"]');
+    const label = await ann.page.$eval('.bar [aria-label^=Muted]', (button) => button.ariaLabel ?? '');
+    assert.ok(
+      ends.some((end) => label.includes(end)),
+      label,
+    );
+    await openAccount(ann, 'Sign out');
+    await submit(ann, 'name', bob);
+    await ann.placed();
+    await ann.showList();
+    await has(ann, `${row}:not(.muted)`);
+  });
+});
+
+scene('addresses', async ({ context, width, ann, bob, group }) => {
+  await context.test('survive a reload, and Back and Forward follow them', async () => {
+    await ann.open(group, 'other');
+    assert.equal(ann.page.url(), group.url('other'));
+    await ann.page.reload();
+    await ann.sees('main h1', 'other');
+    await ann.page.evaluate(() => history.back());
+    await (width === PHONE ? has(ann, '.at-home') : ann.sees('main h1', 'general'));
+    await ann.page.evaluate(() => history.forward());
+    await ann.sees('main h1', 'other');
+  });
+
+  await context.test('that are malformed lead to the list', async () => {
+    for (const path of ['%E0%A4/x', `${'g'.repeat(65)}/x`, 'a%0Ab/c', 'only-a-group']) {
+      await go(ann, `${link}/${path}`);
+      await has(ann, '.at-home');
+      await go(ann, group.url('other', 'no-id'));
+      await ann.sees('main h1', 'other');
+    }
+    await go(ann, group.url('missing'));
+    await ann.sees('.closed', 'This channel does not exist');
+  });
+
+  await context.test('lead from a search result to its message', async () => {
+    const id = await group.say('general', bob, 'It **costs** $5 (or so)');
+    await group.say('general', bob, 'something else');
+    await go(ann, group.url('general'));
+    await ann.sees('.message', 'something else');
+    await ann.press('Search');
+    await has(ann, '.panel input:focus');
+    await ann.type('$5 (OR');
+    await ann.sees('.panel', '1 result in the 2 loaded messages');
+    await ann.sees('.excerpt', 'It costs $5');
+    await ann.page.click('.excerpt mark');
+    await ann.page.waitForSelector('.message.target', { visible: true });
+    assert.equal(ann.page.url(), group.url('general', id));
+  });
+});
+
+scene('the keyboard', async ({ context, width, ann, group }) => {
+  const [general, other] = [rowOf('general', group.name), rowOf('other', group.name)];
+
+  await context.test('finds a channel, moves within the list, and opens a row', async () => {
+    await has(ann, 'textarea:focus');
+    await keys(ann, 'Control+k');
+    await has(ann, '.sidebar input:focus');
+    await ann.type(group.name);
+    await lacks(ann, rowOf('general', 'lobby'));
+    for (const [key, focused] of [
+      ['ArrowDown', general],
+      ['ArrowDown', other],
+      ['Home', '.section'],
+      ['End', other],
+      ['ArrowUp', general],
+    ] as const) {
+      await keys(ann, key);
+      await has(ann, `${focused}:focus-within`);
+    }
+    await keys(ann, 'Enter');
+    await has(ann, 'textarea:focus');
+    assert.equal(await ann.page.$eval('.sidebar input', (input) => input.value), '');
+    await keys(ann, 'Alt+ArrowDown');
+    await ann.sees('main h1', 'other');
+    await has(ann, 'textarea:focus');
+  });
+
+  await context.test('stays in a menu or dialog, and returns to its opener', async () => {
+    const opener = '[aria-label="Channel actions"]';
+    await has(ann, COUNT);
+    await ann.page.focus(opener);
+    await keys(ann, 'Enter', 'ArrowUp');
+    await has(ann, '[role=menuitem]:last-child:focus');
+    await keys(ann, 'ArrowDown');
+    await ann.sees('[role=menuitem]:focus', 'Edit topic');
+    await keys(ann, 'Enter');
+    await has(ann, 'dialog:modal input:focus');
+    await dismiss(ann);
+    await has(ann, `${opener}:focus`);
+    await keys(ann, 'Shift+Tab', 'Enter');
+    await has(ann, '.panel input:focus');
+    await keys(ann, 'Escape');
+    await has(ann, '[aria-label=Search]:focus');
+  });
+
+  await context.test('returns to the row of the channel that was closed', async () => {
+    if (width === PHONE) await ann.press('Back');
+    else await go(ann, link);
+    await has(ann, `${other}:focus-within`);
+  });
+});
