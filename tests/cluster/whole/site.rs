@@ -165,6 +165,7 @@ fn direct_chats(site: &Site, back_end: &BackEnd) {
     assert_eq!(site.ok("/direct", chat("bob", "ann")), expected);
     assert_eq!(site.ok("/direct", chat("ann", "bob")), expected);
     assert_eq!(users(back_end, "ann%20&%20bob"), ["ann", "bob"]);
+    assert_eq!(back_end.read("groups/ann%20&%20bob")["creator"], Value::Null);
     let permissions = permissions_of_everyone(back_end, "ann%20&%20bob");
     assert_eq!(permissions, json!(["send", "expand", "create_channels"]));
     site.refuses("/direct", chat("ann", "ann"), 400, "yourself");

@@ -187,12 +187,14 @@ impl BackEnd {
             return Err(Refusal::new(StatusCode::NOT_FOUND, sentence));
         }
         // The other user may have started it.
-        unless(
-            Code::AlreadyExists,
-            api.put(&path, json!({ "creator": user })).await,
-        )?;
+        let created = api.put(&path, json!({ "creator": user })).await;
+        let info = unless(Code::AlreadyExists, created)?;
         api.put(&format!("{path}/policy"), json!({ "join": "closed" }))
             .await?;
+        // The two are equals. A creator has all permissions, and loses them through a kick.
+        if info.is_some_and(|info| info["creator"] == *user && info["members"] == 1) {
+            api.delete(&format!("{path}/members/{}", segment(&user))).await?;
+        }
         api.post(&format!("{path}/members"), json!({ "users": [user, with] }))
             .await?;
         api.put(&format!("{path}/channels/{DIRECT_CHANNEL}"), json!({}))
