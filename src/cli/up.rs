@@ -292,7 +292,8 @@ impl System {
             Event::Ready { name } => {
                 let again = self.ready.insert(name.clone(), true) == Some(false)
                     && held.dir.join("cluster.json").exists();
-                again.then(|| format!("{name} serves"))
+                let pid = self.file.nodes.iter().find(|node| node.id == name)?.pid?;
+                again.then(|| format!("{name} serves, with pid {pid}"))
             }
             Event::Ended { name, how } => {
                 self.ready.insert(name.clone(), false);
