@@ -103,6 +103,7 @@ for (const width of WIDTHS) {
         const message = { body: bytes.toString('base64'), qualities: { content_type: bytes === SVG ? 'image/svg+xml' : 'image/png' } };
         ({ place } = await group.api<{ place: string }>('POST', 'channels/general/messages', message));
         await ann.sees(at(place), 'This picture cannot be shown.');
+        if (bytes === HUGE) assert.equal(await ann.page.$(`${at(place)} .picture`), null, 'it is never given to the decoder');
       }
       assert.equal(await ann.page.$eval(`${at(place)} .picture`, (picture) => picture.clientHeight), 120);
       await ann.shoot('pictures');
