@@ -22,6 +22,11 @@ import { SearchPanel } from './SearchPanel.tsx';
 
 const TYPISTS_SHOWN = 3;
 
+const firstView = route.get();
+const isReload = (performance.getEntriesByType('navigation')[0] as PerformanceNavigationTiming | undefined)?.type === 'reload';
+/** The address still names a message that the user may have scrolled away from long before the reload. */
+const reloadedLink = isReload && signedIn.get() && typeof firstView === 'object' ? firstView.message : undefined;
+
 /** Render it with a `key` for the channel: its state belongs to one channel. */
 export function Conversation({ group, channel, message }: Place & { message: Position | undefined }): ReactElement {
   const client = useClient();
@@ -34,11 +39,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   const other = partner(place, signedIn.get());
   const label = other ?? `#${row?.title || channel}`;
 
-  const [reader] = useState(() => new Reader(client, place));
-  useLayoutEffect(() => {
-    if (message) void reader.showMessage(message);
-  }, [reader, message]);
-  useLayoutEffect(() => reader.watch(), [reader]);
+  const reader = useReader(place, message);
 
   const box = useRef<HTMLTextAreaElement>(null);
   const focusComposer = useCallback(() => box.current?.focus(), []);
@@ -74,6 +75,17 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
       {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
     </>
   );
+}
+
+function useReader(place: Place, message: Position | undefined): Reader {
+  const client = useClient();
+  const [reader] = useState(() => new Reader(client, place));
+  useLayoutEffect(() => {
+    if (!message) reader.leaveMessage();
+    else if (message !== reloadedLink) void reader.showMessage(message);
+  }, [reader, message]);
+  useLayoutEffect(() => reader.watch(), [reader]);
+  return reader;
 }
 
 function Intro({ label, other }: { label: string; other: string | undefined }): ReactElement {

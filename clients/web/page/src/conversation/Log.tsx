@@ -2,7 +2,18 @@
 import type { Entry } from '@throng/client';
 import { useChannelList, useChat, useClient } from '@throng/client/react';
 import { ArrowDown } from 'lucide-react';
-import { type FocusEvent, type KeyboardEvent, type ReactElement, type ReactNode, useEffect, useMemo, useRef, useState } from 'react';
+import {
+  type DOMAttributes,
+  type FocusEvent,
+  type KeyboardEvent,
+  type ReactElement,
+  type ReactNode,
+  type RefObject,
+  useEffect,
+  useMemo,
+  useRef,
+  useState,
+} from 'react';
 import { flushSync } from 'react-dom';
 import { summaryOf } from '../content/Excerpt.tsx';
 import { dayOf, plural } from '../format.ts';
@@ -14,6 +25,7 @@ import { Message, PendingMessage } from './Message.tsx';
 import type { Reader } from './reader.ts';
 import { indexAfter, type Row, segmentAt } from './rows.ts';
 import { HEAD_PX, useScrolling } from './useScrolling.ts';
+import type { List } from './viewport.ts';
 
 interface Props {
   scope: MessageScope;
@@ -40,20 +52,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
   const isLineLoaded = line !== undefined && line >= (segment.before?.to ?? 0);
   const firstNew = useMemo(() => (isLineLoaded ? indexAfter(rows, line, (entry) => isCounted(entry, client)) : -1), [rows, line, isLineLoaded, client]);
 
-  const indexOf = (element: EventTarget): number => Number((element as Element).closest<HTMLElement>('[data-index]')?.dataset['index'] ?? -1);
-  const onFocus = (event: FocusEvent): void => setFocusedKey(rows[indexOf(event.target)]?.key);
-  const onKeyDown = (event: KeyboardEvent): void => {
-    const step = event.altKey ? undefined : { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    if (event.key === 'Escape') scope.focusComposer();
-    if (event.key === 'End') reader.showEnd();
-    if (step === undefined) return;
-    event.preventDefault();
-    let index = focused < 0 ? (list.range?.endIndex ?? 0) : focused + step;
-    if (rows[index]?.kind === 'day') index += step;
-    if (!rows[index]) return;
-    flushSync(() => setFocusedKey(rows[index]?.key));
-    scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] article`)?.focus();
-  };
+  const keys = keyboardOf({ scroller, list, rows, focused, setFocusedKey, scope, reader });
 
   const render = (row: Row): ReactNode => {
     if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
@@ -73,8 +72,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
         // biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, and its arrow keys move among the messages
         tabIndex={0}
         onScroll={onScroll}
-        onFocus={onFocus}
-        onKeyDown={onKeyDown}
+        {...keys}
       >
         <div className="canvas" style={{ height: list.getTotalSize() }}>
           <div className="log-head" style={{ height: HEAD_PX }}>
@@ -92,6 +90,38 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
       <Announcer last={chat.messages.at(-1)} />
     </div>
   );
+}
+
+interface KeyboardOptions extends Pick<Props, 'scope' | 'reader'> {
+  scroller: RefObject<HTMLElement | null>;
+  list: List;
+  rows: Row[];
+  focused: number;
+  setFocusedKey: (key: Row['key'] | undefined) => void;
+}
+
+/** The handlers that move the focus among the messages. A row is mounted before it gets the focus. */
+function keyboardOf({ scroller, list, rows, focused, setFocusedKey, scope, reader }: KeyboardOptions): DOMAttributes<HTMLElement> {
+  const indexOf = (element: EventTarget): number => Number((element as Element).closest<HTMLElement>('[data-index]')?.dataset['index'] ?? -1);
+  const onFocus = (event: FocusEvent): void => setFocusedKey(rows[indexOf(event.target)]?.key);
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const step = event.altKey ? undefined : { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (event.key === 'Escape') scope.focusComposer();
+    if (event.key === 'End') {
+      // The browser would scroll only to the end of the loaded messages.
+      event.preventDefault();
+      scroller.current?.focus();
+      reader.showEnd();
+    }
+    if (step === undefined) return;
+    event.preventDefault();
+    let index = focused < 0 ? (list.range?.endIndex ?? 0) : focused + step;
+    if (rows[index]?.kind === 'day') index += step;
+    if (!rows[index]) return;
+    flushSync(() => setFocusedKey(rows[index]?.key));
+    scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] article`)?.focus();
+  };
+  return { onFocus, onKeyDown };
 }
 
 /** The controls that float over the log: to the first unread message, and to the newest one. */

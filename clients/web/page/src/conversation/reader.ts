@@ -3,20 +3,25 @@ import type { Channel, Client, Listed, Position } from '@throng/client';
 import { AppError, type Place } from '../site.ts';
 import { ChannelTable } from '../state/session.ts';
 import { Store } from '../state/store.ts';
-import { findUnreadStart, readHere, readOf } from '../state/unread.ts';
+import { findUnreadStart, readOf, recordProgress } from '../state/unread.ts';
 import { showError } from '../ui/Toasts.tsx';
 
 const SPOTS_MAX = 200;
 /** The room above a message that is scrolled to, which shows its context. */
 export const CONTEXT_PX = 72;
+/** The entries that are loaded before such a message. The first one has a byline, which would shift the rows below it. */
+const CONTEXT_ENTRIES = 10;
 
 /** A place in the log: the first message from `seq` on, `offset` pixels below the top of the viewport. Without an offset, the end. */
 export interface Spot extends Position {
   offset?: number;
 }
 
+/** A place to return to. Marking messages as unread starts a new generation, which voids it. */
+type Bookmark = Spot & { generation: number };
+
 /** Where the user left each channel, unless that was the end. */
-const spots = new ChannelTable<Spot>(sessionStorage, 'spots', SPOTS_MAX);
+const spots = new ChannelTable<Bookmark>(sessionStorage, 'spots', SPOTS_MAX);
 
 export interface ReaderState {
   /** The last place that the log was sent to. It is `undefined` until the list has the channel's read position. */
@@ -37,7 +42,10 @@ export class Reader {
   private readonly channel: Channel;
   /** The row as of the last change of its log or its generation. */
   private base: Listed | undefined;
-  private isStarted = false;
+  /** The read position when the channel was opened or marked as unread; `undefined` until it is known. */
+  private startedAt: number | undefined;
+  /** Where the user was before following links. */
+  private origin: { spot: Bookmark | undefined } | undefined;
   /** A link that waits for the read position. */
   private link: Position | undefined;
   private moves = 0;
@@ -50,7 +58,7 @@ export class Reader {
   }
 
   private get row(): Listed | undefined {
-    return this.client.list.isCurrent ? this.client.list.get(this.place.group, this.place.channel) : undefined;
+    return this.client.list.isCurrent && !this.channel.error ? this.client.list.get(this.place.group, this.place.channel) : undefined;
   }
 
   private update(fields: ReaderState): void {
@@ -60,37 +68,66 @@ export class Reader {
   /** Follows the channel's row in the list, until the returned function is called. */
   watch(): () => void {
     this.sync();
-    return this.client.on('list', () => this.sync());
+    const stops = [this.client.on('list', () => this.sync()), this.channel.on(() => this.sync())];
+    return () => {
+      for (const stop of stops) stop();
+      this.report();
+    };
   }
 
   private sync(): void {
     const { row, base } = this;
     if (!row) {
-      if (this.client.list.isCurrent) this.base = undefined;
+      if (!base || !this.client.list.isCurrent) return;
+      // The user has lost the channel, and starts anew if it comes back.
+      this.base = this.startedAt = undefined;
+      this.state.set({});
     } else if (row.epoch !== base?.epoch) {
       this.base = row;
       void this.start(row);
     } else if (row.generation > base.generation) {
       this.base = row;
-      this.read = row.read;
-      spots.set(this.place, undefined);
+      this.read = this.startedAt = row.read;
       this.update({ line: row.read, hold: 'marked' });
-    } else this.read = Math.max(this.read, row.read);
+    } else {
+      // "Mark read" in a menu, or another device, ends the hold.
+      if (row.read > this.read && this.state.get().hold === 'marked') this.update({ hold: undefined });
+      this.read = Math.max(this.read, row.read);
+      if (readOf(row) > row.read) this.record(row, readOf(row));
+    }
   }
 
-  /** Opens at a linked message, or where the user left, or else at the first unread message or the end. */
+  /** Sends the read position now, if the list lags behind it. The cluster then counts the rest. */
+  private report(): void {
+    const { row } = this;
+    if (row && readOf(row) > row.read) this.client.markRead(row.group, row.channel, { epoch: row.epoch, seq: readOf(row) }).catch(() => {});
+  }
+
   private async start(row: Listed): Promise<void> {
-    this.isStarted = false;
+    this.startedAt = undefined;
     // A reload may have interrupted the report.
-    if (readOf(row) > row.read) this.client.hasRead(row.group, row.channel, { epoch: row.epoch, seq: readOf(row) });
-    this.read = await findUnreadStart(this.client, row);
-    const hasUnread = this.read < row.head;
-    const spot = spots.get(this.place);
-    this.update({ line: hasUnread ? this.read : undefined, hold: undefined });
-    this.isStarted = true;
+    this.report();
+    const read = await findUnreadStart(this.client, row);
+    if (this.base?.epoch !== row.epoch) return;
+    // A later generation has set its own position.
+    if (this.base === row) {
+      this.read = this.startedAt = read;
+      this.update({ line: read < row.head ? read : undefined, hold: undefined });
+    }
     if (this.link) void this.showMessage(this.link);
-    else if (spot?.epoch === row.epoch && spot.seq <= this.read + 1) void this.move(spot);
-    else void this.move(hasUnread ? { epoch: row.epoch, seq: this.read + 1, offset: CONTEXT_PX } : { epoch: row.epoch, seq: row.head });
+    else this.resume(spots.get(this.place));
+  }
+
+  /** Goes to where the user was, or else to the first unread message or the end. */
+  private resume(spot: Bookmark | undefined): void {
+    const { epoch, head, read } = this;
+    if (spot?.epoch === epoch && spot.generation === this.base?.generation) void this.jump(spot);
+    else void this.move(read < head ? { epoch, seq: read + 1, offset: CONTEXT_PX } : { epoch, seq: head });
+  }
+
+  /** Moves to a place that may lie beyond unread messages. */
+  private jump(to: Spot): Promise<void> {
+    return this.move(to, { hold: this.state.get().hold ?? 'jump' });
   }
 
   /** Loads the messages at a place and then shows them, unless another move has begun meanwhile. */
@@ -98,7 +135,9 @@ export class Reader {
     const { channel } = this;
     const move = ++this.moves;
     const seq = Math.max(Math.min(to.seq, this.head), this.row?.oldest ?? 1);
-    if (seq <= this.head && !channel.timeline.isLoaded(seq)) await (to.offset === undefined ? channel.older(seq + 1) : channel.newer(seq - 1));
+    const isMissing = (): boolean => seq <= this.head && !channel.timeline.isLoaded(seq);
+    if (isMissing() && to.offset !== undefined) await channel.newer(Math.max(seq - CONTEXT_ENTRIES, this.row?.oldest ?? 1) - 1);
+    if (isMissing()) await (to.offset === undefined ? channel.older(seq + 1) : channel.newer(seq - 1));
     if (move === this.moves) this.update({ ...fields, target: { ...to, seq } });
   }
 
@@ -111,11 +150,18 @@ export class Reader {
   }
 
   async showMessage(link: Position): Promise<void> {
-    this.link = this.isStarted ? undefined : link;
+    this.link = this.startedAt === undefined ? link : undefined;
     if (this.link) return;
+    this.origin ??= { spot: spots.get(this.place) };
     const isInLog = link.epoch === this.epoch;
-    await this.move({ ...link, seq: isInLog ? link.seq : this.head, offset: CONTEXT_PX }, { hold: this.state.get().hold ?? 'jump' });
+    await this.jump({ epoch: this.epoch, seq: isInLog ? link.seq : this.head, offset: CONTEXT_PX });
     if (!this.channel.error && !(isInLog && this.channel.timeline.get(link.seq))) showError(new AppError('That message is no longer available.'));
+  }
+
+  /** Undoes the jumps of {@link showMessage}, as for the browser's Back. */
+  leaveMessage(): void {
+    if (this.origin) this.resume(this.origin.spot);
+    this.origin = this.link = undefined;
   }
 
   showUnread(): void {
@@ -135,13 +181,14 @@ export class Reader {
 
   /** Records where the user is, for the next visit. */
   remember(spot: Spot | undefined): void {
-    const next = this.state.get().hold === 'marked' ? undefined : spot;
+    const next = spot && this.base && this.state.get().hold !== 'marked' ? { ...spot, generation: this.base.generation } : undefined;
     if (JSON.stringify(next) !== JSON.stringify(spots.get(this.place))) spots.set(this.place, next);
   }
 
   /** Moves the "New" line to the read position. */
   markLine(): void {
-    if (this.state.get().line !== this.read) this.update({ line: this.read });
+    const { line, hold } = this.state.get();
+    if (!hold && line !== this.read) this.update({ line: this.read });
   }
 
   /** The user has the messages up to `seq` in view. `isContiguous` is whether no unread message lies above the viewport. */
@@ -155,6 +202,10 @@ export class Reader {
     this.read = Math.max(this.read, seq);
     if (row?.epoch !== this.channel.timeline.epoch || seq <= readOf(row)) return;
     this.channel.read(seq);
-    readHere.set(this.place, { epoch: row.epoch, generation: row.generation, read: seq });
+    this.record(row, seq);
+  }
+
+  private record(row: Listed, seq: number): void {
+    if (this.startedAt !== undefined) recordProgress(this.client, row, this.startedAt, seq);
   }
 }

@@ -3,6 +3,10 @@ import { useEffect } from 'react';
 
 export const hasAttention = (): boolean => document.visibilityState === 'visible' && document.hasFocus();
 
+/** Whether the user can be looking at an element: neither a dialog nor, at phone width, a panel covers it. */
+export const isWatched = (element: Element): boolean =>
+  hasAttention() && !document.querySelector('dialog:not(.popover)') && getComputedStyle(element).visibility === 'visible';
+
 /** Calls `regained` whenever the window gets the user's attention back. */
 export function useAttention(regained: () => void): void {
   useEffect(() => {

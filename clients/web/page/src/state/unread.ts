@@ -7,17 +7,44 @@ const CHANNELS_MAX = 200;
 const SEARCH_PAGES_MAX = 10;
 const PAGE_MAX = 300;
 
-/** How far this window has read. The SDK reports it only every 5 s, which is too late for badges and for a reload. */
-export const readHere = new ChannelTable<Pick<Listed, 'epoch' | 'generation' | 'read'>>(sessionStorage, 'read', CHANNELS_MAX);
+type Counts = Pick<Listed, 'unread' | 'mentions'>;
 
-/** The user's read position; 0 if there is none. */
-export function readOf(row: Listed): number {
-  const here = readHere.get(row);
-  return here?.epoch === row.epoch && here.generation === row.generation ? Math.max(here.read, row.read) : row.read;
+interface Progress extends Pick<Listed, 'epoch' | 'generation' | 'read'> {
+  /** The part of a row's counts that has been read. It applies while the row's read position is `base`. */
+  done: Counts;
+  base: number;
 }
 
-export function countsOf(row: Listed): { unread: number; mentions: number } {
-  return row.unread === 0 || readOf(row) >= (row.last?.seq ?? row.head) ? { unread: 0, mentions: 0 } : row;
+/** How far this window has read. The SDK reports it only every 5 s and does not count partway, which is too little for badges and a reload. */
+export const readHere = new ChannelTable<Progress>(sessionStorage, 'read', CHANNELS_MAX);
+
+function progressOf(row: Listed): Progress | undefined {
+  const here = readHere.get(row);
+  return here?.epoch === row.epoch && here.generation === row.generation && here.read > row.read ? here : undefined;
+}
+
+/** The user's read position; 0 if there is none. */
+export const readOf = (row: Listed): number => (progressOf(row) ?? row).read;
+
+export function countsOf(row: Listed): Counts {
+  if (row.unread === 0 || readOf(row) >= (row.last?.seq ?? row.head)) return { unread: 0, mentions: 0 };
+  const here = progressOf(row);
+  return here?.base === row.read ? minus(row, here.done) : row;
+}
+
+const minus = (all: Counts, part: Counts): Counts => ({ unread: Math.max(0, all.unread - part.unread), mentions: Math.max(0, all.mentions - part.mentions) });
+
+/** Records that the user has read from `start` to `read`, and counts whichever side of `read` is loaded. */
+export function recordProgress(client: Client, row: Listed, start: number, read: number): void {
+  const { messages, gaps } = client.channel(row.group, row.channel);
+  const count = (after: number, to: number): Counts => {
+    const unread = messages.filter((entry) => entry.seq > after && entry.seq <= to && isCounted(entry, client));
+    return { unread: unread.length, mentions: unread.filter(({ mentions }) => mentions.all || mentions.users.includes(client.user)).length };
+  };
+  const isRestLoaded = read >= row.head || ((messages.at(-1)?.seq ?? 0) >= (row.last?.seq ?? 0) && gaps.every((gap) => gap.to <= read));
+  const done = isRestLoaded ? minus(row, count(read, row.head)) : count(row.read || start, Math.min(read, row.head));
+  const next = { epoch: row.epoch, generation: row.generation, read, done, base: row.read };
+  if (JSON.stringify(next) !== JSON.stringify(readHere.get(row))) readHere.set(row, next);
 }
 
 /** Whether a message is unread as long as the read position is before it. */

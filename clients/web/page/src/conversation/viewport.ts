@@ -1,0 +1,149 @@
+// The scroll position of the log: placement, following new messages, loading history, and reporting what is in view.
+import type { VirtualItem, Virtualizer } from '@tanstack/react-virtual';
+import type { Channel, Client } from '@throng/client';
+import { isWatched } from '../state/attention.ts';
+import { Store } from '../state/store.ts';
+import { isCounted } from '../state/unread.ts';
+import { CONTEXT_PX, type Reader, type Spot } from './reader.ts';
+import { indexAfter, type Row, type Segment } from './rows.ts';
+
+/** Absorbs rounding at fractional zoom. Any more would undo the first steps of a slow scroll. */
+const AT_END_PX = 2;
+/** The next page is loaded this far from an end. */
+const LOAD_WITHIN_PX = 1_100;
+
+export type List = Virtualizer<HTMLDivElement, HTMLDivElement>;
+
+/** The log as it was last rendered. */
+export interface Layout {
+  element: HTMLElement;
+  list: List;
+  segment: Segment;
+  target: Spot | undefined;
+}
+
+export class Viewport {
+  /** Whether the log is at its end and stays there. */
+  readonly isFollowing = new Store(true);
+  readonly hasUnreadAbove = new Store(false);
+  /** The room above the row that was last scrolled to. */
+  offset = CONTEXT_PX;
+  /** The target that was last scrolled to. */
+  private placed: Spot | undefined;
+  /** The last message that the user has had in view, or has chosen to skip. */
+  private shown = Number.POSITIVE_INFINITY;
+  /** Whether the user has seen the end since the "New" line was drawn. */
+  private isCaughtUp = false;
+  private scrollTop = 0;
+  /** The row that the list is still scrolling to. The list knows it by its index, which changes when history arrives. */
+  readonly aim = new Store<{ key: Row['key'] | undefined; index: number } | undefined>(undefined);
+
+  constructor(
+    private readonly client: Client,
+    private readonly channel: Channel,
+    private readonly reader: Reader,
+  ) {}
+
+  /** Reacts to a change of the target, the content or the size. */
+  arrange(layout: Layout): void {
+    const { target, segment } = layout;
+    const aim = this.aim.get();
+    if (target && target !== this.placed) this.place(layout, target);
+    else if (aim && segment.rows[aim.index]?.key !== aim.key)
+      this.scrollToRow(
+        layout,
+        segment.rows.findIndex(({ key }) => key === aim.key),
+        this.offset,
+      );
+    this.follow(layout);
+    this.scrollTop = layout.element.scrollTop;
+  }
+
+  scrolled(element: HTMLElement): void {
+    if (element.scrollTop < this.scrollTop && roomBelow(element) > AT_END_PX) this.isFollowing.set(false);
+    this.scrollTop = element.scrollTop;
+  }
+
+  /** Looks at the settled layout, once per frame. */
+  sample({ element, list, segment: { rows, before, after }, target }: Layout): void {
+    const { channel, reader } = this;
+    const [top, bottom] = [element.scrollTop, element.scrollTop + element.clientHeight];
+    const isAtEnd = roomBelow(element) <= AT_END_PX && !after;
+    const visible = list.getVirtualItems().flatMap(({ index, start, end }) => {
+      const row = rows[index];
+      return row?.kind === 'message' && end > top && start < bottom ? { index, seq: row.entry.seq, start, end } : [];
+    });
+    const [first] = visible;
+    const unread = indexAfter(rows, reader.read, (entry) => isCounted(entry, this.client));
+    this.hasUnreadAbove.set(reader.read < (before?.to ?? 0) || (unread >= 0 && unread < (first?.index ?? rows.length)));
+    if (isAtEnd) this.isFollowing.set(true);
+    if (!target || target !== this.placed) return;
+
+    if (before && top < LOAD_WITHIN_PX) void channel.loadOlder({ gap: before });
+    if (after && roomBelow(element) < innerHeight + LOAD_WITHIN_PX) void channel.loadNewer({ gap: after });
+    // On its way to a row, the list passes positions that the user has not chosen.
+    if (this.aim.get()) return;
+    if (this.isFollowing.get()) reader.remember(undefined);
+    else if (first) reader.remember({ epoch: target.epoch, seq: first.seq, offset: first.start - top });
+
+    // Positions from an unmeasured row on are estimates.
+    const measuredTo = Math.min(bottom + AT_END_PX, visible.find(({ seq }) => !list.itemSizeCache.has(seq))?.start ?? Number.POSITIVE_INFINITY);
+    // The log may end with entries that are not messages, such as reactions.
+    const last = isAtEnd ? channel.head : visible.findLast(({ end }) => end <= measuredTo)?.seq;
+    if (last === undefined || !isWatched(element)) return;
+    this.shown = Math.max(this.shown, last);
+    this.isCaughtUp ||= isAtEnd;
+    reader.saw(last, !this.hasUnreadAbove.get());
+  }
+
+  private place(layout: Layout, to: Spot): void {
+    const index = to.offset === undefined ? -1 : indexAfter(layout.segment.rows, to.seq - 1);
+    this.placed = to;
+    this.shown = Math.max(this.reader.read, index < 0 ? to.seq : 0);
+    this.isFollowing.set(index < 0);
+    this.aim.set(undefined);
+    if (index < 0) layout.list.scrollToEnd();
+    else this.scrollToRow(layout, index, to.offset ?? 0);
+  }
+
+  /** Follows new messages, but never scrolls one out of view that the user has not had on screen. */
+  private follow(layout: Layout): void {
+    const { element, list } = layout;
+    const { rows, after } = layout.segment;
+    // After a long absence, the first missed messages are still being loaded.
+    if (this.isFollowing.get() && after?.from === this.shown + 1) return;
+    const unseen = indexAfter(rows, this.shown, (entry) => isCounted(entry, this.client));
+    const isOverflowing = unseen >= 0 && (list.measurementsCache[unseen]?.start ?? 0) - CONTEXT_PX < list.getTotalSize() - element.clientHeight;
+    if (this.isFollowing.get() && (isOverflowing || after)) {
+      this.isFollowing.set(false);
+      if (unseen >= 0) this.scrollToRow(layout, unseen, CONTEXT_PX);
+    }
+    if (this.isFollowing.get()) list.scrollToEnd();
+    if (unseen < 0 || !this.isCaughtUp || (this.isFollowing.get() && isWatched(element))) return;
+    this.isCaughtUp = false;
+    this.reader.markLine();
+  }
+
+  private scrollToRow({ list, segment }: Layout, index: number, offset: number): void {
+    // The list reads the option again while it corrects for the rows that it measures.
+    list.options.scrollPaddingStart = this.offset = offset;
+    const aim = { key: segment.rows[index]?.key, index };
+    const onSettled = (): void => {
+      if (this.aim.get() === aim) this.aim.set(undefined);
+    };
+    this.aim.set(aim);
+    list.scrollToIndex(index, { align: 'start', onSettled });
+  }
+}
+
+/** Whether the scroll position must make up for a row's new height, so that the rows that the user is reading stand still. */
+export function isAboveReader({ key, index, start, end }: VirtualItem, _delta: number, list: List): boolean {
+  const top = list.scrollOffset ?? 0;
+  if (list.itemSizeCache.has(key)) return end <= top;
+  if (start < top || list.scrollDirection !== 'backward') return start < top;
+  // A long step upwards brings unmeasured rows into view, above those that were in view before.
+  for (let below = index + 1; below <= (list.range?.endIndex ?? 0); below += 1) if (list.itemSizeCache.has(list.options.getItemKey(below))) return true;
+  return false;
+}
+
+const roomBelow = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement): number => scrollHeight - scrollTop - clientHeight;
