@@ -5,7 +5,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { Browser, CDPSession, ElementHandle, Page } from 'puppeteer-core';
-import { PATIENCE_MS, serveBuilt } from './browser.ts';
+import { PATIENCE_MS, serveBuilt, type Told } from './browser.ts';
 import { api, link } from './cluster.ts';
 
 export const DESKTOP = 1_280;
@@ -58,7 +58,7 @@ export class User {
   ) {}
 
   /** Opens an address, without signing in. */
-  static async visit(context: TestContext, browser: Browser, width: number, name: string, url: string): Promise<User> {
+  static async visit(context: TestContext, browser: Browser, width: number, name: string, url: string, told?: Told): Promise<User> {
     const page = await (await browser.createBrowserContext()).newPage();
     const user = new User(name, page, await page.createCDPSession());
     context.after(async () => {
@@ -68,14 +68,14 @@ export class User {
     page.setDefaultTimeout(PATIENCE_MS);
     page.on('pageerror', (error) => user.errors.push(`exception: ${(error as Error).stack ?? error}`));
     page.on('console', (message) => message.type() === 'error' && user.errors.push(message.text()));
-    await Promise.all([page.setViewport({ width, height: 800 }), user.setFocus(true), serveBuilt(page)]);
+    await Promise.all([page.setViewport({ width, height: 800 }), user.setFocus(true), serveBuilt(page, told)]);
     await page.goto(url);
     return user;
   }
 
   /** Signs in at the address of a channel, and waits until its log is placed. */
-  static async signIn(context: TestContext, browser: Browser, width: number, name: string, url: string): Promise<User> {
-    const user = await User.visit(context, browser, width, name, url);
+  static async signIn(context: TestContext, browser: Browser, width: number, name: string, url: string, told?: Told): Promise<User> {
+    const user = await User.visit(context, browser, width, name, url, told);
     await user.page.waitForSelector('form.choose input:focus');
     await user.type(name);
     await user.page.keyboard.press('Enter');
