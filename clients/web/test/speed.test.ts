@@ -9,7 +9,8 @@ const DELAY_MS = 50;
 const WITHIN_MS = 650;
 const GROUPS = 100;
 const CHANNELS = 50;
-/** What takes longer is seen as a pause. */
+const ROW_MIN_PX = 40;
+/** A longer task is noticed as a pause. */
 const PAUSE_MS = 50;
 
 test('the first message is there soon, over a slow network', { timeout: 420_000 }, async () => {
@@ -51,7 +52,7 @@ test('thousands of channels are drawn and sorted without a pause', { timeout: 42
   await filler.close();
 
   const ann = await Person.at(browser, link, 'ann');
-  await ann.until('all channels', (height: number) => (document.querySelector('.rows') as HTMLElement).offsetHeight > height, GROUPS * CHANNELS * 60);
+  await ann.until('all channels', (height: number) => (document.querySelector('.rows') as HTMLElement).offsetHeight > height, GROUPS * CHANNELS * ROW_MIN_PX);
   await ann.page.evaluate(() => {
     const pauses: number[] = [];
     Object.assign(globalThis, { pauses });
@@ -62,13 +63,13 @@ test('thousands of channels are drawn and sorted without a pause', { timeout: 42
     await ann.writes(`message ${time}`);
     await ann.sees(`message ${time}`);
   }
-  await ann.page.type('.sidebar input', 'channel 7');
+  await ann.page.type('[aria-label="Find a channel"]', 'channel 7');
   for (const top of [100_000, 20_000, 0]) {
-    await ann.page.evaluate((to) => document.querySelector('.scroller')?.scrollTo(0, to), top);
+    await ann.page.evaluate((to) => (document.querySelector('.sidebar .scroller') as HTMLElement).scrollTo(0, to), top);
     await ann.page.evaluate(() => new Promise((drawn) => requestAnimationFrame(drawn)));
   }
   const pauses = await ann.page.evaluate(() => (globalThis as unknown as { pauses: number[] }).pauses);
-  // The browser would have told of one.
+  // Proves that the observer reports pauses.
   await ann.page.evaluate((ms) => {
     setTimeout(() => {
       const begin = performance.now();
