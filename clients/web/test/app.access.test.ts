@@ -126,6 +126,18 @@ async function tourSidebar(user: User, group: Group, check: Check): Promise<void
   await check('mentions', '.excerpt');
 }
 
+/** A pinned row shortens the group's name first, and with touch a group's buttons are level with its name. */
+async function checkRows(user: User, group: Group, channel: string): Promise<void> {
+  await choose(user, 'Channel actions', 'Pin');
+  await user.showList();
+  await has(user, `${rowOf(channel, group.name)} .where`);
+  assert.equal(await user.page.$eval('.row .where', (where) => where.clientWidth), 0);
+  await (await user.page.createCDPSession()).send('Emulation.setTouchEmulationEnabled', { enabled: true });
+  await user.until('a touch screen', () => matchMedia('(pointer: coarse)').matches);
+  const tops = await user.page.$eval('.rows li:has(.icon-button)', (row) => [...row.children].map((one) => one.getBoundingClientRect().top));
+  assert.equal(new Set(tops).size, 1);
+}
+
 for (const width of WIDTHS) {
   test(`no screen has a serious accessibility violation or overflows at ${width} px`, async (context) => {
     const [name, longest] = [unique('ann'), 'W'.repeat(64)];
@@ -150,5 +162,6 @@ for (const width of WIDTHS) {
     await choose(user, 'Channel actions', 'Mute for 1 hour', 'Channel actions', 'Copy link');
     await check('long-names', '.toast');
     assert.deepEqual(faults, []);
+    await checkRows(user, group, longest);
   });
 }

@@ -84,7 +84,7 @@ for (const width of WIDTHS) {
     forgive(user, /401/);
     await openAccount(user, 'Sign out');
     await has(user, 'form.choose');
-    await user.press(name);
+    await (width === PHONE ? submit(user, 'name', name.toUpperCase()) : user.press(name));
     await user.sees('.account', `@${name}`);
   });
 }
@@ -144,7 +144,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await ann.press(`Create a channel in ${club}`);
     await submit(ann, 'name', 'é'.repeat(33));
     await ann.sees('.form-error', 'This name is too long.');
-    await submit(ann, 'name', '#general');
+    await submit(ann, 'name', '#General');
     await ann.sees('.form-error', 'exists already');
     await submit(ann, 'name', 'q/a #2 %41');
     await ann.sees('main h1', 'q/a #2 %41');
@@ -158,7 +158,10 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     const row = rowOf('secret', club);
     const add = async (): Promise<void> => {
       await ann.press('Add people');
-      await submit(ann, 'members', bob.name);
+      await fill(ann, 'input[name=members]', bob.name.slice(0, -1).toUpperCase());
+      await ann.page.locator(`.suggested [title="@${bob.name}"]`).click();
+      await has(ann, 'input[name=members]:focus');
+      await keys(ann, 'Enter');
       await ann.sees('.panel h2', '2 members');
       await has(bob, row);
     };
@@ -182,7 +185,14 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
   });
 
   await context.test('a group is left, and a link offers to join it', async () => {
-    await choose(bob, `Actions for ${club}`, 'Leave group', 'Leave');
+    await go(ann, link);
+    await choose(ann, `Actions for ${club}`, 'Leave group');
+    await ann.sees('dialog', 'without a moderator');
+    await dismiss(ann);
+    await choose(bob, `Actions for ${club}`, 'Leave group');
+    await has(bob, 'dialog form');
+    assert.doesNotMatch((await textsOf(bob, 'dialog')).join(), /moderator/);
+    await bob.press('Leave');
     await lacks(bob, rowOf('general', club));
     await go(bob, [link, encodeURIComponent(club), 'general'].join('/'));
     await bob.press(`Join ${club}`);
@@ -199,6 +209,14 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await bob.send('just us');
     await go(ann, link);
     await ann.sees(`.row[aria-label="${bob.name}, 1 unread"]`, 'just us');
+  });
+
+  await context.test('a direct chat is started from a part of a name', async () => {
+    await choose(ann, 'Add a group or chat', 'New direct message');
+    await fill(ann, 'dialog input', bob.name.slice(1));
+    await ann.page.locator(`.suggested [title="@${bob.name}"]`).click();
+    await ann.press('Open');
+    await ann.sees('.message', 'just us');
   });
 
   await context.test('only a manager is offered to show a hidden member list', async () => {
@@ -228,11 +246,14 @@ scene('the member panel', async ({ context, ann, bob, group }) => {
 
   await context.test('lets a moderator mute, unmute and kick', async () => {
     await openMember(ann, bob);
-    await choose(ann, 'Mute', 'Mute');
+    assert.deepEqual(await textsOf(ann, '[role=menuitem]'), ['Message', 'Mute', 'Kick']);
+    await choose(ann, 'Mute', 'Apply');
     await ann.sees('.toast', 'is muted');
     await assert.rejects(group.say('general', bob, 'hello'), /muted/);
     await openMember(ann, bob);
-    await ann.press('Unmute');
+    await ann.press('Mute');
+    await ann.page.locator('.choices label:last-child').click();
+    await ann.press('Apply');
     await ann.sees('.toast', 'can write again');
     await group.say('general', bob, 'hello');
     await openMember(ann, bob);
@@ -286,8 +307,15 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
   await context.test('leads to the list of mentions, and that to the message', async () => {
     await ann.page.click('a[title=Mentions]');
     await ann.sees('.excerpt', `other · ${group.name}`);
+    await has(ann, '.mentioned [aria-label=unread]');
     await ann.page.click('.excerpt');
     await ann.sees('.message.target', 'look');
+    await ann.send('seen');
+    await lacks(ann, `${row} .mentions`);
+    await go(ann, `${link}/mentions`);
+    await has(ann, '.mentioned:not(:has([aria-label=unread]))');
+    await go(ann, group.url('other'));
+    await ann.placed();
   });
 
   if (width !== PHONE) {
@@ -330,6 +358,15 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     assert.deepEqual(await ann.page.evaluate('titles'), [`You were mentioned in general · ${group.name}`, `New message from ${bob}`]);
   });
 
+  await context.test('makes direct messages stand out as mentions do, also in the title', async () => {
+    const colours = await ann.page.$$eval(`.row[aria-label^="${bob}"] b, ${rowOf('general', group.name)} b`, (all) =>
+      all.map((one) => getComputedStyle(one).backgroundColor),
+    );
+    const [direct, mention, plain] = colours;
+    assert.deepEqual([direct === mention, direct === plain], [true, false]);
+    await ann.until('a mark in the title', () => /^\(\d+\) @2 throng$/.test(document.title));
+  });
+
   await context.test('pins a channel, and keeps the end of a mute over a reload, for this user only', async () => {
     await ann.open(group, 'other');
     await choose(ann, 'Channel actions', 'Pin');
@@ -367,6 +404,20 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     await ann.sees('main h1', 'other');
   });
 
+  await context.test('stay when Back closes a dialog, or a panel that covers the channel', async () => {
+    const back = async (closed: string): Promise<void> => {
+      await has(ann, closed);
+      await ann.page.evaluate(() => history.back());
+      await lacks(ann, closed);
+      await ann.until('the same address', (url) => location.href === url, group.url('other'));
+    };
+    await openMembers(ann);
+    await openMember(ann, bob);
+    await back('dialog');
+    if (width === PHONE) await back('.panel');
+    await ann.sees('main h1', 'other');
+  });
+
   await context.test('that are malformed lead to the list', async () => {
     for (const path of ['%E0%A4/x', `${'g'.repeat(65)}/x`, 'a%0Ab/c', 'only-a-group']) {
       await go(ann, `${link}/${path}`);
@@ -376,6 +427,16 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     }
     await go(ann, group.url('missing'));
     await ann.sees('.closed', 'This channel does not exist');
+  });
+
+  await context.test('leave an error behind', async () => {
+    await go(ann, group.url('other'));
+    await ann.placed();
+    await ann.page.evaluate(() => Object.assign(navigator.clipboard, { writeText: () => Promise.reject() }) && undefined);
+    await choose(ann, 'Channel actions', 'Copy link');
+    await has(ann, '.toast.error');
+    await go(ann, link);
+    await lacks(ann, '.toast');
   });
 
   await context.test('lead from a search result to its message', async () => {
@@ -392,6 +453,20 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     await ann.page.waitForSelector('.message.target', { visible: true });
     assert.equal(ann.page.url(), group.url('general', id));
   });
+
+  await context.test('lead to an old message, where search admits a gap and Enter opens the first result', async () => {
+    await group.api('PUT', 'channels/long');
+    const first = await group.say('long', bob, 'needle');
+    for (let batch = 0; batch < 6; batch += 1) await Promise.all(Array.from({ length: 50 }, () => group.say('long', bob, 'hay')));
+    const last = await group.say('long', bob, 'needle');
+    await go(ann, group.url('long', first));
+    await ann.sees('.message.target', 'needle');
+    await ann.press('Search');
+    await fill(ann, '.panel input', 'needle');
+    await Promise.all([ann.sees('.panel', '2 results'), ann.sees('.panel', 'were skipped')]);
+    await keys(ann, 'Enter');
+    await ann.until('the newest result', (url) => location.href === url, group.url('long', last));
+  });
 });
 
 scene('the keyboard', async ({ context, width, ann, group }) => {
@@ -399,6 +474,11 @@ scene('the keyboard', async ({ context, width, ann, group }) => {
 
   await context.test('finds a channel, moves within the list, and opens a row', async () => {
     await has(ann, 'textarea:focus');
+    if (width !== PHONE) {
+      await fill(ann, '.sidebar input', 'no such channel');
+      await keys(ann, 'Escape');
+      await Promise.all([has(ann, 'textarea:focus'), has(ann, general)]);
+    }
     await keys(ann, 'Control+k');
     await has(ann, '.sidebar input:focus');
     await ann.type(group.name);

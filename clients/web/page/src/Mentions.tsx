@@ -8,6 +8,7 @@ import type { Place } from './site.ts';
 import { labelOf } from './state/notifications.ts';
 import { goHome } from './state/route.ts';
 import { keyOf } from './state/session.ts';
+import { countsOf, readOf } from './state/unread.ts';
 import { IconButton } from './ui/IconButton.tsx';
 import { useLoad } from './ui/useLoad.ts';
 
@@ -64,7 +65,13 @@ export function Mentions(): ReactElement {
       <div className="results">
         {data?.mentions.map(({ place, entry }) => {
           const row = client.list.get(place.group, place.channel);
-          return <Excerpt key={`${keyOf(place)}\n${entry.seq}`} place={place} entry={entry} where={row && labelOf(row, client.user)} />;
+          const isUnread = row && countsOf(row).mentions > 0 && entry.seq > readOf(row);
+          return (
+            <div key={`${keyOf(place)}\n${entry.seq}`} className="mentioned">
+              <Excerpt place={place} entry={entry} where={row && labelOf(row, client.user)} />
+              {isUnread && <span className="dot" role="img" aria-label="unread" />}
+            </div>
+          );
         })}
         {data?.hasMore && limit < MENTIONS_MAX && (
           <button type="button" className="button" onClick={() => setLimit(limit + PAGE)}>

@@ -1,7 +1,7 @@
 // The screens that greet a user: sign-in, and the pane that shows while no channel is open.
 import { AppWindow, Compass, Plus } from 'lucide-react';
 import { type ReactElement, useEffect, useRef } from 'react';
-import { checkPlainName } from './format.ts';
+import { checkPlainName, isSameName } from './format.ts';
 import { Name } from './people/Name.tsx';
 import { BrowseGroups, CreateGroup } from './sidebar/GroupDialogs.tsx';
 import { AppError, enter, isDemo } from './site.ts';
@@ -21,7 +21,9 @@ export function SignIn(): ReactElement {
   const demo = useLoad(isDemo);
   const recent = useStore(recentUsers);
   const { onSubmit, isBusy, error } = useSubmit(async (fields) => {
-    const user = checkPlainName(fields('name'), USER_BYTES_MAX);
+    const typed = checkPlainName(fields('name'), USER_BYTES_MAX);
+    // User names are case-sensitive, and phones capitalize the first letter.
+    const user = recent.includes(typed) ? typed : (recent.find((name) => isSameName(name, typed)) ?? typed);
     if (/^(all|everyone)$|[@,]/i.test(user)) throw new AppError('A name cannot be “all” or “everyone”, or contain “@” or a comma.');
     const first = await enter(user);
     if (route.get() === 'home') navigate(first);

@@ -7,13 +7,13 @@ import { resumeSending } from './composer/sending.ts';
 import { Conversation } from './conversation/Conversation.tsx';
 import { Mentions } from './Mentions.tsx';
 import { Sidebar } from './sidebar/Sidebar.tsx';
-import { AppError, addresses, token } from './site.ts';
+import { addresses, token } from './site.ts';
 import { useDesktopNotifications, useMuteExpiry, useUnreadTitle } from './state/notifications.ts';
 import { route } from './state/route.ts';
 import { keyOf, storeName } from './state/session.ts';
 import { isStorageFull, useStore } from './state/store.ts';
 import { Overlay } from './ui/Overlay.tsx';
-import { showError, Toasts } from './ui/Toasts.tsx';
+import { showWarning, Toasts } from './ui/Toasts.tsx';
 import { Home } from './Welcome.tsx';
 
 function createClient(user: string): Client {
@@ -57,7 +57,7 @@ function Background(): null {
   useEffect(() => syncDrafts(client), [client]);
   useEffect(() => void resumeSending(client), [client]);
   useEffect(() => {
-    if (isFull) showError(new AppError('This browser cannot save data. Drafts and unsent messages are lost if you close the page.'));
+    if (isFull) showWarning('This browser cannot save data. Drafts and unsent messages are lost if you close the page.');
   }, [isFull]);
   return null;
 }

@@ -33,6 +33,8 @@ export const byteLength = (text: string): number => new TextEncoder().encode(tex
 /** The protocol's limit for the names of users, groups and channels. */
 export const NAME_BYTES_MAX = 64;
 
+export const isSameName = (one: string, other: string): boolean => one.toLowerCase() === other.toLowerCase();
+
 /** Control characters and invisible ones, except the joiners and selectors that emoji and some scripts need. */
 const INVISIBLE = /(?!\u200c|\u200d|\ufe0f)[\p{Cc}\p{Default_Ignorable_Code_Point}]/u;
 

@@ -1,13 +1,14 @@
 // Searches the messages that are loaded. The cluster has no full-text index.
 import { useChat } from '@throng/client/react';
-import { type ReactElement, useMemo, useState } from 'react';
+import { type KeyboardEvent, type ReactElement, useMemo, useState } from 'react';
 import { Excerpt, isText } from '../content/Excerpt.tsx';
 import { plural } from '../format.ts';
 import type { Place } from '../site.ts';
-import { Panel } from '../ui/Panel.tsx';
+import { navigate } from '../state/route.ts';
+import { isPanelCovering, Panel } from '../ui/Panel.tsx';
 
 const RESULTS_MAX = 50;
-/** The pages that one click on "Search older messages" loads. */
+/** The pages that one click loads, from the newest gap backwards. */
 const OLDER_PAGES = 10;
 
 export function SearchPanel({ place, onClose }: { place: Place; onClose: () => void }): ReactElement {
@@ -18,6 +19,14 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
   const loadOlder = async (): Promise<void> => {
     for (let pages = 0; pages < OLDER_PAGES; pages += 1) await channel.loadOlder({ gap: channel.gaps.at(-1) });
   };
+  const onKey = (event: KeyboardEvent): void => {
+    const newest = found.at(-1);
+    if (event.key !== 'Enter' || event.nativeEvent.isComposing || !newest) return;
+    event.preventDefault();
+    navigate({ ...place, message: newest.position });
+    if (isPanelCovering()) onClose();
+  };
+  const hasSkipped = gaps.some((gap) => gap.from > (messages[0]?.seq ?? gap.from));
   const summary = `${match ? `${plural(found.length, 'result')} in` : 'Searches'} the ${plural(messages.length, 'loaded message')}.`;
   return (
     <Panel title="Search" onClose={onClose}>
@@ -30,24 +39,23 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
           maxLength={200}
           value={query}
           onChange={(event) => setQuery(event.currentTarget.value)}
+          onKeyDown={onKey}
           data-initial-focus
         />
         <p role="status">
-          {summary} {found.length > RESULTS_MAX && `The newest ${RESULTS_MAX} are shown.`}
+          {summary} {hasSkipped && 'Messages between them were skipped. '}
+          {found.length > RESULTS_MAX && `The newest ${RESULTS_MAX} are shown.`}
         </p>
       </div>
       {/* At phone width the panel covers the message that a result leads to. */}
-      <div
-        className="results"
-        onClickCapture={(event) => (event.target as Element).closest('a') && matchMedia('(max-width: 1000px)').matches && setTimeout(onClose)}
-      >
+      <div className="results" onClickCapture={(event) => (event.target as Element).closest('a') && isPanelCovering() && setTimeout(onClose)}>
         {found
           .slice(-RESULTS_MAX)
           .reverse()
           .map((entry) => match && <Excerpt key={entry.seq} place={place} entry={entry} match={match} />)}
         {gaps.length > 0 && (
           <button type="button" className="button" onClick={loadOlder}>
-            Search older messages
+            {hasSkipped ? 'Search skipped messages' : 'Search older messages'}
           </button>
         )}
       </div>

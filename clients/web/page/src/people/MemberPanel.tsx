@@ -6,7 +6,7 @@ import { type ReactElement, useCallback, useEffect, useRef, useState } from 'rea
 import { describe } from '../errors.ts';
 import { byteLength, NAME_BYTES_MAX, plural } from '../format.ts';
 import { allowMemberList, changeAccess, type Place } from '../site.ts';
-import { Field, FormDialog, namesIn } from '../ui/Form.tsx';
+import { FormDialog, namesIn } from '../ui/Form.tsx';
 import { anchorOf, moveFocus } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
 import { Panel } from '../ui/Panel.tsx';
@@ -15,6 +15,7 @@ import { useLoad } from '../ui/useLoad.ts';
 import { recentSenders } from './directory.ts';
 import { memberChanges, noteMemberChange, useMemberCount } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
+import { PeopleField } from './PeopleField.tsx';
 import { openPerson, type Scope } from './PersonCard.tsx';
 
 const ROW_PX = 44;
@@ -110,7 +111,13 @@ function AddMembers({ place }: { place: Place }): ReactElement {
   const { user } = useClient();
   return (
     <FormDialog title="Add people" action="Add" submit={(fields) => changeAccess(user, place, namesIn(fields('members')), []).then(noteMemberChange)}>
-      <Field label="User names" name="members" hint="Members of the group, separated by commas. They can read the whole history." required />
+      <PeopleField
+        groups={[place.group]}
+        label="User names"
+        name="members"
+        hint="Members of the group, separated by commas. They can read the whole history."
+        required
+      />
     </FormDialog>
   );
 }

@@ -1,7 +1,7 @@
 // The popover of a user: who it is, a direct chat, and moderation.
 import type { Client, Permission } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { LockKeyhole, MessageCircle, Mic, MicOff, Pencil, UserMinus } from 'lucide-react';
+import { LockKeyhole, MessageCircle, MicOff, Pencil, UserMinus } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { explain } from '../errors.ts';
 import { changeAccess, direct, type Place, partner } from '../site.ts';
@@ -20,6 +20,8 @@ const MUTES: [label: string, minutes: number][] = [
   ['1 hour', 60],
   ['1 day', 24 * 60],
   ['1 week', 7 * 24 * 60],
+  // Clients cannot read who is muted, so this is always offered.
+  ['End the mute', 0],
 ];
 
 /** The channel in which a user was clicked, and the viewer's permissions there. */
@@ -59,13 +61,11 @@ function actionsOn(client: Client, user: string, { place, permissions }: Scope):
   if (partner(place, client.user)) return [{ label: 'Message', icon: MessageCircle, run: () => navigate(place) }];
   const { group, channel } = place;
   const kick = (): Promise<void> => moderated(user, client.kick(group, user)).then(noteMemberChange);
-  const unmute = (): Promise<void> => moderated(user, client.unmute(group, user)).then(() => showNotice(`${user} can write again.`));
   const remove = (): Promise<void> => changeAccess(client.user, place, [], [user]).then(noteMemberChange);
   const canRemove = permissions.includes('manage') && client.list.get(group, channel)?.private === true;
   return [
     { label: 'Message', icon: MessageCircle, run: async () => navigate(await direct(client.user, user)) },
     permissions.includes('mute') && { label: 'Mute', icon: MicOff, run: () => openOverlay(<MuteDialog group={group} user={user} />) },
-    permissions.includes('mute') && { label: 'Unmute', icon: Mic, run: unmute },
     canRemove && {
       label: 'Remove from channel',
       icon: LockKeyhole,
@@ -84,13 +84,13 @@ function actionsOn(client: Client, user: string, { place, permissions }: Scope):
 function MuteDialog({ group, user }: { group: string; user: string }): ReactElement {
   const client = useClient();
   const mute = async (minutes: number): Promise<void> => {
-    await moderated(user, client.mute(group, user, minutes * MINUTE_MS));
-    showNotice(`${user} is muted.`);
+    await moderated(user, minutes > 0 ? client.mute(group, user, minutes * MINUTE_MS) : client.unmute(group, user));
+    showNotice(minutes > 0 ? `${user} is muted.` : `${user} can write again.`);
   };
   return (
-    <FormDialog title={`Mute ${user}`} action="Mute" submit={(fields) => mute(Number(fields('minutes')))}>
+    <FormDialog title={`Mute ${user}`} action="Apply" submit={(fields) => mute(Number(fields('minutes')))}>
       <fieldset className="choices">
-        <legend>They can read, but not write in this group, for</legend>
+        <legend>A muted member can read, but not write in this group.</legend>
         {MUTES.map(([label, minutes], index) => (
           <label key={label}>
             <input type="radio" name="minutes" value={minutes} defaultChecked={index === 0} />

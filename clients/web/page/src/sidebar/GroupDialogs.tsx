@@ -3,10 +3,11 @@ import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useState } from 'react';
 import { describe, explain } from '../errors.ts';
-import { checkName, checkPlainName, plural } from '../format.ts';
+import { checkName, checkPlainName, isSameName, plural } from '../format.ts';
 import { Tile } from '../people/Name.tsx';
+import { PeopleField } from '../people/PeopleField.tsx';
 import { hueOf } from '../people/person.ts';
-import { AppError, allowMemberList, createPrivateChannel, direct, openGroups } from '../site.ts';
+import { AppError, allowMemberList, createPrivateChannel, direct, openGroups, partner } from '../site.ts';
 import { navigate } from '../state/route.ts';
 import { confirm, Field, type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
@@ -16,8 +17,10 @@ import { leaveView } from './channelActions.ts';
 const FIRST_CHANNEL = 'general';
 const TOPIC_CHARS_MAX = 250;
 
-export function leaveGroup(client: Client, group: string, title: string): void {
-  confirm(`Leave ${title}?`, 'You can join again if the group is open, but you lose your roles and private channels.', 'Leave', async () => {
+export async function leaveGroup(client: Client, group: string, title: string): Promise<void> {
+  const { permissions } = await client.rights(group);
+  const warning = permissions.includes('kick') ? 'You moderate this group, so it may be left without a moderator. ' : '';
+  confirm(`Leave ${title}?`, `${warning}You can join again if the group is open, but you lose your roles and private channels.`, 'Leave', async () => {
     await client.leave(group);
     leaveView(group);
   });
@@ -112,7 +115,8 @@ export function CreateChannel({ group }: { group: string }): ReactElement {
   const [isPrivate, setPrivate] = useState(false);
   const create = async (fields: Fields): Promise<void> => {
     const place = { group, channel: checkName(fields('name').replace(/^\s*#/, '')) };
-    if (client.list.get(group, place.channel)) throw new AppError('A channel with this name exists already.');
+    if (client.list.snapshot.some((row) => row.group === group && isSameName(row.channel, place.channel)))
+      throw new AppError('A channel with this name exists already.');
     if (isPrivate) await createPrivateChannel(client.user, place, namesIn(fields('members')));
     else
       await client
@@ -127,20 +131,28 @@ export function CreateChannel({ group }: { group: string }): ReactElement {
         <input type="checkbox" name="private" checked={isPrivate} onChange={(event) => setPrivate(event.currentTarget.checked)} />
         Private: only for people you add
       </label>
-      {isPrivate && <Field label="People to add (optional)" name="members" hint="User names of members of the group, separated by commas." />}
+      {isPrivate && (
+        <PeopleField groups={[group]} label="People to add (optional)" name="members" hint="User names of members of the group, separated by commas." />
+      )}
     </FormDialog>
   );
 }
 
 export function StartDirectChat(): ReactElement {
-  const { user } = useClient();
+  const { user, list } = useClient();
   return (
     <FormDialog
       title="New direct message"
       action="Open"
       submit={async (fields) => navigate(await direct(user, checkName(fields('name').replace(/^\s*@/, ''))))}
     >
-      <Field label="User name" name="name" hint="You can also click a name in a channel or in its member list." required />
+      <PeopleField
+        groups={list.snapshot.filter((row) => !partner(row, user)).map((row) => row.group)}
+        label="User name"
+        name="name"
+        hint="You can also click a name in a channel or in its member list."
+        required
+      />
     </FormDialog>
   );
 }

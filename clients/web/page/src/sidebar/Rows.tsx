@@ -93,7 +93,7 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
       </span>
       <span className="badges">
         {mentions > 0 && <b className="mentions">@{badgeOf(mentions)}</b>}
-        {unread > mentions && <b className="count">{badgeOf(unread)}</b>}
+        {unread > mentions && <b className={other ? 'count direct' : 'count'}>{badgeOf(unread)}</b>}
       </span>
     </div>
   );

@@ -41,8 +41,13 @@ export function Sidebar(): ReactElement {
   const search = useRef<HTMLInputElement>(null);
   const focusRequest = useReturningFocus(openKey);
   const onSearchKey = (event: KeyboardEvent): void => {
+    if (event.nativeEvent.isComposing) return;
+    if (event.key === 'Escape') {
+      setFilter('');
+      document.querySelector('textarea')?.focus();
+    }
     const first = items.find((item) => item.kind === 'channel');
-    if (event.nativeEvent.isComposing || !first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
+    if (!first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
     event.preventDefault();
     if (event.key === 'ArrowDown') focusRequest.set(first.key);
     else navigate(first.row);

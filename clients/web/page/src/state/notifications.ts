@@ -31,14 +31,20 @@ export function useMuteExpiry(): void {
 /** The name of a channel as plain text. */
 export const labelOf = (row: Listed, user: string): string => partner(row, user) ?? `${row.title || row.channel} · ${row.groupTitle || row.group}`;
 
+/** The unread messages that are meant for the user: mentions, and all of a direct chat. */
+const personalOf = (row: Listed, user: string): number => countsOf(row)[partner(row, user) ? 'unread' : 'mentions'];
+
 export function useUnreadTitle(): void {
+  const { user } = useClient();
   const rows = useChannelList();
   useStore(mutes.store);
   useStore(readHere.store);
-  const unread = rows.reduce((sum, row) => sum + (row.unread > 0 && !isMuted(row) ? countsOf(row).unread : 0), 0);
+  const counted = rows.filter((row) => row.unread > 0 && !isMuted(row));
+  const unread = counted.reduce((sum, row) => sum + countsOf(row).unread, 0);
+  const personal = counted.reduce((sum, row) => sum + personalOf(row, user), 0);
   useEffect(() => {
-    document.title = unread > 0 ? `(${unread}) throng` : 'throng';
-  }, [unread]);
+    document.title = [unread > 0 && `(${unread})`, personal > 0 && `@${personal}`, 'throng'].filter(Boolean).join(' ');
+  }, [unread, personal]);
 }
 
 /** Announces new mentions and direct messages while the user is in another window. */

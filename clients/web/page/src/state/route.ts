@@ -22,10 +22,35 @@ function parse(): Route {
 /** Each navigation yields a new object, so following a link to the same message twice jumps to it twice. */
 export const route = new Store<Route>(parse());
 
+/** Returns the position of the current history entry. A new entry gets the position `next`. */
+function depthOr(next: number): number {
+  if (history.state?.depth === undefined) history.replaceState({ ...history.state, depth: next }, '');
+  return history.state.depth;
+}
+
+let depth = depthOr(0);
+/** The functions that close the dialog and the panel that cover the view, topmost last. */
+const layers = new Set<() => void>();
+
+/** Makes Back call `close` and stay in the view, until the returned function is called. */
+export function closeOnBack(close: () => void): () => void {
+  layers.add(close);
+  return () => layers.delete(close);
+}
+
 addEventListener('popstate', () => {
   // The link of another cluster on the same port differs only after the #.
-  if (location.hash.slice(1).split('/')[0] !== key) location.reload();
-  else route.set(parse());
+  if (location.hash.slice(1).split('/')[0] !== key) return location.reload();
+  const reached = depthOr(depth + 1);
+  const close = [...layers].at(-1);
+  if (close && reached < depth) {
+    // Back cannot be cancelled, so it is undone. That causes another event, at the unchanged depth.
+    close();
+    history.forward();
+  } else if (reached !== depth) {
+    depth = reached;
+    route.set(parse());
+  }
 });
 
 export function hrefOf(to: Route): string {
@@ -38,6 +63,7 @@ export const urlOf = (to: Route): string => new URL(hrefOf(to), location.href).h
 
 export function navigate(to: Route): void {
   if (hrefOf(to) !== location.hash) history.pushState({ from: location.hash }, '', hrefOf(to));
+  depth = depthOr(depth + 1);
   route.set(parse());
 }
 

@@ -21,7 +21,7 @@ export function signIn(user: string): void {
 /** Drafts and unsent messages stay for the user's next sign-in. The reload discards all state in memory. */
 export function signOut(): void {
   sessionStorage.removeItem(`${SYSTEM} user`);
-  history.replaceState(null, '', `#${key}`);
+  history.replaceState(history.state, '', `#${key}`);
   location.reload();
 }
 

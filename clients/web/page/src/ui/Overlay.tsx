@@ -2,7 +2,7 @@
 import { X } from 'lucide-react';
 import { Fragment, type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
 import { flushSync } from 'react-dom';
-import { route } from '../state/route.ts';
+import { closeOnBack, route } from '../state/route.ts';
 import { Store, useStore } from '../state/store.ts';
 import { IconButton } from './IconButton.tsx';
 
@@ -49,6 +49,7 @@ export function Modal({ label, className, anchor, children }: ModalProps): React
       dialog.close();
     };
   }, [anchor]);
+  useLayoutEffect(() => closeOnBack(closeOverlay), []);
   return (
     <dialog
       ref={ref}

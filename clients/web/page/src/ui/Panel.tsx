@@ -1,7 +1,11 @@
 // The panel beside a conversation. At phone width it covers the conversation.
 import { X } from 'lucide-react';
 import { type ReactElement, type ReactNode, useLayoutEffect, useRef } from 'react';
+import { closeOnBack } from '../state/route.ts';
 import { IconButton } from './IconButton.tsx';
+
+/** Whether the window is so narrow that a panel covers the conversation, as in `layout.css`. */
+export const isPanelCovering = (): boolean => matchMedia('(max-width: 1000px)').matches;
 
 export function Panel({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }): ReactElement {
   const ref = useRef<HTMLElement>(null);
@@ -11,6 +15,8 @@ export function Panel({ title, onClose, children }: { title: string; onClose: ()
     // A frame later, when the opener is visible again.
     return () => void requestAnimationFrame(() => document.activeElement === document.body && opener?.focus());
   }, []);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: registering again would put the panel above an open dialog
+  useLayoutEffect(() => (isPanelCovering() ? closeOnBack(onClose) : undefined), []);
   return (
     <aside ref={ref} className="panel" aria-label={title} tabIndex={-1} onKeyDown={(event) => event.key === 'Escape' && onClose()}>
       <header className="bar">
