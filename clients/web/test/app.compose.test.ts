@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import { Group, User, unique, WIDTHS } from './app.ts';
 import { launch, serveBuilt } from './browser.ts';
+import { api } from './cluster.ts';
 import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
 
 const browser = await launch();
@@ -37,7 +38,8 @@ for (const width of WIDTHS) {
     await boxHas(ann, long);
 
     await group.api('DELETE', `members/${ann.name}`);
-    await ann.sees('.restriction', 'not a member');
+    await ann.sees('.closed', 'You are no longer a member');
+    assert.equal(await ann.page.$eval('.restriction', (line) => line.textContent), '');
     await ann.press(`Join ${group.name}`);
     await ann.placed();
     await reload(ann);
@@ -94,6 +96,17 @@ for (const width of WIDTHS) {
       (await stored(group)).map(({ text }) => text),
       ['hello @stranger', 'sent offline', 'typed offline'],
     );
+
+    // The cluster may have forgotten the idempotency key of an old text.
+    await second.close();
+    const journal = { [`${group.name}\ngeneral`]: [{ id: '1', text: 'stale', at: Date.now() - 25 * 3_600_000 }] };
+    await ann.page.evaluate((journal) => {
+      const drafts = String(Object.keys(localStorage).find((key) => key.endsWith('\ndrafts')));
+      localStorage.setItem(drafts.replace(/drafts$/, 'journal'), journal);
+    }, JSON.stringify(journal));
+    await reload(ann);
+    await ann.sees('.toast', 'It is a draft again.');
+    await boxHas(ann, 'stale');
   });
 
   test(`edits and refusals keep the text at ${width} px`, async (context) => {
@@ -149,6 +162,7 @@ for (const width of WIDTHS) {
     const [bob, zoe, far] = [`Bob ${unique('Miller')}`, unique('zoe'), `Far ${unique('Away')}`];
     const { ann, group } = await member(context, width, [bob, zoe, 'all', ...Array.from({ length: 9 }, () => unique('abe'))]);
     const { keyboard } = ann.page;
+    await api('PATCH', `../users/${zoe}/profile`, { display_name: 'Comet' });
 
     await context.test('Enter that ends a composition does not send', async () => {
       await fill(ann, '日本');
@@ -164,6 +178,23 @@ for (const width of WIDTHS) {
       await keyboard.press('Backspace');
       await keyboard.press('Enter');
       assert.equal((await delivered(ann, group, 'Show more')).text, line);
+    });
+    await context.test('Page Up in the box scrolls the log', async () => {
+      await ann.press('Show more');
+      await ann.frames();
+      await ann.page.$eval('.log', (log) => log.scrollTo(0, 2_000));
+      await ann.page.focus('textarea');
+      await keyboard.press('PageUp');
+      await ann.until('a page up', () => Number(document.querySelector('.log')?.scrollTop) < 1_800);
+    });
+    await context.test('Enter adds a line in a code block, and typing in the log goes to the box', async () => {
+      await fill(ann, '```');
+      await keyboard.press('Enter');
+      await ann.page.focus('.log');
+      await keyboard.type('x');
+      await boxHas(ann, '```\nx');
+      await ann.send('\n```');
+      await ann.sees('.message[data-seq] pre', 'x');
     });
     await context.test('a member who has never written is found by the full name', async () => {
       await group.api('POST', 'members', { users: [far] });
@@ -194,6 +225,11 @@ for (const width of WIDTHS) {
       await boxHas(ann, `@${bob} and @${zoe} `);
       await keyboard.press('Enter');
       assert.deepEqual((await delivered(ann, group, ` and @${zoe}`)).qualities?.mentions?.users?.sort(), [bob, zoe]);
+    });
+    await context.test('a display name gets a hint with the user name', async () => {
+      await fill(ann, '@comet, hello');
+      await ann.sees('.restriction', `@Comet will notify nobody. Write @${zoe} instead.`);
+      await fill(ann, '');
     });
     await context.test('an edit keeps the mentions that another client has set', async () => {
       await group.api('PUT', 'roles/cooks', { permissions: ['mention_all'] });

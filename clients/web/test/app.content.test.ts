@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Group, User, unique, WIDTHS } from './app.ts';
+import { DESKTOP, Group, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
 
@@ -51,6 +51,8 @@ const alphaOfCorner = (user: User, selector: string): Promise<number | undefined
     return canvas?.getImageData(0, 0, 1, 1).data[3];
   });
 
+const edges = (user: User, selector: string): Promise<DOMRect> => user.page.$eval(selector, (element) => element.getBoundingClientRect().toJSON());
+
 for (const width of WIDTHS) {
   test(`pictures at ${width} px`, async (context) => {
     const name = unique('ann');
@@ -90,8 +92,9 @@ for (const width of WIDTHS) {
       const top = (): Promise<number> => ann.page.$eval('.timeline', (log) => log.getBoundingClientRect().top);
       const before = await top();
       for (const [file, bytes] of Object.entries({ huge: HUGE, svg: SVG, cut: small.subarray(0, 40), text: Buffer.from('text') })) {
+        const reason = { huge: 'is too large', cut: 'is damaged' }[file] ?? 'cannot be read as a picture';
         await offer(ann, 'drop', file, bytes);
-        await ann.sees('.toast', `“${file}” ${file === 'huge' ? 'is too large' : 'cannot be read as a picture'}`);
+        await ann.sees('.toast', `“${file}” ${reason}`);
         assert.equal(await top(), before);
         await ann.press('Dismiss');
         await gone(ann, '.toast, .attachments');
@@ -108,6 +111,17 @@ for (const width of WIDTHS) {
       assert.equal(await ann.page.$eval(`${at(place)} .picture`, (picture) => picture.clientHeight), 120);
       await ann.shoot('pictures');
     });
+    await context.test('a narrow picture is no taller than others', async () => {
+      const narrow = Buffer.concat([GIF.subarray(0, 6), Buffer.from('1e00a00f', 'hex'), GIF.subarray(10)]);
+      const message = { body: narrow.toString('base64'), qualities: { content_type: 'image/gif' } };
+      const { place } = await group.api<{ place: string }>('POST', 'channels/general/messages', message);
+      await ann.page.waitForSelector(at(place));
+      assert.equal(await ann.page.$eval(`${at(place)} .picture`, (picture) => picture.clientHeight), 300);
+    });
+    await context.test('a GIF that loses its animation says so', async () => {
+      await offer(ann, 'drop', 'long.gif', Buffer.concat([GIF, Buffer.alloc(130_000)]));
+      await ann.sees('.toast', 'It will be sent as a still picture.');
+    });
   });
 
   test(`text, reactions and actions at ${width} px`, async (context) => {
@@ -121,8 +135,13 @@ for (const width of WIDTHS) {
       await ann.page.locator(at(ok)).hover();
       await ann.press('Add reaction', at(ok));
       await ann.page.waitForSelector('dialog input:focus');
+      await ann.type('fire');
+      await ann.page.waitForSelector('.grid [aria-label="heart on fire"]');
+      assert.equal(await ann.page.$eval('.grid button', (first) => first.textContent), '🔥');
+      await ann.page.$eval('dialog input', (input) => input.select());
       await ann.type('avocado');
       await ann.press('avocado');
+      await ann.page.waitForSelector('textarea:focus');
       await bob.sees('.chip[aria-pressed=false]', '🥑 1');
       await bob.page.click('.chip');
       await ann.sees('.chip[aria-pressed=true]', '🥑 2');
@@ -154,6 +173,7 @@ for (const width of WIDTHS) {
       await bob.sees('dialog', 'Delete this message?');
       await bob.page.keyboard.press('Enter');
       await ann.sees(at(place), 'This message was deleted.');
+      await gone(bob, 'dialog');
     });
     await context.test('a tap shows the actions: a member hides, and a moderator deletes', async () => {
       const [mine, spam] = [await group.say('general', name, 'mine'), await group.say('general', bobName, 'spam')];
@@ -166,9 +186,11 @@ for (const width of WIDTHS) {
       await bob.press('Hide for me');
       await bob.press('Hide');
       await gone(bob, at(mine));
+      await act(bob, spam, 'Reply');
       await act(ann, spam, 'Delete');
       await ann.press('Delete');
       await bob.sees(at(spam), 'This message was deleted.');
+      await bob.sees('.about', 'Deleted message');
       await ann.sees(at(mine), 'mine');
     });
     await context.test('text keeps its meaning, and a link shows where it leads', async () => {
@@ -182,6 +204,40 @@ for (const width of WIDTHS) {
       await ann.sees('.text pre', 'do not drop\ncode');
       assert.equal(await ann.page.$eval('.text ol li', (item) => getComputedStyle(item).listStyleType), '"2024. "');
       await ann.shoot('text');
+    });
+    await context.test('neither a mention nor an edit changes the side of a text', async () => {
+      await group.api('POST', 'members', { users: ['مريم'] });
+      const asked = await group.say('general', name, '@مريم please check', { mentions: { users: ['مريم'] } });
+      await ann.sees(`${at(asked)} p:dir(ltr)`, 'please check');
+      if (width === DESKTOP) await ann.sees('.row .summary:dir(ltr)', 'please check');
+      await act(ann, asked, 'Edit');
+      await fill(ann, 'شكرا');
+      await ann.page.keyboard.press('Enter');
+      await ann.sees(at(asked), 'شكرا(edited)');
+      assert.equal((await edges(ann, `${at(asked)} .text`)).right, (await edges(ann, `${at(asked)} .content`)).right);
+    });
+    await context.test('the label of the "New" line covers no text', async () => {
+      await act(ann, ok, 'More');
+      await ann.press('Mark unread');
+      await ann.page.waitForSelector('.log .unread');
+      const right = await ann.page.$eval('.log .unread', (line) => {
+        const label = new Range();
+        label.selectNodeContents(line);
+        return label.getBoundingClientRect().right;
+      });
+      assert.ok(right < (await edges(ann, `${at(ok)} .content`)).left);
+      await ann.shoot('new');
+    });
+    await context.test('the tap that shows the actions presses none of them', async () => {
+      await bob.page.setViewport({ width, height: 800, hasTouch: true, isMobile: true });
+      await bob.placed();
+      const button = await edges(bob, `${at(ok)} [aria-label=Delete]`);
+      await bob.page.touchscreen.tap(button.left + 12, button.bottom - 4);
+      await bob.page.waitForSelector(`${at(ok)} .tools`, { visible: true });
+      await bob.frames();
+      assert.equal(await bob.page.$('dialog'), null);
+      await bob.page.tap(`${at(ok)} [aria-label=Delete]`);
+      await bob.sees('dialog', 'Delete this message?');
     });
   });
 }

@@ -21,6 +21,7 @@ test('Markdown becomes elements', () => {
     '(https://a.test/x_y_(z)_w).': '({a https://a.test/x_y_(z)_w}).',
     'https://a.test/_x_/%41': '{a https://a.test/_x_/%41}',
     'https://xn--80ak6aa92e.test': '{a https://xn--80ak6aa92e.test}',
+    'see www.example.com/a, not main.rs': 'see {a www.example.com/a}, not main.rs',
     '![cat](https://a.test/cat.png)': '!{a cat}',
   };
   for (const [source, expected] of Object.entries(cases)) assert.equal(outline(source), expected);
@@ -28,7 +29,7 @@ test('Markdown becomes elements', () => {
 
 test('text that is not meant as markup stays as it was typed', () => {
   const texts = [
-    ...String.raw`\\server\share\*.txt C:\_a\.b ¯\_(ツ)_/¯ snake_case_name __init__.py 2*3*4 src/*/lib/*`.split(' '),
+    ...String.raw`\\server\share\*.txt C:\_a\.b ¯\_(ツ)_/¯ snake_case_name __init__.py 2*3*4 main.rs src/*/lib/*`.split(' '),
     ...['2 * 3 * 4', '&amp; &#65;', '<img src=x onerror=alert(1)>', '# 1', 'a\\\nb', '    if a:\n        b  \nc'],
     ...['[a](javascript:alert(1))', '[a](data:text/html,b)', '<javascript:alert(1)>', '[a](https://)', '[a]: b'],
   ];

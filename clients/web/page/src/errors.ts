@@ -31,6 +31,12 @@ const SENTENCES: Partial<Record<ErrorCode, string>> = {
 
 export const sentenceFor = (code: ErrorCode | undefined): string => SENTENCES[code ?? ''] ?? 'Something went wrong. Try again.';
 
+/** For a channel that the user could read before. */
+export const LOST_ACCESS: Partial<Record<ErrorCode, string>> = {
+  channel_unknown: 'You no longer have access to this channel.',
+  not_member: 'You are no longer a member of this group.',
+};
+
 export function describe(error: unknown): string {
   if (error instanceof AppError) return error.message;
   if (error instanceof ThrongError) return sentenceFor(error.code);

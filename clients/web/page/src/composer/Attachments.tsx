@@ -2,12 +2,12 @@
 import { ImagePlus, X } from 'lucide-react';
 import { type ReactElement, useRef } from 'react';
 import { Thumbnail } from '../content/Picture.tsx';
-import { type PictureData, prepare } from '../content/pictures.ts';
+import { PICTURE_TYPES, type PictureData, prepare } from '../content/pictures.ts';
 import { AppError, type Place } from '../site.ts';
 import { keyOf } from '../state/session.ts';
 import { Store, useStore } from '../state/store.ts';
 import { IconButton } from '../ui/IconButton.tsx';
-import { showError } from '../ui/Toasts.tsx';
+import { showError, showNotice } from '../ui/Toasts.tsx';
 
 const ATTACHMENTS_MAX = 10;
 
@@ -37,6 +37,7 @@ export async function attach(place: Place, files: File[]): Promise<void> {
   for (const { file, id } of added) {
     try {
       const picture = await prepare(file);
+      if (picture.isFlattened) showNotice(`“${file.name}” is too large to stay animated. It will be sent as a still picture.`);
       attachments.set(attachments.get().map((other) => (other.id === id ? { ...other, picture } : other)));
     } catch (error) {
       detach(id);
@@ -66,7 +67,7 @@ export function AttachButton({ place, disabled, onPicked }: { place: Place; disa
       <input
         ref={picker}
         type="file"
-        accept="image/png,image/jpeg,image/gif,image/webp,image/avif"
+        accept={PICTURE_TYPES.join()}
         multiple
         hidden
         onChange={({ currentTarget: input }) => {

@@ -4,7 +4,6 @@ import { Check, SendHorizontal, Smile, X } from 'lucide-react';
 import { type ReactElement, type RefObject, useCallback, useEffect } from 'react';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { Quoted } from '../content/Excerpt.tsx';
-import { mentionsIn } from '../content/mentions.ts';
 import type { Access } from '../conversation/access.ts';
 import type { Place } from '../site.ts';
 import { useAttention } from '../state/attention.ts';
@@ -12,6 +11,7 @@ import { useEntry } from '../state/session.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { AttachButton, Attachments, useAttachments } from './Attachments.tsx';
 import { type Draft, draftOf, drafts, endEdit, fetchDraft, NO_DRAFT, updateDraft } from './drafts.ts';
+import { useMentionHint } from './Suggestions.tsx';
 import { insert, TextBox } from './TextBox.tsx';
 import { useSubmit } from './useSubmit.ts';
 
@@ -25,7 +25,7 @@ interface Props {
 }
 
 export function Composer({ place, access, label, box, onSent }: Props): ReactElement {
-  const { channel } = useChat(place.group, place.channel);
+  const { channel, error } = useChat(place.group, place.channel);
   const draft = useDraft(place);
   const { editing, replyTo } = draft;
   const text = (editing ? draft.edits[editing.seq] : draft.text) ?? '';
@@ -39,11 +39,12 @@ export function Composer({ place, access, label, box, onSent }: Props): ReactEle
   };
 
   const target = editing ?? replyTo;
-  const isInVain = !access.permissions.includes('mention_all') && mentionsIn(text, []).all;
+  const hint = useMentionHint(place.group, text, access.permissions.includes('mention_all'));
   return (
     <div className="composer">
       <p className="restriction" role="status">
-        {problem ?? (isInVain && 'Only moderators can notify everyone. Your message will notify nobody by this name.')}
+        {/* The channel's error is shown in place of the log. */}
+        {!error && (problem ?? hint)}
       </p>
       <div className="box">
         {target && (

@@ -1,9 +1,9 @@
-// Completion of user names after an @.
+// Completion of user names after an @, and hints about mentions that would fail.
 import type { Entry } from '@throng/client';
 import { useClient, useProfiles } from '@throng/client/react';
 import { Users } from 'lucide-react';
 import { type KeyboardEvent, type ReactElement, useEffect, useMemo, useState } from 'react';
-import { isEveryone, WORD } from '../content/mentions.ts';
+import { isEveryone, matchNames, mentionsIn, WORD } from '../content/mentions.ts';
 import { directoryOf, recentSenders } from '../people/directory.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { useStore } from '../state/store.ts';
@@ -80,6 +80,19 @@ export function useCompletion({ group, messages, before, mayMentionAll, replace 
     return true;
   };
   return { users, selected, accept, handleKey };
+}
+
+/** A sentence, if a text seems to mention somebody who will not be notified. */
+export function useMentionHint(group: string, text: string, mayMentionAll: boolean): string | undefined {
+  const names = useStore(directoryOf(useClient(), group).names);
+  const known = text.includes('@') ? names.slice(0, PROFILES_MAX) : [];
+  const profiles = useProfiles(known).data;
+  const displayNameOf = (user: string): string => profiles?.get(user)?.displayName || user;
+  const { users, all } = mentionsIn(text, [...names, ...known.map(displayNameOf)]);
+  if (all && !mayMentionAll) return 'Only moderators can notify everyone. Your message will notify nobody by this name.';
+  const typed = users.find((name) => matchNames(`@${name}`, names).length === 0);
+  const meant = known.filter((user) => displayNameOf(user) === typed);
+  return typed && `@${typed} will notify nobody. Write @${meant.join(' or @')} instead.`;
 }
 
 export function Suggestions({ users, selected, accept }: Completion): ReactElement {

@@ -1,12 +1,16 @@
 // The composer's text area, with its keys and the completion of names.
 import { useChat, useClient } from '@throng/client/react';
-import { type KeyboardEvent, type ReactElement, type RefObject, type SyntheticEvent, useLayoutEffect, useState } from 'react';
+import { type KeyboardEvent, type ReactElement, type RefObject, type SyntheticEvent, useEffect, useLayoutEffect, useState } from 'react';
+import { directionOf, isInFence } from '../content/markdown.ts';
 import type { Access } from '../conversation/access.ts';
 import { isEditable } from '../conversation/actions.ts';
 import type { Place } from '../site.ts';
 import { attach } from './Attachments.tsx';
 import { beginEdit, draftOf, setText } from './drafts.ts';
 import { LIST_ID, Suggestions, useCompletion } from './Suggestions.tsx';
+
+/** The part of the log's height that Page Up and Page Down scroll. */
+const PAGE_SHARE = 0.85;
 
 interface Props {
   place: Place;
@@ -42,25 +46,30 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
   });
   const isCompleting = completion.users.length > 0;
 
-  const onKeyDown = (event: KeyboardEvent): void => {
+  const onKeyDown = (event: KeyboardEvent<HTMLTextAreaElement>): void => {
     // Enter also ends a word in a Chinese or Japanese input method. Safari reports that only by the key code.
     if (event.nativeEvent.isComposing || event.keyCode === 229) return;
     const last = event.key === 'ArrowUp' && !event.altKey && !text && !editing && messages.findLast((entry) => isEditable(entry, client));
+    const { selectionStart, scrollHeight, clientHeight } = event.currentTarget;
+    const addsLine = event.shiftKey || matchMedia('(pointer: coarse)').matches || isInFence(text.slice(0, selectionStart));
+    const pages = { PageUp: -1, PageDown: 1 }[event.key];
     if (completion.handleKey(event)) event.stopPropagation();
-    else if (event.key === 'Enter' && !event.shiftKey && !matchMedia('(pointer: coarse)').matches) onSubmit();
+    else if (event.key === 'Enter' && !addsLine) onSubmit();
+    else if (pages && scrollHeight <= clientHeight) scrollLog(pages);
     else if (event.key === 'Escape') onCancel();
     else if (last) beginEdit(place, last.position, last.text);
     else return;
     event.preventDefault();
   };
   useAutoHeight(box, text);
+  useStrayTyping(box);
   return (
     <>
       {isCompleting && <Suggestions {...completion} />}
       <textarea
         ref={box}
         rows={1}
-        dir="auto"
+        dir={directionOf(text)}
         value={text}
         aria-label="Write a message"
         placeholder={access.restriction ? 'You cannot write here' : `Message ${label}`}
@@ -82,6 +91,22 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
       />
     </>
   );
+}
+
+function scrollLog(pages: number): void {
+  const log = document.querySelector('.log');
+  log?.scrollBy(0, pages * log.clientHeight * PAGE_SHARE);
+}
+
+/** A character that is typed outside any field or dialog goes to the box. A space is left to buttons and to scrolling. */
+function useStrayTyping(box: RefObject<HTMLTextAreaElement | null>): void {
+  useEffect(() => {
+    const redirect = ({ key, ctrlKey, metaKey, target }: globalThis.KeyboardEvent): void => {
+      if (/^\S$/u.test(key) && !ctrlKey && !metaKey && !(target as Element).closest('input, textarea, select, dialog')) box.current?.focus();
+    };
+    document.body.addEventListener('keydown', redirect);
+    return () => document.body.removeEventListener('keydown', redirect);
+  }, [box]);
 }
 
 function useAutoHeight(box: RefObject<HTMLTextAreaElement | null>, text: string): void {

@@ -40,6 +40,12 @@ export function setText(place: Place, text: string): void {
   updateDraft(place, editing ? { edits: { ...edits, [editing.seq]: text } } : { text, isDirty: text !== '' || isShared });
 }
 
+/** Returns a text that was not sent to the box, below any text that is there. */
+export function restoreText(place: Place, text: string, quote: Position | undefined): void {
+  updateDraft(place, { editing: undefined, ...(quote && { replyTo: quote }) });
+  setText(place, [draftOf(place).text, text].filter(Boolean).join('\n'));
+}
+
 export function beginEdit(place: Place, editing: Position, text: string): void {
   updateDraft(place, { editing, edits: { [editing.seq]: text, ...draftOf(place).edits } });
 }

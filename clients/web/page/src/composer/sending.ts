@@ -3,12 +3,15 @@ import type { Client, Mentions, Position } from '@throng/client';
 import { mentionsAfterEdit, mentionsIn } from '../content/mentions.ts';
 import type { PictureData } from '../content/pictures.ts';
 import { directoryOf } from '../people/directory.ts';
-import type { Place } from '../site.ts';
+import { AppError, type Place } from '../site.ts';
 import { ChannelTable, placeOf } from '../state/session.ts';
 import { showError } from '../ui/Toasts.tsx';
+import { restoreText } from './drafts.ts';
 
 /** After this, a message goes out with the mentions that are known. */
 const LOOKUP_WITHIN_MS = 2_000;
+/** The cluster remembers an idempotency key for 48 hours. After that, sending a text again could duplicate it. */
+const RESEND_WITHIN_MS = 24 * 3_600_000;
 /** An extension key that marks an edited message: its version also changes with each reaction. */
 export const EDITED = 'changed';
 
@@ -18,8 +21,8 @@ interface Composed {
   mayMentionAll: boolean;
 }
 
-/** `id` is the idempotency key, which makes it safe to send the text again after a reload. */
-type Journaled = Composed & { id: string };
+/** `id` is the idempotency key, which makes it safe to send the text again after a reload. `at` is the time of the first attempt. */
+type Journaled = Composed & { id: string; at: number };
 
 const journal = new ChannelTable<Journaled[]>(localStorage, 'journal', Number.POSITIVE_INFINITY);
 
@@ -56,13 +59,19 @@ function transmit(client: Client, place: Place, { id, text, quote, mayMentionAll
 }
 
 export function sendText(client: Client, place: Place, composed: Composed): void {
-  const message = { ...composed, id: String(crypto.getRandomValues(new BigUint64Array(1))[0]) };
+  const message = { ...composed, id: String(crypto.getRandomValues(new BigUint64Array(1))[0]), at: Date.now() };
   journal.set(place, [...(journal.get(place) ?? []), message]);
   transmit(client, place, message);
 }
 
 export function sendPicture(client: Client, place: Place, { body, contentType }: PictureData, quote: Position | undefined): void {
   enqueue(() => void client.channel(place.group, place.channel).send(body, { contentType, quote }).catch(showError));
+}
+
+function returnToDraft(place: Place, { id, text, quote }: Journaled): void {
+  restoreText(place, text, quote);
+  forget(place, id);
+  showError(new AppError('An old message may not have been sent. It is a draft again.'));
 }
 
 /** Sends the texts that an earlier page had not handed to the outbox yet. */
@@ -72,6 +81,7 @@ export async function resumeSending(client: Client): Promise<void> {
   for (const [key, messages] of left) {
     for (const message of messages) {
       if (stored.has(message.id)) forget(placeOf(key), message.id);
+      else if (Date.now() - message.at > RESEND_WITHIN_MS) returnToDraft(placeOf(key), message);
       else transmit(client, placeOf(key), message);
     }
   }

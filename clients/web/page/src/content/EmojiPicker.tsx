@@ -23,6 +23,12 @@ async function loadCategories(): Promise<Category[]> {
   return cached;
 }
 
+/** The shortest name is the closest match: "fire" comes before "heart on fire". */
+function search(all: Emoji[], wanted: string): Emoji[] {
+  const found = all.filter(([, name]) => name.includes(wanted));
+  return found.sort(([, one], [, other]) => one.length - other.length).slice(0, RESULTS_MAX);
+}
+
 export function pickEmoji(event: MouseEvent, onPick: (emoji: string) => void): void {
   openOverlay(<EmojiPicker anchor={anchorOf(event)} onPick={onPick} />);
 }
@@ -36,7 +42,7 @@ function EmojiPicker({ anchor, onPick }: { anchor: DOMRect; onPick: (emoji: stri
   const common = COMMON.map((emoji): Emoji => all.find(([other]) => other === emoji) ?? [emoji, emoji]);
   const categories = [{ name: 'Common', emoji: common }, ...data];
   const wanted = query.trim().toLowerCase().replaceAll(':', '').replaceAll('_', ' ');
-  const shown = wanted ? all.filter(([, name]) => name.includes(wanted)).slice(0, RESULTS_MAX) : (categories[tab]?.emoji ?? []);
+  const shown = wanted ? search(all, wanted) : (categories[tab]?.emoji ?? []);
   const pick = (emoji: string): void => {
     closeOverlay();
     onPick(emoji);

@@ -6,7 +6,7 @@ import { briefTimeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import type { Place } from '../site.ts';
 import { Link } from '../ui/Link.tsx';
-import { plainOf } from './markdown.ts';
+import { directionOf, plainOf } from './markdown.ts';
 import { Thumbnail } from './Picture.tsx';
 import { isPicture } from './pictures.ts';
 
@@ -24,6 +24,15 @@ export function summaryOf({ contentType, text }: Pick<Entry, 'contentType' | 'te
   return isMarkdown(contentType) ? plainOf(text.slice(0, SUMMARY_CHARS)) : text.slice(0, SUMMARY_CHARS);
 }
 
+export function Summary({ content }: { content: Pick<Entry, 'contentType' | 'text'> }): ReactElement {
+  const summary = summaryOf(content);
+  return (
+    <bdi className="summary" dir={directionOf(summary)}>
+      {summary}
+    </bdi>
+  );
+}
+
 /** A system message has the app's name, which a user may have too, so it gets no profile. */
 export function Sender({ entry }: { entry: Entry }): ReactElement {
   if (entry.senderNumber !== 0n) return <Name user={entry.sender} />;
@@ -37,12 +46,12 @@ export function Sender({ entry }: { entry: Entry }): ReactElement {
 
 /** One line with the sender and the content of a quoted message. */
 export function Quoted({ entry }: { entry: Entry | undefined }): ReactElement {
-  if (entry?.hole !== 'none') return <em>{entry?.hole === 'recalled' || entry?.hole === 'deleted' ? 'The original was deleted.' : 'Original message'}</em>;
+  if (entry?.hole !== 'none') return <em>{entry?.hole === 'recalled' || entry?.hole === 'deleted' ? 'Deleted message' : 'Original message'}</em>;
   return (
     <>
       <Sender entry={entry} />
       {isPicture(entry.contentType) && <Thumbnail body={entry.body} />}
-      <bdi className="summary">{summaryOf(entry)}</bdi>
+      <Summary content={entry} />
     </>
   );
 }
@@ -68,7 +77,7 @@ export function Excerpt({ place, entry, where, match }: Props): ReactElement {
         {where && <bdi className="where">{where}</bdi>}
         <time>{briefTimeOf(entry.time)}</time>
       </span>
-      <span className="summary" dir="auto">
+      <span className="summary" dir={directionOf(summaryOf(entry))}>
         {found ? <Marked found={found} /> : summaryOf(entry)}
       </span>
     </Link>

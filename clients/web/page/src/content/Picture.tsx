@@ -32,7 +32,7 @@ export function Picture({ body }: { body: Uint8Array }): ReactElement {
     <button
       type="button"
       className="picture"
-      style={{ width, aspectRatio: `${width} / ${height}` }}
+      style={{ width, maxHeight: HEIGHT_MAX, aspectRatio: `${width} / ${height}` }}
       disabled={isBroken}
       onClick={() => openOverlay(<LargeView body={body} />)}
     >

@@ -96,10 +96,13 @@ function highlight(text: string, names: readonly string[], onMention: Props['onM
   let at = 0;
   for (const { start, end, name } of names.length > 0 ? matchNames(text, names) : []) {
     const typed = text.slice(start, end);
+    // With a direction of its own, a mention does not decide that of its paragraph.
     const mention = isEveryone(name) ? (
-      <span className="mention">{typed}</span>
+      <span className="mention" dir="ltr">
+        {typed}
+      </span>
     ) : (
-      <button type="button" className="mention" onClick={(event) => onMention(event, name)}>
+      <button type="button" className="mention" dir="auto" onClick={(event) => onMention(event, name)}>
         {typed}
       </button>
     );

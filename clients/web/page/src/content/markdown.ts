@@ -9,7 +9,9 @@ const NESTING_MAX = 20;
 const parser = new MarkdownIt('zero', { linkify: true, maxNesting: NESTING_MAX });
 // Without the rules for escapes, entities and line breaks, backslashes, `&amp;` and indentation stay as they were typed.
 parser.enable(['blockquote', 'fence', 'list', 'backticks', 'emphasis', 'strikethrough', 'link', 'linkify']);
-parser.linkify.set({ fuzzyLink: false });
+// Without a scheme, only `www.` begins a link: `main.rs` is a file.
+const findLinks = parser.linkify.set({ fuzzyLink: true }).match.bind(parser.linkify);
+parser.linkify.match = (text: string) => findLinks(text)?.filter(({ schema, raw }) => schema || /^www\./i.test(raw)) ?? null;
 parser.validateLink = (url: string): boolean => /^(https?:\/\/|mailto:)/i.test(url) && URL.canParse(url);
 // Decoded Punycode can look like another host.
 parser.normalizeLinkText = (url: string): string => url;
@@ -69,6 +71,16 @@ export function proseOf(source: string): string[] {
     return type === 'text' && !isInLink ? content : [];
   });
   return prose ?? [source];
+}
+
+/** Whether a text ends inside a code block. */
+export const isInFence = (source: string): boolean => (source.match(/^ {0,3}```+[^`\n]*$/gm)?.length ?? 0) % 2 === 1;
+
+/** The value of `dir` for a text whose mentions are not elements of their own. A leading mention does not decide it. */
+export function directionOf(text: string): 'ltr' | 'rtl' | 'auto' {
+  const letter = text.startsWith('@') && /\p{L}/u.exec(text.replace(/@\S+/g, ''))?.[0];
+  if (!letter) return 'auto';
+  return /[\p{sc=Arabic}\p{sc=Hebrew}\p{sc=Syriac}\p{sc=Thaana}\p{sc=Nko}]/u.test(letter) ? 'rtl' : 'ltr';
 }
 
 /** The text without its markup, on one line. */

@@ -10,9 +10,13 @@ const FILE_BYTES_MAX = 40_000_000;
 const SOURCE_PIXELS_MAX = 110_000_000;
 const SHOWN_PIXELS_MAX = 17_000_000;
 
+export const PICTURE_TYPES: readonly string[] = ['image/png', 'image/jpeg', 'image/gif', 'image/webp', 'image/avif'];
+
 export interface PictureData {
   body: Uint8Array;
   contentType: string;
+  /** Whether it was a GIF that had to be scaled, which keeps only the first frame. */
+  isFlattened?: boolean;
 }
 
 export interface Size {
@@ -46,18 +50,20 @@ export function fit({ width, height }: Size, widthMax: number, heightMax: number
 /** Makes a file small enough to send. Transparency is kept, and a GIF that already fits keeps its animation. */
 export async function prepare(file: File): Promise<PictureData> {
   const tooLarge = new AppError(`“${file.name}” is too large to send.`);
-  const unreadable = new AppError(`“${file.name}” cannot be read as a picture. Use PNG, JPEG, GIF or WebP.`);
+  const damaged = new AppError(`“${file.name}” is damaged and cannot be sent.`);
   if (file.size > FILE_BYTES_MAX) throw tooLarge;
   const body = new Uint8Array(await file.arrayBuffer());
   const header = headerOf(body);
-  if (!header) throw unreadable;
+  if (!header) throw PICTURE_TYPES.includes(file.type) ? damaged : new AppError(`“${file.name}” cannot be read as a picture. Use PNG, JPEG, GIF or WebP.`);
   if (header.width * header.height > SOURCE_PIXELS_MAX) throw tooLarge;
-  const bitmap = await createImageBitmap(file).catch(() => Promise.reject(unreadable));
+  const bitmap = await createImageBitmap(file).catch(() => Promise.reject(damaged));
   try {
     // A photo is always encoded again, which applies its orientation and drops metadata such as its location.
     const isUsable = ['png', 'gif', 'webp'].includes(header.type) && body.length <= BODY_BYTES_MAX && inspect(body);
     if (isUsable) return { body, contentType: `image/${header.type}` };
-    return (await shrink(bitmap, header.type === 'jpeg' ? 'image/jpeg' : 'image/webp')) ?? Promise.reject(tooLarge);
+    const scaled = await shrink(bitmap, header.type === 'jpeg' ? 'image/jpeg' : 'image/webp');
+    if (!scaled) throw tooLarge;
+    return { ...scaled, isFlattened: header.type === 'gif' };
   } finally {
     bitmap.close();
   }

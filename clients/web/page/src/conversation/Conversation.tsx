@@ -5,7 +5,7 @@ import { AppWindow } from 'lucide-react';
 import { type DragEvent, Fragment, type ReactElement, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { attach } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
-import { describe, explain } from '../errors.ts';
+import { describe, explain, LOST_ACCESS } from '../errors.ts';
 import { MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { type Place, partner } from '../site.ts';
@@ -36,6 +36,8 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   const [panel, setPanel] = useState<PanelName>();
   useChannelList();
   const row = client.list.get(group, channel);
+  const wasListed = useRef(false);
+  wasListed.current ||= row !== undefined;
   const other = partner(place, signedIn.get());
   const label = other ?? `#${row?.title || channel}`;
 
@@ -64,7 +66,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
       <main className={panel ? 'conversation with-panel' : 'conversation'} onDragOver={onDrag} onDrop={onDrag}>
         <Header scope={scope} row={row} panel={panel} setPanel={setPanel} />
         {error ? (
-          <Closed group={group} error={error} />
+          <Closed group={group} error={error} wasListed={wasListed.current} />
         ) : (
           <Log scope={scope} reader={reader} linked={message?.seq} intro={<Intro label={label} other={other} />} />
         )}
@@ -103,12 +105,12 @@ function Intro({ label, other }: { label: string; other: string | undefined }): 
 }
 
 /** Takes the place of the log if the user cannot read the channel, as after a kick or a link to another group. */
-function Closed({ group, error }: { group: string; error: ThrongError }): ReactElement {
+function Closed({ group, error, wasListed }: { group: string; error: ThrongError; wasListed: boolean }): ReactElement {
   const client = useClient();
   const join = (): Promise<void> => client.join(group).catch(explain('forbidden', 'This group is closed: only its app can add members.')).catch(showError);
   return (
     <div className="closed">
-      <p>{describe(error)}</p>
+      <p>{(wasListed && LOST_ACCESS[error.code]) || describe(error)}</p>
       {error.code === 'not_member' && (
         <button type="button" className="button primary" onClick={join}>
           Join <bdi>{group}</bdi>

@@ -4,7 +4,7 @@ import { type Entry, type Outgoing, text } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { CornerUpRight, Ellipsis, SmilePlus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement } from 'react';
-import { draftOf, setText, updateDraft } from '../composer/drafts.ts';
+import { restoreText } from '../composer/drafts.ts';
 import { EDITED } from '../composer/sending.ts';
 import { pickEmoji } from '../content/EmojiPicker.tsx';
 import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
@@ -91,7 +91,11 @@ function Content({ body, text, contentType, mentions, scope }: ContentProps): Re
 
 function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): ReactElement {
   const client = useClient();
-  const react = (emoji: string): void => void client.react(scope.place.group, scope.place.channel, entry.position, emoji).catch(showError);
+  const react = (emoji: string): void => {
+    client.react(scope.place.group, scope.place.channel, entry.position, emoji).catch(showError);
+    // The toolbar is hidden by now, so the picker cannot return the focus to it.
+    if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
+  };
   const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
   return (
     <div className="tools">
@@ -110,9 +114,7 @@ export function PendingMessage({ message, isContinued, scope }: { message: Outgo
   const { key, body, contentType, refused, code, quote } = message;
   const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
   const edit = (): void => {
-    const { place } = scope;
-    updateDraft(place, { editing: undefined, ...(quote && { replyTo: quote }) });
-    setText(place, [draftOf(place).text, text(body)].filter(Boolean).join('\n'));
+    restoreText(scope.place, text(body), quote);
     void outbox.discard(key);
     scope.focusComposer();
   };

@@ -5,7 +5,7 @@ import { useClient } from '@throng/client/react';
 import { BellOff, ChevronDown, ChevronRight, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
 import { drafts } from '../composer/drafts.ts';
-import { summaryOf } from '../content/Excerpt.tsx';
+import { Summary } from '../content/Excerpt.tsx';
 import { briefTimeOf, plural } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
@@ -131,7 +131,7 @@ function Preview({ row }: { row: Listed }): ReactNode {
   return (
     content && (
       <>
-        <bdi className="sender">{label}</bdi>: <bdi>{summaryOf(content)}</bdi>
+        <bdi className="sender">{label}</bdi>: <Summary content={content} />
       </>
     )
   );
