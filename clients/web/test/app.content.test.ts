@@ -122,6 +122,13 @@ for (const width of WIDTHS) {
       await offer(ann, 'drop', 'long.gif', Buffer.concat([GIF, Buffer.alloc(130_000)]));
       await ann.sees('.toast', 'It will be sent as a still picture.');
     });
+    await context.test('a scroll event after leaving the channel throws nothing', async () => {
+      const log = await ann.page.$('.log');
+      await ann.open(group, 'other');
+      await log?.evaluate((left) => left.dispatchEvent(new Event('scroll')));
+      await ann.frames();
+      assert.deepEqual(ann.errors, []);
+    });
   });
 
   test(`text, reactions and actions at ${width} px`, async (context) => {
