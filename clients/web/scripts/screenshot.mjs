@@ -25,7 +25,7 @@ async function shoot(browser, link) {
   await page.setViewport({ width: 1_200, height: 700, deviceScaleFactor: 1.5 });
   await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: 'light' }]);
   await page.goto(link);
-  await page.locator('form.choose input').fill('you');
+  await page.locator('form.choose input').fill('ann');
   await page.keyboard.press('Enter');
   await page.locator('.row[aria-label^="general · The Crowd"]').click();
   await page.locator('[title=Members]').click();
