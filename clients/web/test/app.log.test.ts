@@ -129,7 +129,7 @@ for (const width of WIDTHS) {
       await group.say('general', ann, 'look', { mentions: { users: [name] } });
       await Promise.all([group.say('general', ann, 'more'), group.say('other', ann, 'elsewhere')]);
       await bob.page.waitForSelector(`.row[aria-label="general · ${group.name}, 2 unread, 1 mention"]`);
-      await titleCounts(bob, 3);
+      await bob.until('the counts in the title', () => document.title === '(3) @1 throng');
       await bob.press('Mark all read');
       await titleCounts(bob, 0);
       await clusterCounts(bob, 0);
