@@ -20,7 +20,9 @@ const hash = (text: string): number => [...text].reduce((sum, char) => Math.imul
 
 export const hueOf = (name: string): number => hash(name) % 360;
 
-export const firstGrapheme = (text: string): string => new Intl.Segmenter().segment(text).containing(0)?.segment ?? '';
+const graphemes = new Intl.Segmenter();
+
+export const firstGrapheme = (text: string): string => graphemes.segment(text).containing(0)?.segment ?? '';
 
 /** The fields that this app keeps as JSON in a profile's `data`, which is untrusted. */
 export function dataOf(profile: Profile | undefined): Record<string, unknown> {

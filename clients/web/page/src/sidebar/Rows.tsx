@@ -35,7 +35,8 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
   const Chevron = isCollapsed ? ChevronRight : ChevronDown;
   const create = (): void => void (group && openOverlay(<CreateChannel group={group} />));
   const more = (event: MouseEvent): void => {
-    const first = section.rows.find((row) => !row.private);
+    // Pinned channels are in another section.
+    const first = [...section.rows, ...client.list.snapshot].find((row) => row.group === group && !row.private);
     openMenu(anchorOf(event), 'Group actions', [
       { label: 'Create a channel', icon: Plus, run: create },
       first !== undefined && { label: 'Copy invite link', icon: Link2, run: () => copy(urlOf(first), 'Link copied.') },
