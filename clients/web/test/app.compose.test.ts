@@ -87,6 +87,8 @@ for (const width of WIDTHS) {
     await second.locator('form.choose input').fill(ann.name);
     await second.keyboard.press('Enter');
     await second.waitForFunction(() => document.querySelector('textarea')?.value === 'typed offline');
+    // A window that saves the draft in the cluster also writes it to the shared storage.
+    await second.waitForFunction(() => Object.values(localStorage).some((table) => table.includes('"typed offline","isDirty":false')));
     await second.focus('textarea');
     await second.keyboard.press('Enter');
     await ann.page.bringToFront();
@@ -107,6 +109,19 @@ for (const width of WIDTHS) {
     await reload(ann);
     await ann.sees('.toast', 'It is a draft again.');
     await boxHas(ann, 'stale');
+
+    await context.test('malformed values in Web Storage are ignored', async () => {
+      await ann.page.evaluate((place) => {
+        const drafts = String(Object.keys(localStorage).find((key) => key.endsWith('\ndrafts')));
+        const table = JSON.stringify({ ...JSON.parse(localStorage[drafts]), [place]: { text: 7 } });
+        for (const name of ['drafts', 'journal', 'mutes', 'collapsed']) localStorage.setItem(drafts.replace(/drafts$/, name), table);
+        localStorage.setItem('throng theme', '7');
+      }, `${group.name}\nother`);
+      await reload(ann);
+      await boxHas(ann, 'stale');
+      await ann.open(group, 'other');
+      await boxHas(ann, '');
+    });
   });
 
   test(`edits and refusals keep the text at ${width} px`, async (context) => {

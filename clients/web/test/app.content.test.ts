@@ -122,6 +122,16 @@ for (const width of WIDTHS) {
       await offer(ann, 'drop', 'long.gif', Buffer.concat([GIF, Buffer.alloc(130_000)]));
       await ann.sees('.toast', 'It will be sent as a still picture.');
     });
+    await context.test('a message that fails to render leaves the others alone', async () => {
+      await ann.page.evaluate('URL.createObjectURL = () => { throw new Error("provoked"); }');
+      await group.api('POST', 'channels/general/messages', { body: GIF.toString('base64'), qualities: { content_type: 'image/gif' } });
+      await group.say('general', name, 'still here');
+      await ann.sees('.log', 'This message cannot be shown.');
+      await ann.sees('.message', 'still here');
+      await ann.page.reload();
+      await ann.placed();
+      ann.errors.splice(0, Number.POSITIVE_INFINITY, ...ann.errors.filter((error) => !error.includes('provoked')));
+    });
     await context.test('a scroll event after leaving the channel throws nothing', async () => {
       const log = await ann.page.$('.log');
       await ann.open(group, 'other');

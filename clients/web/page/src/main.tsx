@@ -4,13 +4,19 @@ import { createRoot } from 'react-dom/client';
 import { signedIn } from './state/session.ts';
 import { useStore } from './state/store.ts';
 import { useTheme } from './state/theme.ts';
+import { Boundary } from './ui/Boundary.tsx';
 import { SignIn } from './Welcome.tsx';
 import { Workspace } from './Workspace.tsx';
 
 function App(): ReactElement {
   const user = useStore(signedIn);
   useTheme();
-  return user ? <Workspace user={user} /> : <SignIn />;
+  const failure = (
+    <p className="empty" role="alert">
+      Something went wrong. Reload the page to continue; your drafts are saved.
+    </p>
+  );
+  return <Boundary fallback={failure}>{user ? <Workspace user={user} /> : <SignIn />}</Boundary>;
 }
 
 createRoot(document.getElementById('root') as HTMLElement).render(<App />);

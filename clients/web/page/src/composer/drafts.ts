@@ -24,7 +24,7 @@ export interface Draft {
 export const NO_DRAFT: Draft = { text: '', isDirty: false, isShared: false, edits: {} };
 
 /** No draft is ever evicted: the bound is the browser's quota, and reaching it is reported. */
-export const drafts = new ChannelTable<Draft>(localStorage, 'drafts', Number.POSITIVE_INFINITY);
+export const drafts = new ChannelTable<Draft>(localStorage, 'drafts', Number.POSITIVE_INFINITY, NO_DRAFT);
 
 export const draftOf = (place: Place): Draft => drafts.get(place) ?? NO_DRAFT;
 

@@ -24,7 +24,7 @@ interface Composed {
 /** `id` is the idempotency key, which makes it safe to send the text again after a reload. `at` is the time of the first attempt. */
 type Journaled = Composed & { id: string; at: number };
 
-const journal = new ChannelTable<Journaled[]>(localStorage, 'journal', Number.POSITIVE_INFINITY);
+const journal = new ChannelTable<Journaled[]>(localStorage, 'journal', Number.POSITIVE_INFINITY, [{ id: '', at: 0, text: '' } as Journaled]);
 
 /** Keeps messages in order while one of them waits for its lookup. */
 let queue: Promise<void> = Promise.resolve();

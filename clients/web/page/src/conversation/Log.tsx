@@ -20,6 +20,7 @@ import { dayOf, plural } from '../format.ts';
 import { useEntry } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 import { countsOf, isCounted, readHere } from '../state/unread.ts';
+import { Boundary } from '../ui/Boundary.tsx';
 import type { MessageScope } from './actions.ts';
 import { Message, PendingMessage } from './Message.tsx';
 import type { Reader } from './reader.ts';
@@ -81,7 +82,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
           {list.getVirtualItems().map(({ key, index, start }) => (
             <div key={key} ref={list.measureElement} className="item" data-index={index} style={{ top: start }}>
               {index === firstNew && <div className="unread">New</div>}
-              {render(rows[index] as Row)}
+              <Boundary fallback={<p className="empty">This message cannot be shown.</p>}>{render(rows[index] as Row)}</Boundary>
             </div>
           ))}
         </div>

@@ -21,7 +21,7 @@ export interface Spot extends Position {
 type Bookmark = Spot & { generation: number };
 
 /** Where the user left each channel, unless that was the end. */
-const spots = new ChannelTable<Bookmark>(sessionStorage, 'spots', SPOTS_MAX);
+const spots = new ChannelTable<Bookmark>(sessionStorage, 'spots', SPOTS_MAX, { seq: 0, offset: 0 });
 
 export interface ReaderState {
   /** The last place that the log was sent to. It is `undefined` until the list has the channel's read position. */

@@ -6,7 +6,7 @@ import { flushSync } from 'react-dom';
 import { isMuted } from '../state/notifications.ts';
 import { navigate, route } from '../state/route.ts';
 import { keyOf, signedIn, storeName } from '../state/session.ts';
-import { persisted, Store, useStore } from '../state/store.ts';
+import { persisted, Store, stringsOf, useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { IconButton } from '../ui/IconButton.tsx';
 import { Link } from '../ui/Link.tsx';
@@ -30,7 +30,7 @@ export function Sidebar(): ReactElement {
   const view = useStore(route);
   const openKey = typeof view === 'object' ? keyOf(view) : undefined;
   const [filter, setFilter] = useState('');
-  const [collapsedStore] = useState(() => persisted<string[]>(localStorage, `${storeName()}\ncollapsed`, []));
+  const [collapsedStore] = useState(() => persisted(localStorage, `${storeName()}\ncollapsed`, stringsOf));
   const collapsed = useStore(collapsedStore);
   const items = useMemo(
     () => itemsOf(rows, signedIn.get(), filter, collapsed, (row) => keyOf(row) === openKey || (row.mentions > 0 && !isMuted(row))),

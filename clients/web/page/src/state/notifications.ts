@@ -13,7 +13,7 @@ const MUTES_MAX = 1_000;
 export const FOREVER = Number.MAX_SAFE_INTEGER;
 
 /** The time until which the user has muted a channel in this browser. */
-export const mutes = new ChannelTable<number>(localStorage, 'mutes', MUTES_MAX);
+export const mutes = new ChannelTable<number>(localStorage, 'mutes', MUTES_MAX, FOREVER);
 
 export const isMuted = (place: Place): boolean => (mutes.get(place) ?? 0) > Date.now();
 

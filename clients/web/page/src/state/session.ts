@@ -1,14 +1,14 @@
 // The signed-in user, and the tables that belong to that user. Each window has its own user.
 import { useSyncExternalStore } from 'react';
 import { key, type Place } from '../site.ts';
-import { persisted, type Store } from './store.ts';
+import { isLike, persisted, type Store, stringsOf } from './store.ts';
 
 /** Separates the data of clusters that have run on the same port. */
 const SYSTEM = `throng ${key.slice(0, 8)}`;
 const RECENT_USERS_MAX = 5;
 
-export const signedIn: Store<string> = persisted(sessionStorage, `${SYSTEM} user`, '');
-export const recentUsers: Store<string[]> = persisted<string[]>(localStorage, `${SYSTEM} recent users`, []);
+export const signedIn: Store<string> = persisted(sessionStorage, `${SYSTEM} user`, (stored) => (typeof stored === 'string' ? stored : ''));
+export const recentUsers: Store<string[]> = persisted(localStorage, `${SYSTEM} recent users`, stringsOf);
 
 /** The name of the user's storage. */
 export const storeName = (): string => `${SYSTEM} ${signedIn.get()}`;
@@ -41,11 +41,15 @@ export class ChannelTable<T> {
     private readonly storage: Storage,
     private readonly name: string,
     private readonly entriesMax: number,
+    /** Stored entries that lack its fields are ignored. */
+    private readonly example: Partial<T>,
   ) {}
 
   /** Opened on first use, when the user is known. */
   get store(): Store<Record<string, T>> {
-    this.opened ??= persisted(this.storage, `${storeName()}\n${this.name}`, {});
+    this.opened ??= persisted(this.storage, `${storeName()}\n${this.name}`, (stored) =>
+      Object.fromEntries(Object.entries((stored ?? {}) as Record<string, T>).filter(([, value]) => isLike(value, this.example))),
+    );
     return this.opened;
   }
 

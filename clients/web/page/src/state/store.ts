@@ -25,13 +25,25 @@ export const useStore = <T>(store: Store<T>): T => useSyncExternalStore(store.su
 /** Whether a write to Web Storage has failed, so that values last only until the page closes. */
 export const isStorageFull = new Store(false);
 
-/** A store of JSON that survives a reload. In `localStorage`, all windows share it. */
-export function persisted<T>(storage: Storage, name: string, initial: T): Store<T> {
+/** Whether a value has the type of an example. It may have more fields; all items of an array are like the example's first. */
+export function isLike<T>(value: unknown, example: T): value is T {
+  if (Array.isArray(example)) return Array.isArray(value) && value.every((item) => isLike(item, example[0]));
+  if (typeof value !== typeof example || value === null) return false;
+  return typeof value !== 'object' || Object.entries(example as object).every(([name, field]) => isLike(Reflect.get(value, name), field));
+}
+
+export const stringsOf = (stored: unknown): string[] => (isLike(stored, ['']) ? stored : []);
+
+/**
+ * A store of JSON that survives a reload. In `localStorage`, all windows share it.
+ * `validate` makes a value of whatever is stored: it may be missing, or from another version of the app.
+ */
+export function persisted<T>(storage: Storage, name: string, validate: (stored: unknown) => T): Store<T> {
   const read = (): T => {
     try {
-      return JSON.parse(storage.getItem(name) ?? '') ?? initial;
+      return validate(JSON.parse(storage.getItem(name) ?? ''));
     } catch {
-      return initial;
+      return validate(undefined);
     }
   };
   const store = new Store(read());

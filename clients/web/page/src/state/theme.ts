@@ -4,7 +4,7 @@ import { persisted, type Store, useStore } from './store.ts';
 
 export type Theme = 'System' | 'Light' | 'Dark';
 
-export const theme: Store<Theme> = persisted<Theme>(localStorage, 'throng theme', 'System');
+export const theme: Store<Theme> = persisted<Theme>(localStorage, 'throng theme', (stored) => (stored === 'Light' || stored === 'Dark' ? stored : 'System'));
 
 export function useTheme(): void {
   const chosen = useStore(theme);

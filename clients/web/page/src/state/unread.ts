@@ -16,7 +16,7 @@ interface Progress extends Pick<Listed, 'epoch' | 'generation' | 'read'> {
 }
 
 /** How far this window has read. The SDK reports it only every 5 s and does not count partway, which is too little for badges and a reload. */
-export const readHere = new ChannelTable<Progress>(sessionStorage, 'read', CHANNELS_MAX);
+export const readHere = new ChannelTable<Progress>(sessionStorage, 'read', CHANNELS_MAX, { read: 0, done: { unread: 0, mentions: 0 } });
 
 function progressOf(row: Listed): Progress | undefined {
   const here = readHere.get(row);
@@ -53,7 +53,7 @@ export const isCounted = (entry: Entry, client: Client): boolean =>
 
 /**
  * The sequence number after which the unread messages begin. Messages from before a user joined are not unread, so without a read position it is
- * found by counting back from the end.
+ * found by counting back from the end. A user who has rejoined continues at the old read position.
  */
 export async function findUnreadStart(client: Client, row: Listed): Promise<number> {
   let { unread } = countsOf(row);
