@@ -43,9 +43,9 @@ async function jumpToLatest(user: User, head: number): Promise<void> {
 }
 
 /** A WebSocket connection that can be down for the duration of some work. */
-async function unreliable(t: TestContext): Promise<{ told: Told; without<T>(work: () => Promise<T>): Promise<T> }> {
+async function unreliable(t: TestContext, delayMs = 0): Promise<{ told: Told; without<T>(work: () => Promise<T>): Promise<T> }> {
   const port = Number(new URL((await addressesOf(link)).webSockets[0] ?? '').port);
-  let network = tcpNetwork(port, {});
+  let network = tcpNetwork(port, { delayMs });
   t.after(async () => (await network).close());
   return {
     told: { '/connect': async (truth) => JSON.stringify({ ...(await truth.json()), edges: [], webSockets: [`ws://127.0.0.1:${(await network).port}/`] }) },
@@ -57,6 +57,25 @@ async function unreliable(t: TestContext): Promise<{ told: Told; without<T>(work
     },
   };
 }
+
+test('a place near the end of the stored messages is kept after a long absence', async (t) => {
+  const { group, ann, bob: name } = await createGroup();
+  await fill(group, 'general', name, 40);
+  // With latency, the channel list arrives well before the messages that the store lacks.
+  const bob = await User.signIn(t, browser, PHONE, name, group.url('general'), (await unreliable(t, 50)).told);
+  // Leaving a channel stores its messages.
+  await bob.open(group, 'other');
+  await bob.open(group, 'general');
+  await shows(bob, await fill(group, 'general', name, 20));
+  await wheel(bob, -200);
+  const left = await viewOf(bob);
+  await bob.page.goto('about:blank');
+  await fill(group, 'general', ann, 310);
+  await bob.page.goto(group.url('general'));
+  await bob.placed();
+  await bob.sees('.jump', '310 new messages');
+  await isAt(bob, left);
+});
 
 for (const width of WIDTHS) {
   test(`a channel opens at the first unread message or where it was left, at ${width} px`, async (t) => {

@@ -138,6 +138,8 @@ export class Reader {
     const isMissing = (): boolean => seq <= this.head && !channel.timeline.isLoaded(seq);
     if (isMissing() && to.offset !== undefined) await channel.newer(Math.max(seq - CONTEXT_ENTRIES, this.row?.oldest ?? 1) - 1);
     if (isMissing()) await (to.offset === undefined ? channel.older(seq + 1) : channel.newer(seq - 1));
+    // Stored messages may end just below the place, and a log that is placed at its end follows new messages.
+    if (to.offset !== undefined && channel.head < this.head) await channel.newer(channel.head);
     if (move === this.moves) this.update({ ...fields, target: { ...to, seq } });
   }
 
