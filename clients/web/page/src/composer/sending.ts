@@ -9,7 +9,7 @@ import { showError } from '../ui/Toasts.tsx';
 import { restoreText } from './drafts.ts';
 
 /** After this, a message goes out with the mentions that are known. */
-const LOOKUP_WITHIN_MS = 2_000;
+const LOOKUP_WITHIN_MS = 5_000;
 /** The cluster remembers an idempotency key for 48 hours. After that, sending a text again could duplicate it. */
 const RESEND_WITHIN_MS = 24 * 3_600_000;
 /** An extension key that marks an edited message: its version also changes with each reaction. */
