@@ -5,9 +5,9 @@ import { useCallback, useEffect, useRef, useState } from 'react';
 import { sentenceFor } from '../errors.ts';
 import { deadlineOf } from '../format.ts';
 import type { Place } from '../site.ts';
-import { useAttention } from '../state/attention.ts';
+import { hasAttention, useAttention } from '../state/attention.ts';
 
-/** The cluster announces neither mutes nor roles, so they are read again this often while the user types or is restricted. */
+/** The cluster announces neither mutes nor roles, so they are read again this often while the user types, or is restricted in a focused window. */
 const FRESH_MS = 5_000;
 /** The defaults of a group, which are assumed until the cluster has responded. */
 const ASSUMED: Rights = { permissions: ['send', 'expand'], roles: [], mutedUntil: undefined };
@@ -58,7 +58,7 @@ export function useAccess({ group, channel }: Place): Access {
   useEffect(() => {
     if (!isConnected || error) return;
     refresh();
-    const timer = restriction ? setInterval(refresh, FRESH_MS) : undefined;
+    const timer = restriction ? setInterval(() => hasAttention() && refresh(), FRESH_MS) : undefined;
     return () => clearInterval(timer);
   }, [refresh, isConnected, error, restriction, refusals]);
   useAttention(refresh);
