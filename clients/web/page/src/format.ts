@@ -33,6 +33,9 @@ export const byteLength = (text: string): number => new TextEncoder().encode(tex
 /** The protocol's limit for the names of users, groups and channels. */
 export const NAME_BYTES_MAX = 64;
 
+/** Fits the protocol's limit for the topic of a group or a channel. */
+export const TOPIC_CHARS_MAX = 250;
+
 export const isSameName = (one: string, other: string): boolean => one.toLowerCase() === other.toLowerCase();
 
 /** Control characters and invisible ones, except the joiners and selectors that emoji and some scripts need. */

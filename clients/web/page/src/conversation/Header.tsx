@@ -3,7 +3,7 @@ import type { Listed } from '@throng/client';
 import { useChannelProfile, useClient } from '@throng/client/react';
 import { ArrowLeft, BellOff, Ellipsis, Hash, Lock, Pencil, Search, Users } from 'lucide-react';
 import type { MouseEvent, ReactElement } from 'react';
-import { deadlineOf } from '../format.ts';
+import { deadlineOf, TOPIC_CHARS_MAX } from '../format.ts';
 import { noteMemberChange, useMemberCount } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
@@ -84,7 +84,7 @@ function TopicDialog({ place, topic }: { place: Place; topic: string }): ReactEl
   const client = useClient();
   return (
     <FormDialog title="Edit topic" action="Save" submit={(fields) => client.setChannelProfile(place.group, place.channel, { topic: fields('topic').trim() })}>
-      <Field label="Topic" name="topic" defaultValue={topic} maxLength={250} />
+      <Field label="Topic" name="topic" defaultValue={topic} maxLength={TOPIC_CHARS_MAX} />
     </FormDialog>
   );
 }

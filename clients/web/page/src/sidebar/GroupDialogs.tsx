@@ -3,7 +3,7 @@ import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { type ReactElement, useCallback, useState } from 'react';
 import { describe, explain } from '../errors.ts';
-import { checkName, checkPlainName, isSameName, plural } from '../format.ts';
+import { checkName, checkPlainName, isSameName, plural, TOPIC_CHARS_MAX } from '../format.ts';
 import { Tile } from '../people/Name.tsx';
 import { PeopleField } from '../people/PeopleField.tsx';
 import { hueOf } from '../people/person.ts';
@@ -15,7 +15,6 @@ import { useLoad } from '../ui/useLoad.ts';
 import { leaveView } from './channelActions.ts';
 
 const FIRST_CHANNEL = 'general';
-const TOPIC_CHARS_MAX = 250;
 
 export async function leaveGroup(client: Client, group: string, title: string): Promise<void> {
   const { permissions } = await client.rights(group);
