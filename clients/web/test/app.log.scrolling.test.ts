@@ -121,7 +121,11 @@ for (const width of WIDTHS) {
     await t.test('it stands still while history and pictures load above', async () => {
       await go(bob, group.url('general', '1-110'));
       await shows(bob, 110);
-      for (let { first } = await viewOf(bob); first > 10; { first } = await viewOf(bob)) await standsStill(bob, first, async () => {}, -400);
+      for (let { first } = await viewOf(bob); first > 10; { first } = await viewOf(bob)) {
+        // At the top of the loaded messages, the step would fall short.
+        await bob.until('room above', () => Number(document.querySelector('.log')?.scrollTop) >= 400);
+        await standsStill(bob, first, async () => {}, -400);
+      }
     });
     await t.test('it stands still while messages, a quoted original and a profile arrive', async () => {
       const original = await group.say('other', name, 'a long original '.repeat(30));
@@ -182,6 +186,7 @@ for (const width of WIDTHS) {
       await shows(bob, head - 33);
       await bob.page.keyboard.press('End');
       await shows(bob, head);
+      await bob.frames();
       await bob.page.keyboard.press('ArrowUp');
       assert.equal(await focusedSeq(bob), head);
     });

@@ -193,7 +193,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await has(bob, 'dialog form');
     assert.doesNotMatch((await textsOf(bob, 'dialog')).join(), /moderator/);
     await bob.press('Leave');
-    await lacks(bob, rowOf('general', club));
+    await Promise.all([lacks(bob, rowOf('general', club)), lacks(bob, 'dialog')]);
     await go(bob, [link, encodeURIComponent(club), 'general'].join('/'));
     await bob.press(`Join ${club}`);
     await bob.placed();

@@ -80,6 +80,8 @@ export function shows(user: User, seq: number): Promise<void> {
 
 /** Turns the mouse wheel over the log, and waits until it has scrolled. */
 export async function wheel(user: User, deltaY: number): Promise<void> {
+  // The log's own scrolling takes some frames to settle.
+  await user.frames();
   await user.page.mouse.move((user.page.viewport()?.width ?? 0) - 100, 400);
   await user.page.$eval('.log', (log) => {
     Object.assign(globalThis, { hasScrolled: false });

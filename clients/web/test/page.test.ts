@@ -30,7 +30,7 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   await bob.writesTo(names[0], '<b>good</b> morning');
   await ann.writes(`coffee, @${names[1]}?`);
   await bob.until('a mention in the list', () => document.querySelector('.row b.mentions')?.textContent === '@1');
-  assert.match(await bob.page.title(), /^\(1\) /);
+  await bob.until('the mention in the title', () => document.title === '(1) @1 throng');
   await bob.writes('only for you');
   await ann.until(
     'a first message of two in the list',
@@ -96,6 +96,17 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   assert.deepEqual(others, []);
 }
 
+/** Runs in the page: whether a table of the SDK's store has a key that matches a pattern. */
+async function isStored(table: string, pattern: string): Promise<boolean> {
+  const [database] = await indexedDB.databases();
+  const open = indexedDB.open(database?.name ?? '');
+  await new Promise((opened) => open.addEventListener('success', opened));
+  const all = open.result.transaction(table).objectStore(table).getAllKeys();
+  await new Promise((done) => all.addEventListener('success', done));
+  open.result.close();
+  return all.result.some((key) => new RegExp(pattern).test(String(key)));
+}
+
 const TIMEOUT = { timeout: 420_000 };
 /** Messages that no screen shows at once. */
 const UNSEEN = 40;
@@ -113,21 +124,15 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   // A stored channel has missed more than one screen: it opens at the first new message, and the rest stays unread.
   await bob.writesTo('ann', 'good morning');
   await bob.writes('only for you');
+  await ann.until('the direct message in the title', () => document.title === '(1) @1 throng');
   await ann.opens('bob');
   await ann.sees('only for you');
+  await ann.until('nothing that is unread', () => document.title === 'throng');
   await ann.opens('general');
-  await ann.until('messages that are kept', async () => {
-    const [kept] = await indexedDB.databases();
-    const open = indexedDB.open(kept?.name ?? '');
-    await new Promise((opened) => open.addEventListener('success', opened));
-    const all = open.result.transaction('kept').objectStore('kept').getAllKeys();
-    await new Promise((done) => all.addEventListener('success', done));
-    open.result.close();
-    return all.result.some((name) => /^messages .*&/.test(String(name)));
-  });
+  await ann.until('messages that are kept', isStored, 'kept', '^messages .*&');
   await ann.page.reload();
   for (let place = 1; place <= UNSEEN; place += 1) await bob.writes(`news ${place}`);
-  await ann.until('all of it in the list', (count) => document.title === `(${count}) throng`, UNSEEN);
+  await ann.until('all of it in the list', (count) => document.title === `(${count}) @${count} throng`, UNSEEN);
   await ann.opens('bob');
   await ann.until('the first new message on the screen', () => {
     const first = document.querySelector('.unread')?.nextElementSibling;
@@ -143,6 +148,7 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   const second = await Person.at(browser, link, 'ann', elsewhere(network, false), { context: ann.page.browserContext() });
   await second.writes('left behind');
   await second.until('what waits', () => document.querySelector('.waiting')?.textContent?.includes('left behind'));
+  await second.until('the message in the outbox', isStored, 'outgoing', '');
   await second.page.close();
   await bob.sees('left behind');
 
