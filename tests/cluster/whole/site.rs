@@ -168,6 +168,9 @@ fn direct_chats(site: &Site, back_end: &BackEnd) {
     assert_eq!(back_end.read("groups/ann%20&%20bob")["creator"], Value::Null);
     let permissions = permissions_of_everyone(back_end, "ann%20&%20bob");
     assert_eq!(permissions, json!(["send", "expand", "create_channels"]));
+    back_end.call("PUT", "ann%20&%20eve", &json!({"creator": "bob"}));
+    site.refuses("/direct", chat("ann", "eve"), 409, "Another group");
+    back_end.call("DELETE", "ann%20&%20eve", &json!({}));
     site.refuses("/direct", chat("ann", "ann"), 400, "yourself");
     site.refuses("/direct", chat("ann", "zed"), 404, "zed");
     site.refuses("/direct", chat(&"x".repeat(60), "ann"), 400, "too long");

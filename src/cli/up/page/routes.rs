@@ -189,6 +189,13 @@ impl BackEnd {
         // The other user may have started it.
         let created = api.put(&path, json!({ "creator": user })).await;
         let info = unless(Code::AlreadyExists, created)?;
+        // Any client may create a group of this name, and would then read along.
+        let page = api.get(&format!("{path}/members?limit=3")).await?;
+        let mut members = page["members"].as_array().into_iter().flatten();
+        if members.any(|member| member["user"] != *user && member["user"] != *with) {
+            let sentence = "Another group has the name that this direct chat needs.";
+            return Err(Refusal::new(StatusCode::CONFLICT, sentence));
+        }
         api.put(&format!("{path}/policy"), json!({ "join": "closed" }))
             .await?;
         // The two are equals. A creator has all permissions, and loses them through a kick.
