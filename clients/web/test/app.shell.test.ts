@@ -82,6 +82,8 @@ for (const width of WIDTHS) {
     await user.sees('.account', `@${name}`);
     await has(user, '.account .avatar[data-initial=Z]');
     forgive(user, /401/);
+    await openAccount(user, 'Dark theme');
+    await user.until('a dark page', () => getComputedStyle(document.body).backgroundColor === 'rgb(28, 29, 35)');
     await openAccount(user, 'Sign out');
     await has(user, 'form.choose');
     await (width === PHONE ? submit(user, 'name', name.toUpperCase()) : user.press(name));
@@ -122,6 +124,14 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await openAccount(ann, 'Edit profile');
     await submit(ann, 'displayName', ann.name);
     await lacks(ann, 'dialog');
+  });
+
+  await context.test('a bot is labelled, and a screen reader hears its message', async () => {
+    const bot = unique('bot');
+    await Promise.all([group.api('POST', 'members', { users: [bot] }), api('PATCH', `../users/${bot}/profile`, { data: '{"bot":true}' })]);
+    await group.say('general', bot, '**beep**');
+    await bob.sees('.message .label', 'Bot');
+    await bob.sees('.timeline > [aria-live=polite]', `${bot}: beep`);
   });
 
   await context.test('a group is created, found and joined', async () => {

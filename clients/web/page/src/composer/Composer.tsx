@@ -13,7 +13,7 @@ import { AttachButton, Attachments, useAttachments } from './Attachments.tsx';
 import { type Draft, draftOf, drafts, endEdit, fetchDraft, NO_DRAFT, updateDraft } from './drafts.ts';
 import { useMentionHint } from './Suggestions.tsx';
 import { insert, TextBox } from './TextBox.tsx';
-import { useSubmit } from './useSubmit.ts';
+import { useSending } from './useSending.ts';
 
 interface Props {
   place: Place;
@@ -30,7 +30,7 @@ export function Composer({ place, access, label, box, onSent }: Props): ReactEle
   const { editing, replyTo } = draft;
   const text = (editing ? draft.edits[editing.seq] : draft.text) ?? '';
   const pictures = useAttachments(place);
-  const { submit, canSubmit, problem } = useSubmit(place, access, text, onSent);
+  const { submit, canSubmit, problem } = useSending(place, access, text, onSent);
   const focus = (): void => box.current?.focus();
   const cancel = (): void => {
     if (editing) endEdit(place, editing.seq);

@@ -2,6 +2,7 @@
 import type { Client, Position, ThrongError } from '@throng/client';
 import { byteLength } from '../format.ts';
 import type { Place } from '../site.ts';
+import { hasAttention } from '../state/attention.ts';
 import { ChannelTable, placeOf } from '../state/session.ts';
 
 /** SPEC.md section 5.10. */
@@ -86,11 +87,18 @@ export function syncDrafts(client: Client): () => void {
       if (draft.isDirty && attempts.get(key) !== draft.text && isDue(draft)) void save(key, draft.text);
     }
   };
-  const timer = setInterval(() => flush(() => true), SAVE_EVERY_MS);
+  // While the user types in another window, that one saves. A write from here could undo its last keystroke.
+  let foreignAt = Number.NEGATIVE_INFINITY;
+  const onStorage = (): void => {
+    foreignAt = performance.now();
+  };
+  addEventListener('storage', onStorage);
+  const timer = setInterval(() => flush(() => hasAttention() || performance.now() - foreignAt > 2 * SAVE_EVERY_MS), SAVE_EVERY_MS);
   // A text that was sent must not linger on other devices.
-  const unsubscribe = drafts.store.subscribe(() => flush((draft) => draft.text === ''));
+  const unsubscribe = drafts.store.subscribe(() => flush((draft) => draft.text === '' && hasAttention()));
   return () => {
     clearInterval(timer);
+    removeEventListener('storage', onStorage);
     unsubscribe();
   };
 }

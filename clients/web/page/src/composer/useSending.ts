@@ -20,7 +20,7 @@ interface Submission {
   problem: string | undefined;
 }
 
-export function useSubmit(place: Place, access: Access, typed: string, onSent: () => void): Submission {
+export function useSending(place: Place, access: Access, typed: string, onSent: () => void): Submission {
   const client = useClient();
   const pictures = useAttachments(place);
   const [isSaving, setSaving] = useState(false);
