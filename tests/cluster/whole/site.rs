@@ -217,14 +217,18 @@ fn changing_access(site: &Site, back_end: &BackEnd) {
     let change = |user: &str, add: &[&str], remove: &[&str]| json!({"user": user, "group": "town", "channel": "den", "add": add, "remove": remove});
     site.refuses(PATH, change("ann", &["ann"], &[]), 404, "no access");
     site.refuses(PATH, change("bob", &["ann", "zed"], &[]), 404, "zed is not");
-    site.refuses(PATH, change("bob", &["ann"], &["eve"]), 403, "permission");
+    site.refuses(PATH, change("ann", &[], &["eve"]), 404, "no access");
     let public = json!({"user": "ann", "group": "town", "channel": "hall", "add": ["bob"]});
     site.refuses(PATH, public, 400, "public");
+    assert_eq!(listed(), ["bob", "eve"]);
+    // A member without `manage` undoes an addition.
+    site.ok(PATH, change("bob", &["ann"], &[]));
+    site.ok(PATH, change("bob", &[], &["ann"]));
     assert_eq!(listed(), ["bob", "eve"]);
     site.ok(PATH, change("bob", &["zoë/1"], &["bob"]));
     assert_eq!(listed(), ["eve", "zoë/1"]);
 
-    // Access and `manage` through a role, and access through a user group.
+    // Access through a role, and through a user group.
     back_end.call("PUT", "town/roles/moderator", &json!({"permissions": ["manage"]}));
     back_end.call("PUT", "town/members/bob/roles", &json!({"roles": ["moderator"]}));
     back_end.call("PUT", "town/user-groups/staff", &json!({}));

@@ -73,7 +73,8 @@ impl BackEnd {
         Ok(json!({}))
     }
 
-    /// `POST /access`: changes the access list of a private channel. All checks precede the first change.
+    /// `POST /access`: lets anybody with access to a private channel add and remove members.
+    /// All checks precede the first change.
     pub async fn access(&self, request: AccessChange) -> Result<Value, Refusal> {
         let AccessChange {
             user,
@@ -95,11 +96,6 @@ impl BackEnd {
         let list = format!("{path}/members");
         if !self.has_access(&group, &user, &roles, &access, &list).await? {
             return Err(Refusal::new(StatusCode::NOT_FOUND, CHANNEL_UNKNOWN));
-        }
-        if remove.iter().any(|name| *name != user) && !self.may(&group, &user, &roles, "manage").await? {
-            return Err(Refusal::forbidden(
-                "You do not have permission to remove others from this channel.",
-            ));
         }
         self.check_members(&group, &add).await?;
 

@@ -62,7 +62,7 @@ function actionsOn(client: Client, user: string, { place, permissions }: Scope):
   const { group, channel } = place;
   const kick = (): Promise<void> => moderated(user, client.kick(group, user)).then(noteMemberChange);
   const remove = (): Promise<void> => changeAccess(client.user, place, [], [user]).then(noteMemberChange);
-  const canRemove = permissions.includes('manage') && client.list.get(group, channel)?.private === true;
+  const canRemove = client.list.get(group, channel)?.private === true;
   return [
     { label: 'Message', icon: MessageCircle, run: async () => navigate(await direct(client.user, user)) },
     permissions.includes('mute') && { label: 'Mute', icon: MicOff, run: () => openOverlay(<MuteDialog group={group} user={user} />) },
