@@ -126,6 +126,17 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await lacks(ann, 'dialog');
   });
 
+  await context.test('a display name is tagged if it is the name of a user who is not shown', async () => {
+    const [unseen, copycat] = [unique('cleo'), unique('copycat')];
+    // The check relies on the profile that every user gets at sign-in.
+    const { data } = await api<{ data: string }>('GET', `../users/${bob.name}/profile`);
+    assert.equal(data, '{}');
+    await Promise.all([api('PATCH', `../users/${unseen}/profile`, { data }), group.api('POST', 'members', { users: [copycat] })]);
+    await api('PATCH', `../users/${copycat}/profile`, { display_name: unseen.toUpperCase() });
+    await group.say('general', copycat, 'it is me');
+    await bob.sees('.message .name:has(.tag)', unseen.toUpperCase());
+  });
+
   await context.test('a bot is labelled, and a screen reader hears its message', async () => {
     const bot = unique('bot');
     await Promise.all([group.api('POST', 'members', { users: [bot] }), api('PATCH', `../users/${bot}/profile`, { data: '{"bot":true}' })]);
@@ -149,6 +160,17 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await bob.sees('.heading', club);
   });
 
+  await context.test('a group cannot take the name of the user’s own group, or the title of another', async () => {
+    await group.api('PATCH', 'profile', { title: `The ${group.name}` });
+    for (const name of [club, `the ${group.name}`]) {
+      await ann.showList();
+      await choose(ann, 'Add a group or chat', 'Create a group');
+      await submit(ann, 'name', name);
+      await ann.sees('.form-error', 'A group with this name exists already.');
+      await dismiss(ann);
+    }
+  });
+
   await context.test('a channel is created, unless its name is too long or taken', async () => {
     await ann.showList();
     await ann.press(`Create a channel in ${club}`);
@@ -166,10 +188,10 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
 
   await context.test('a private channel is visible only to those who were added', async () => {
     const row = rowOf('secret', club);
-    const add = async (): Promise<void> => {
+    const add = async (typed: string): Promise<void> => {
       await ann.press('Add people');
-      await fill(ann, 'input[name=members]', bob.name.slice(0, -1).toUpperCase());
-      await ann.page.locator(`.suggested [title="@${bob.name}"]`).click();
+      await fill(ann, 'input[name=members]', typed);
+      if (typed.length < bob.name.length) await ann.page.locator(`.suggested [title="@${bob.name}"]`).click();
       await has(ann, 'input[name=members]:focus');
       await keys(ann, 'Enter');
       await ann.sees('.panel h2', '2 members');
@@ -184,12 +206,18 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await has(bob, rowOf('marker', club));
     assert.equal(await bob.page.$(row), null);
     await openMembers(ann);
-    await add();
+    await add(bob.name.slice(0, -1).toUpperCase());
     await openMember(ann, bob.name);
     await choose(ann, 'Remove from channel', 'Remove');
     await Promise.all([lacks(bob, row), lacks(ann, 'dialog'), ann.sees('.panel h2', '1 member')]);
-    await add();
+    await add(bob.name.replace('b', 'B'));
     await bob.page.locator(row).click();
+    await bob.sees('main h1', 'secret');
+    await openMembers(bob);
+    await openMember(bob, ann.name);
+    assert.deepEqual(await textsOf(bob, '[role=menuitem]'), ['Message', 'Remove from channel']);
+    await dismiss(bob);
+    await bob.press('Close', '.panel');
     await choose(bob, 'Channel actions', 'Leave channel', 'Leave');
     await Promise.all([has(bob, '.at-home'), lacks(bob, row)]);
   });
@@ -198,6 +226,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await go(ann, link);
     await choose(ann, `Actions for ${club}`, 'Leave group');
     await ann.sees('dialog', 'without a moderator');
+    assert.doesNotMatch((await textsOf(ann, 'dialog')).join(), /roles/);
     await dismiss(ann);
     await choose(bob, `Actions for ${club}`, 'Leave group');
     await has(bob, 'dialog form');
@@ -229,6 +258,21 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await ann.sees('.message', 'just us');
   });
 
+  await context.test('a direct chat is started, labelled and found by a display name', async () => {
+    const name = unique('Cléo Marsh');
+    await api('PATCH', `../users/${bob.name}/profile`, { display_name: name });
+    await go(ann, link);
+    await ann.sees('.row', name);
+    await choose(ann, 'Add a group or chat', 'New direct message');
+    await submit(ann, 'name', name.toLowerCase());
+    await has(ann, `textarea[placeholder="Message ${name}"]`);
+    await ann.sees('.heading p', `@${bob.name}`);
+    await keys(ann, 'Control+k');
+    await ann.type('marsh cleo');
+    await lacks(ann, rowOf('general', 'lobby'));
+    await ann.sees('.row', name);
+  });
+
   await context.test('only a manager is offered to show a hidden member list', async () => {
     await group.api('PUT', 'roles/everyone', { permissions: ['send'] });
     await go(bob, group.url('other'));
@@ -239,11 +283,13 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
   });
 });
 
-scene('the member panel', async ({ context, ann, bob, group }) => {
+scene('the member panel', async ({ context, width, ann, bob, group }) => {
   await context.test('follows joins, as the header does', async () => {
     await openMembers(ann);
     await ann.sees('.panel h2', '2 members');
     await group.api('POST', 'members', { users: ['newcomer'] });
+    // One width awaits the poll. The other stops it, and returns to the window.
+    if (width === PHONE) await ann.page.evaluate(() => Object.defineProperty(document, 'hidden', { value: true }) && dispatchEvent(new Event('focus')));
     await Promise.all([ann.sees(COUNT, '3'), ann.sees('.panel h2', '3 members'), ann.sees('.members', 'newcomer')]);
   });
 
@@ -446,19 +492,33 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     await choose(ann, 'Channel actions', 'Copy link');
     await has(ann, '.toast.error');
     await go(ann, link);
+    await has(ann, '.at-home');
+    assert.deepEqual(await textsOf(ann, '.toast'), []);
+  });
+
+  await context.test('may stay: an error expires, unless it has the focus', async () => {
+    await go(ann, group.url('other'));
+    await ann.placed();
+    await choose(ann, 'Channel actions', 'Copy link');
+    await has(ann, '.toast.error');
+    await ann.page.focus('.toast button');
+    assert.deepEqual(await ann.page.$eval('.toast', (toast) => toast.getAnimations().map((one) => one.playState)), ['paused']);
+    await ann.page.$eval('.toast', (toast) => toast.getAnimations()[0]?.finish());
     await lacks(ann, '.toast');
   });
 
   await context.test('lead from a search result to its message', async () => {
-    const id = await group.say('general', bob, 'It **costs** $5 (or so)');
+    const id = await group.say('general', bob, `It **costs** $5 (or so) at the café ${'and so on '.repeat(40)}`);
     await group.say('general', bob, 'something else');
     await go(ann, group.url('general'));
     await ann.sees('.message', 'something else');
     await ann.press('Search');
     await has(ann, '.panel input:focus');
-    await ann.type('$5 (OR');
+    await ann.type('CAFE (OR $5');
     await ann.sees('.panel', '1 result in the 2 loaded messages');
     await ann.sees('.excerpt', 'It costs $5');
+    assert.match((await textsOf(ann, '.excerpt .summary')).join(), /…$/);
+    assert.equal((await textsOf(ann, '.excerpt mark')).join().normalize(), 'café');
     await ann.page.click('.excerpt mark');
     await ann.page.waitForSelector('.message.target', { visible: true });
     assert.equal(ann.page.url(), group.url('general', id));
@@ -473,7 +533,7 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     await ann.sees('.message.target', 'needle');
     await ann.press('Search');
     await fill(ann, '.panel input', 'needle');
-    await Promise.all([ann.sees('.panel', '2 results'), ann.sees('.panel', 'were skipped')]);
+    await Promise.all([ann.sees('.panel', '2 results'), ann.sees('.panel', 'is not loaded yet')]);
     await keys(ann, 'Enter');
     await ann.until('the newest result', (url) => location.href === url, group.url('long', last));
   });
@@ -528,6 +588,16 @@ scene('the keyboard', async ({ context, width, ann, group }) => {
     await keys(ann, 'Escape');
     await has(ann, '[aria-label=Search]:focus');
   });
+
+  if (width !== PHONE) {
+    await context.test('returns from the sidebar to the box', async () => {
+      for (const control of [`${general} a`, '.account']) {
+        await ann.page.focus(control);
+        await keys(ann, 'Escape');
+        await has(ann, 'textarea:focus');
+      }
+    });
+  }
 
   await context.test('returns to the row of the channel that was closed', async () => {
     if (width === PHONE) await ann.press('Back');

@@ -46,6 +46,13 @@ export class Group {
   }
 }
 
+/** Runs in the page. An error would otherwise expire before a slow machine has read or dismissed it. */
+function holdErrors(): void {
+  const sheet = new CSSStyleSheet();
+  sheet.replaceSync('.toast.error { animation-delay: 1000s !important }');
+  document.adoptedStyleSheets = [sheet];
+}
+
 /** A window with its own storage. It has the focus until `setFocus(false)`. */
 export class User {
   /** Exceptions, console errors and violations of the Content-Security-Policy. Any that are left fail the test. */
@@ -68,7 +75,7 @@ export class User {
     page.setDefaultTimeout(PATIENCE_MS);
     page.on('pageerror', (error) => user.errors.push(`exception: ${(error as Error).stack ?? error}`));
     page.on('console', (message) => message.type() === 'error' && user.errors.push(message.text()));
-    await Promise.all([page.setViewport({ width, height: 800 }), user.setFocus(true), serveBuilt(page, told)]);
+    await Promise.all([page.setViewport({ width, height: 800 }), user.setFocus(true), serveBuilt(page, told), page.evaluateOnNewDocument(holdErrors)]);
     await page.goto(url);
     return user;
   }

@@ -6,11 +6,12 @@ import { syncDrafts } from './composer/drafts.ts';
 import { resumeSending } from './composer/sending.ts';
 import { Conversation } from './conversation/Conversation.tsx';
 import { Mentions } from './Mentions.tsx';
+import { ensureProfile } from './people/person.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
 import { addresses, token } from './site.ts';
 import { useDesktopNotifications, useMuteExpiry, useUnreadTitle } from './state/notifications.ts';
 import { route } from './state/route.ts';
-import { keyOf, storeName } from './state/session.ts';
+import { keyOf, signedIn, storeName } from './state/session.ts';
 import { isStorageFull, useStore } from './state/store.ts';
 import { Overlay } from './ui/Overlay.tsx';
 import { showWarning, Toasts } from './ui/Toasts.tsx';
@@ -55,6 +56,7 @@ function Background(): null {
   useDesktopNotifications();
   useMuteExpiry();
   useEffect(() => syncDrafts(client), [client]);
+  useEffect(() => void ensureProfile(client, signedIn.get()), [client]);
   useEffect(() => void resumeSending(client), [client]);
   useEffect(() => {
     if (isFull) showWarning('This browser cannot save data. Drafts and unsent messages are lost if you close the page.');

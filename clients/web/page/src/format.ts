@@ -36,6 +36,8 @@ export const NAME_BYTES_MAX = 64;
 /** Fits the protocol's limit for the topic of a group or a channel. */
 export const TOPIC_CHARS_MAX = 250;
 
+export const isName = (name: string): boolean => name !== '' && byteLength(name) <= NAME_BYTES_MAX && !/\p{Cc}/u.test(name);
+
 export const isSameName = (one: string, other: string): boolean => one.toLowerCase() === other.toLowerCase();
 
 /** Control characters and invisible ones, except the joiners and selectors that emoji and some scripts need. */

@@ -19,9 +19,11 @@ export const isText = (contentType: string): boolean => contentType === '' || co
 /** A message without a type is Markdown, as people type it. */
 export const isMarkdown = (contentType: string): boolean => contentType === '' || contentType.startsWith('text/markdown');
 
+const shortened = (text: string): string => (text.length > SUMMARY_CHARS ? `${text.slice(0, SUMMARY_CHARS)}…` : text);
+
 export function summaryOf({ contentType, text }: Pick<Entry, 'contentType' | 'text'>): string {
   if (!isText(contentType)) return isPicture(contentType) ? 'Picture' : 'Attachment';
-  return isMarkdown(contentType) ? plainOf(text.slice(0, SUMMARY_CHARS)) : text.slice(0, SUMMARY_CHARS);
+  return isMarkdown(contentType) ? plainOf(shortened(text)) : shortened(text);
 }
 
 export function Summary({ content }: { content: Pick<Entry, 'contentType' | 'text'> }): ReactElement {
@@ -61,14 +63,14 @@ interface Props {
   entry: Entry;
   /** The name of the channel, if it is not the open one. */
   where?: string | undefined;
-  /** The text to mark. */
+  /** The word to mark, from `wordsOf`. */
   match?: RegExp;
 }
 
 /** A link to a message. */
 export function Excerpt({ place, entry, where, match }: Props): ReactElement {
   // The source has the matches that lie in markup or beyond the summary.
-  const found = match?.exec(summaryOf(entry)) ?? match?.exec(entry.text);
+  const found = match?.exec(summaryOf(entry).normalize('NFD')) ?? match?.exec(entry.text.normalize('NFD'));
   return (
     <Link className="excerpt" to={{ ...place, message: entry.position }}>
       {entry.senderNumber !== 0n && <Avatar user={entry.sender} />}
@@ -91,7 +93,7 @@ function Marked({ found: { input, index, 0: match } }: { found: RegExpExecArray 
       {start > 0 && '…'}
       {input.slice(start, index)}
       <mark>{match}</mark>
-      {input.slice(index + match.length, index + SUMMARY_CHARS)}
+      {shortened(input.slice(index + match.length))}
     </>
   );
 }

@@ -8,6 +8,7 @@ import { Composer } from '../composer/Composer.tsx';
 import { describe, explain, LOST_ACCESS } from '../errors.ts';
 import { MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
+import { usePerson } from '../people/person.ts';
 import { type Place, partner } from '../site.ts';
 import { hrefOf, route } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
@@ -39,7 +40,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   const wasListed = useRef(false);
   wasListed.current ||= row !== undefined;
   const other = partner(place, signedIn.get());
-  const label = other ?? `#${row?.title || channel}`;
+  const label = usePerson(other ?? '').label || `#${row?.title || channel}`;
 
   const reader = useReader(place, message);
 

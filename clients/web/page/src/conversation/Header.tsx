@@ -52,7 +52,11 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
       {other ? <Avatar user={other} /> : <Icon size={18} />}
       <div className="heading">
         <h1>{other ? <Name user={other} /> : <bdi>{row?.title || place.channel}</bdi>}</h1>
-        {!other && (
+        {other ? (
+          <p>
+            @<bdi>{other}</bdi>
+          </p>
+        ) : (
           <p title={topic}>
             <bdi>{row?.groupTitle || place.group}</bdi>
             {topic && ' · '}

@@ -3,6 +3,7 @@ import { useChat } from '@throng/client/react';
 import { type KeyboardEvent, type ReactElement, useMemo, useState } from 'react';
 import { Excerpt, isText } from '../content/Excerpt.tsx';
 import { plural } from '../format.ts';
+import { hasWords, wordsOf } from '../search.ts';
 import type { Place } from '../site.ts';
 import { navigate } from '../state/route.ts';
 import { isPanelCovering, Panel } from '../ui/Panel.tsx';
@@ -14,8 +15,12 @@ const OLDER_PAGES = 10;
 export function SearchPanel({ place, onClose }: { place: Place; onClose: () => void }): ReactElement {
   const { channel, messages, gaps } = useChat(place.group, place.channel);
   const [query, setQuery] = useState('');
-  const match = useMemo(() => (query.trim() ? new RegExp(query.trim().replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'iu') : undefined), [query]);
-  const found = useMemo(() => messages.filter((entry) => match && isText(entry.contentType) && match.test(entry.text)), [messages, match]);
+  const words = useMemo(() => wordsOf(query), [query]);
+  const [match] = words;
+  const found = useMemo(
+    () => (words.length > 0 ? messages.filter((entry) => isText(entry.contentType) && hasWords(entry.text, words)) : []),
+    [messages, words],
+  );
   const loadOlder = async (): Promise<void> => {
     for (let pages = 0; pages < OLDER_PAGES; pages += 1) await channel.loadOlder({ gap: channel.gaps.at(-1) });
   };
@@ -43,7 +48,7 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
           data-initial-focus
         />
         <p role="status">
-          {summary} {hasSkipped && 'Messages between them were skipped. '}
+          {summary} {hasSkipped && 'Part of the history is not loaded yet. '}
           {found.length > RESULTS_MAX && `The newest ${RESULTS_MAX} are shown.`}
         </p>
       </div>
@@ -55,7 +60,7 @@ export function SearchPanel({ place, onClose }: { place: Place; onClose: () => v
           .map((entry) => match && <Excerpt key={entry.seq} place={place} entry={entry} match={match} />)}
         {gaps.length > 0 && (
           <button type="button" className="button" onClick={loadOlder}>
-            {hasSkipped ? 'Search skipped messages' : 'Search older messages'}
+            {hasSkipped ? 'Search more messages' : 'Search older messages'}
           </button>
         )}
       </div>

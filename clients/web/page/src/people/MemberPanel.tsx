@@ -5,8 +5,9 @@ import { UserPlus } from 'lucide-react';
 import { type ReactElement, useCallback, useEffect, useRef, useState } from 'react';
 import { describe } from '../errors.ts';
 import { byteLength, NAME_BYTES_MAX, plural } from '../format.ts';
+import { hasWords, wordsOf } from '../search.ts';
 import { allowMemberList, changeAccess, type Place } from '../site.ts';
-import { FormDialog, namesIn } from '../ui/Form.tsx';
+import { type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
 import { anchorOf, moveFocus } from '../ui/Menu.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
 import { Panel } from '../ui/Panel.tsx';
@@ -15,7 +16,7 @@ import { useLoad } from '../ui/useLoad.ts';
 import { recentSenders } from './directory.ts';
 import { memberChanges, noteMemberChange, useMemberCount } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
-import { PeopleField } from './PeopleField.tsx';
+import { PeopleField, resolveNames } from './PeopleField.tsx';
 import { openPerson, type Scope } from './PersonCard.tsx';
 
 const ROW_PX = 44;
@@ -45,7 +46,8 @@ function useFoundMembers({ group, channel }: Place, isPrivate: boolean, wanted: 
   const active = useLoad(useCallback(async () => (lookup ? client.findMembers(group, lookup.split('\n')) : []), [client, group, lookup, count])).data ?? [];
   const all = [...new Set([...active, ...members].map(({ user }) => user))];
   const profiles = useProfiles(wanted ? all.slice(0, PROFILES_MAX) : []).data;
-  const users = all.filter((user) => `${user}\n${profiles?.get(user)?.displayName ?? ''}`.toLowerCase().includes(wanted.toLowerCase()));
+  const words = wordsOf(wanted);
+  const users = all.filter((user) => hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words));
   // The `count` of a private channel's page is that of the whole group.
   const total = isPrivate ? `${plural(members.length, 'member')}${hasMore ? ' and more' : ''}` : plural(count ?? 0, 'member');
   return { ...list, users, title: count === undefined ? 'Members' : total };
@@ -108,9 +110,13 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
 }
 
 function AddMembers({ place }: { place: Place }): ReactElement {
-  const { user } = useClient();
+  const client = useClient();
+  const add = async (fields: Fields): Promise<void> => {
+    await changeAccess(client.user, place, await resolveNames(client, [place.group], namesIn(fields('members'))), []);
+    noteMemberChange();
+  };
   return (
-    <FormDialog title="Add people" action="Add" submit={(fields) => changeAccess(user, place, namesIn(fields('members')), []).then(noteMemberChange)}>
+    <FormDialog title="Add people" action="Add" submit={add}>
       <PeopleField
         groups={[place.group]}
         label="User names"

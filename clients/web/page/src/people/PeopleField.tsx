@@ -1,9 +1,13 @@
 // A field for user names, which suggests members of the given groups.
+import type { Client } from '@throng/client';
 import { useClient, useProfiles } from '@throng/client/react';
 import { type MouseEvent, type ReactElement, useCallback, useState } from 'react';
+import { isName, isSameName } from '../format.ts';
+import { hasWords, wordsOf } from '../search.ts';
+import { AppError } from '../site.ts';
 import { Field, namesIn } from '../ui/Form.tsx';
 import { useLoad } from '../ui/useLoad.ts';
-import { directoryOf } from './directory.ts';
+import { type Directory, directoryOf } from './directory.ts';
 import { Name } from './Name.tsx';
 
 /** Each group costs a request. */
@@ -11,6 +15,26 @@ const GROUPS_MAX = 10;
 /** The users who are also found by their display names. */
 const PROFILES_MAX = 200;
 const SUGGESTIONS_MAX = 6;
+
+const directoriesOf = (client: Client, groups: string[]): Directory[] => [...new Set(groups)].slice(0, GROUPS_MAX).map((group) => directoryOf(client, group));
+
+const usersIn = (directories: Directory[]): string[] => [...new Set(directories.flatMap((directory) => directory.names.get()))];
+
+/** The users whom typed names stand for. An exact user name comes first, so that nobody can capture it with a display name. */
+export async function resolveNames(client: Client, groups: string[], names: string[]): Promise<string[]> {
+  const directories = directoriesOf(client, groups);
+  const spellings = [...names, ...names.map((name) => name.toLowerCase())];
+  await Promise.all(directories.flatMap((directory) => [directory.sample(), directory.lookUp(`@${spellings.join('\n@')}`)]));
+  const known = usersIn(directories);
+  const profiles = await client.profiles([...spellings, ...known.slice(0, PROFILES_MAX)].filter(isName));
+  const users = [...new Set([...known, ...profiles.keys()])];
+  return names.map((name) => {
+    if (users.includes(name)) return name;
+    const found = users.filter((user) => isSameName(user, name) || isSameName(profiles.get(user)?.displayName.trim() ?? '', name));
+    if (found.length > 1) throw new AppError(`Several people are named ${name}. Choose a suggestion, or type the exact user name.`);
+    return found[0] ?? name;
+  });
+}
 
 interface Props {
   label: string;
@@ -22,15 +46,15 @@ interface Props {
 
 export function PeopleField({ groups, ...field }: Props): ReactElement {
   const client = useClient();
-  const [directories] = useState(() => [...new Set(groups)].slice(0, GROUPS_MAX).map((group) => directoryOf(client, group)));
+  const [directories] = useState(() => directoriesOf(client, groups));
   useLoad(useCallback(() => Promise.all(directories.map((directory) => directory.sample())), [directories]));
   const [typed, setTyped] = useState('');
   const start = typed.lastIndexOf(',') + 1;
-  const wanted = namesIn(typed.slice(start))[0]?.toLowerCase();
+  const words = wordsOf(namesIn(typed.slice(start))[0] ?? '');
   const excluded = [client.user, ...namesIn(typed)];
-  const known = wanted ? [...new Set(directories.flatMap((directory) => directory.names.get()))] : [];
+  const known = words.length > 0 ? usersIn(directories) : [];
   const profiles = useProfiles(known.slice(0, PROFILES_MAX)).data;
-  const matches = (user: string): boolean => `${user}\n${profiles?.get(user)?.displayName ?? ''}`.toLowerCase().includes(wanted ?? '');
+  const matches = (user: string): boolean => hasWords(`${user} ${profiles?.get(user)?.displayName ?? ''}`, words);
   const suggested = known.filter((user) => matches(user) && !excluded.includes(user)).slice(0, SUGGESTIONS_MAX);
   const complete = (event: MouseEvent<HTMLButtonElement>, user: string): void => {
     setTyped([...namesIn(typed.slice(0, start)), user].join(', '));

@@ -12,7 +12,7 @@ const RECOUNT_LARGE_MS = 30_000;
 export const memberChanges = new Store(0);
 export const noteMemberChange = (): void => memberChanges.set(memberChanges.get() + 1);
 
-/** The number of members, polled while the page is visible. */
+/** The number of members, polled while the page is visible and when the window regains the focus. */
 export function useMemberCount(group: string, isEnabled: boolean): number | undefined {
   const client = useClient();
   const changes = useStore(memberChanges);
@@ -25,6 +25,7 @@ export function useMemberCount(group: string, isEnabled: boolean): number | unde
     // On a failure the last count stays.
     const recount = (): void => void client.memberCount(group, abort).then(setCount, () => {});
     const timer = setInterval(() => !document.hidden && client.state.is === 'open' && recount(), interval);
+    addEventListener('focus', recount, { signal: abort.signal });
     recount();
     return () => {
       clearInterval(timer);

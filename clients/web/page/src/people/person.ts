@@ -1,7 +1,8 @@
 // How a user appears: name, avatar, and a tag that distinguishes names that look alike.
-import type { Profile } from '@throng/client';
-import { useProfile } from '@throng/client/react';
+import type { Client, Profile } from '@throng/client';
+import { useProfile, useProfiles } from '@throng/client/react';
 import { useEffect, useMemo, useSyncExternalStore } from 'react';
+import { isName } from '../format.ts';
 import { Store } from '../state/store.ts';
 
 const LABELS_MAX = 2_000;
@@ -31,6 +32,14 @@ export function dataOf(profile: Profile | undefined): Record<string, unknown> {
   } catch {
     return {};
   }
+}
+
+/** Other clients can tell that a user name is in use only by its profile. After a failure, the next page load retries. */
+export async function ensureProfile(client: Client, user: string): Promise<void> {
+  await client
+    .profile(user)
+    .then((profile) => (profile ? undefined : client.setProfile({ data: '{}' })))
+    .catch(() => {});
 }
 
 export function usePerson(user: string): Person {
@@ -82,5 +91,7 @@ function register(user: string, label: string): void {
 export function useTag({ user, label }: Person): string {
   useEffect(() => register(user, label), [user, label]);
   const isAmbiguous = useSyncExternalStore(ambiguous.subscribe, () => ambiguous.get().has(user));
-  return isAmbiguous || isMixed(label) ? `#${hash(user).toString(16).padStart(8, '0').slice(0, 4)}` : '';
+  // A display name may be the name of a user who has not been shown.
+  const namesakes = useProfiles(label === user ? [] : [label, label.toLowerCase()].filter((name) => name !== user && isName(name))).data;
+  return isAmbiguous || namesakes?.size || isMixed(label) ? `#${hash(user).toString(16).padStart(8, '0').slice(0, 4)}` : '';
 }

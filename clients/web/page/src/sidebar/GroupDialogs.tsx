@@ -1,12 +1,13 @@
 // Dialogs to find, create and leave groups, channels and direct chats.
 import type { Client } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { type ReactElement, useCallback, useState } from 'react';
+import { type ReactElement, useCallback, useRef, useState } from 'react';
 import { describe, explain } from '../errors.ts';
 import { checkName, checkPlainName, isSameName, plural, TOPIC_CHARS_MAX } from '../format.ts';
 import { Tile } from '../people/Name.tsx';
-import { PeopleField } from '../people/PeopleField.tsx';
+import { PeopleField, resolveNames } from '../people/PeopleField.tsx';
 import { hueOf } from '../people/person.ts';
+import { hasWords, wordsOf } from '../search.ts';
 import { AppError, allowMemberList, createPrivateChannel, direct, openGroups, partner } from '../site.ts';
 import { navigate } from '../state/route.ts';
 import { confirm, Field, type Fields, FormDialog, namesIn } from '../ui/Form.tsx';
@@ -15,11 +16,14 @@ import { useLoad } from '../ui/useLoad.ts';
 import { leaveView } from './channelActions.ts';
 
 const FIRST_CHANNEL = 'general';
+const GROUP_EXISTS = 'A group with this name exists already.';
 
 export async function leaveGroup(client: Client, group: string, title: string): Promise<void> {
-  const { permissions } = await client.rights(group);
+  const { permissions, roles } = await client.rights(group);
   const warning = permissions.includes('kick') ? 'You moderate this group, so it may be left without a moderator. ' : '';
-  confirm(`Leave ${title}?`, `${warning}You can join again if the group is open, but you lose your roles and private channels.`, 'Leave', async () => {
+  // A creator moderates without a role, and does so again after rejoining.
+  const lost = roles.some((role) => role !== 'everyone') ? 'roles and private channels' : 'private channels';
+  confirm(`Leave ${title}?`, `${warning}You can join again if the group is open, but you lose your ${lost}.`, 'Leave', async () => {
     await client.leave(group);
     leaveView(group);
   });
@@ -38,7 +42,7 @@ export function BrowseGroups(): ReactElement {
   const [filter, setFilter] = useState('');
   const [failure, setFailure] = useState('');
   const [open, joined = []] = data ?? [];
-  const shown = open?.groups.filter(({ group, title }) => `${group} ${title}`.toLowerCase().includes(filter.trim().toLowerCase()));
+  const shown = open?.groups.filter(({ group, title }) => hasWords(`${group} ${title}`, wordsOf(filter)));
   const enter = async (group: string): Promise<void> => {
     if (!joined.includes(group)) await client.join(group);
     await openGroup(client, group);
@@ -92,12 +96,22 @@ export function BrowseGroups(): ReactElement {
   );
 }
 
+/** The cluster compares only exact names, not titles, and lets a creator create the same group again. */
+async function isTaken(client: Client, name: string): Promise<boolean> {
+  const open = (await openGroups()).groups.flatMap(({ group, title }) => [group, title]);
+  const joined = client.list.snapshot.flatMap(({ group, groupTitle }) => [group, groupTitle]);
+  return [...open, ...joined].some((other) => isSameName(other, name));
+}
+
 export function CreateGroup(): ReactElement {
   const client = useClient();
+  const attempted = useRef('');
   // Each step is idempotent, so submitting again completes a group that a failure has left unfinished.
   const create = async (fields: Fields): Promise<void> => {
     const [group, topic] = [checkPlainName(fields('name')), fields('topic').trim()];
-    await client.createGroup(group).catch(explain('already_exists', 'A group with this name exists already.'));
+    if (group !== attempted.current && (await isTaken(client, group))) throw new AppError(GROUP_EXISTS);
+    attempted.current = group;
+    await client.createGroup(group).catch(explain('already_exists', GROUP_EXISTS));
     await Promise.all([client.createChannel(group, FIRST_CHANNEL), allowMemberList(group), topic && client.setGroupProfile(group, { topic })]);
     navigate({ group, channel: FIRST_CHANNEL });
   };
@@ -116,7 +130,7 @@ export function CreateChannel({ group }: { group: string }): ReactElement {
     const place = { group, channel: checkName(fields('name').replace(/^\s*#/, '')) };
     if (client.list.snapshot.some((row) => row.group === group && isSameName(row.channel, place.channel)))
       throw new AppError('A channel with this name exists already.');
-    if (isPrivate) await createPrivateChannel(client.user, place, namesIn(fields('members')));
+    if (isPrivate) await createPrivateChannel(client.user, place, await resolveNames(client, [group], namesIn(fields('members'))));
     else
       await client
         .createChannel(group, place.channel)
@@ -138,20 +152,15 @@ export function CreateChannel({ group }: { group: string }): ReactElement {
 }
 
 export function StartDirectChat(): ReactElement {
-  const { user, list } = useClient();
+  const client = useClient();
+  const groups = client.list.snapshot.filter((row) => !partner(row, client.user)).map((row) => row.group);
+  const start = async (fields: Fields): Promise<void> => {
+    const [other = ''] = await resolveNames(client, groups, [checkName(fields('name').replace(/^\s*@/, ''))]);
+    navigate(await direct(client.user, other));
+  };
   return (
-    <FormDialog
-      title="New direct message"
-      action="Open"
-      submit={async (fields) => navigate(await direct(user, checkName(fields('name').replace(/^\s*@/, ''))))}
-    >
-      <PeopleField
-        groups={list.snapshot.filter((row) => !partner(row, user)).map((row) => row.group)}
-        label="User name"
-        name="name"
-        hint="You can also click a name in a channel or in its member list."
-        required
-      />
+    <FormDialog title="New direct message" action="Open" submit={start}>
+      <PeopleField groups={groups} label="User name" name="name" hint="You can also click a name in a channel or in its member list." required />
     </FormDialog>
   );
 }

@@ -1,8 +1,9 @@
 // The sidebar: its tools, the search for a channel, the list of channels and the account.
-import { useChannelList, useClient } from '@throng/client/react';
+import { useChannelList, useClient, useProfiles } from '@throng/client/react';
 import { AtSign, CheckCheck, Compass, MessageCircle, Plus, UsersRound } from 'lucide-react';
 import { type KeyboardEvent, type ReactElement, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
 import { flushSync } from 'react-dom';
+import { partner } from '../site.ts';
 import { isMuted } from '../state/notifications.ts';
 import { navigate, route } from '../state/route.ts';
 import { keyOf, signedIn, storeName } from '../state/session.ts';
@@ -16,7 +17,10 @@ import { showError } from '../ui/Toasts.tsx';
 import { Account } from './Account.tsx';
 import { ChannelList } from './ChannelList.tsx';
 import { BrowseGroups, CreateGroup, StartDirectChat } from './GroupDialogs.tsx';
-import { type Item, itemsOf } from './sections.ts';
+import { findRows, type Item, itemsOf } from './sections.ts';
+
+/** The most active direct chats, which are also found by display names. */
+const PROFILES_MAX = 200;
 
 const NEW: MenuItems = [
   { label: 'Browse groups', icon: Compass, run: () => openOverlay(<BrowseGroups />) },
@@ -32,20 +36,24 @@ export function Sidebar(): ReactElement {
   const [filter, setFilter] = useState('');
   const [collapsedStore] = useState(() => persisted(localStorage, `${storeName()}\ncollapsed`, stringsOf));
   const collapsed = useStore(collapsedStore);
+  const user = signedIn.get();
+  const profiles = useProfiles(filter ? rows.flatMap((row) => partner(row, user) ?? []).slice(0, PROFILES_MAX) : []).data;
   const items = useMemo(
-    () => itemsOf(rows, signedIn.get(), filter, collapsed, (row) => keyOf(row) === openKey || (row.mentions > 0 && !isMuted(row))),
-    [rows, filter, collapsed, openKey],
+    () =>
+      itemsOf(findRows(rows, user, filter, profiles), user, filter ? [] : collapsed, (row) => keyOf(row) === openKey || (row.mentions > 0 && !isMuted(row))),
+    [rows, user, filter, profiles, collapsed, openKey],
   );
   const toggle = (key: string): void => collapsedStore.set(collapsed.includes(key) ? collapsed.filter((other) => other !== key) : [...collapsed, key]);
 
   const search = useRef<HTMLInputElement>(null);
   const focusRequest = useReturningFocus(openKey);
+  const onEscape = (event: KeyboardEvent): void => {
+    if (event.key !== 'Escape' || event.nativeEvent.isComposing) return;
+    setFilter('');
+    document.querySelector('textarea')?.focus();
+  };
   const onSearchKey = (event: KeyboardEvent): void => {
     if (event.nativeEvent.isComposing) return;
-    if (event.key === 'Escape') {
-      setFilter('');
-      document.querySelector('textarea')?.focus();
-    }
     const first = items.find((item) => item.kind === 'channel');
     if (!first || (event.key !== 'ArrowDown' && event.key !== 'Enter')) return;
     event.preventDefault();
@@ -56,7 +64,7 @@ export function Sidebar(): ReactElement {
   useShortcuts(items, openKey, search);
 
   return (
-    <nav className="sidebar" aria-label="Channels">
+    <nav className="sidebar" aria-label="Channels" onKeyDown={onEscape}>
       <header className="bar">
         <Link className="brand" to="home">
           <img src="/icon.svg" alt="" width={26} height={26} />

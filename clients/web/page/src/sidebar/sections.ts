@@ -1,5 +1,6 @@
 // Arranges the channel list into sections: pinned channels, direct chats, and one for each group.
-import type { Listed } from '@throng/client';
+import type { Listed, Profile } from '@throng/client';
+import { hasWords, wordsOf } from '../search.ts';
 import { partner } from '../site.ts';
 import { labelOf } from '../state/notifications.ts';
 import { keyOf } from '../state/session.ts';
@@ -23,21 +24,26 @@ const compare = (one: string, other: string): number => Number(one > other) - Nu
 
 const rankOf = ({ channel, title }: Listed): string => (LEADING.includes(channel) ? `\0${LEADING.indexOf(channel)}` : (title || channel).toLowerCase());
 
+/** The rows that match a filter. A direct chat is also found by the other user's display name. */
+export function findRows(rows: readonly Listed[], user: string, filter: string, profiles: ReadonlyMap<string, Profile> | undefined): readonly Listed[] {
+  const words = wordsOf(filter);
+  if (words.length === 0) return rows;
+  return rows.filter((row) => hasWords(`${labelOf(row, user)} ${profiles?.get(partner(row, user) ?? '')?.displayName ?? ''}`, words));
+}
+
 /** A collapsed section still shows the rows for which `stays` holds. */
-export function itemsOf(rows: readonly Listed[], user: string, filter: string, collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
-  const wanted = filter.trim().toLowerCase();
+export function itemsOf(rows: readonly Listed[], user: string, collapsed: readonly string[], stays: (row: Listed) => boolean): Item[] {
   const section = (key: string, title: string, group?: string): Section => ({
     kind: 'section',
     key,
     title,
     group,
-    isCollapsed: !wanted && collapsed.includes(key),
+    isCollapsed: collapsed.includes(key),
     rows: [],
   });
   const [pinned, direct] = [section('pinned', 'Pinned'), section('direct', 'Direct messages')];
   const groups = new Map<string, Section>();
   for (const row of rows) {
-    if (wanted && !labelOf(row, user).toLowerCase().includes(wanted)) continue;
     const own = partner(row, user) ? direct : (groups.get(row.group) ?? section(`group ${row.group}`, row.groupTitle || row.group, row.group));
     if (own.group) groups.set(row.group, own);
     (row.pinned ? pinned : own).rows.push(row);

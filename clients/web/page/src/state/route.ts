@@ -1,12 +1,10 @@
 // The address of the current view: `#KEY`, `#KEY/mentions`, `#KEY/group/channel` or `#KEY/group/channel/epoch-seq`.
 import type { Position } from '@throng/client';
-import { byteLength, NAME_BYTES_MAX } from '../format.ts';
+import { isName } from '../format.ts';
 import { key, type Place } from '../site.ts';
 import { Store } from './store.ts';
 
 export type Route = 'home' | 'mentions' | (Place & { message?: Position | undefined });
-
-const isName = (name: string): boolean => name !== '' && byteLength(name) <= NAME_BYTES_MAX && !/\p{Cc}/u.test(name);
 
 function parse(): Route {
   try {

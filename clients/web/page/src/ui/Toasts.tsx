@@ -1,4 +1,4 @@
-// Notices that float above the page. A notice expires, an error stays until the user goes elsewhere, and a warning until it is dismissed.
+// Notices that float above the page. Notices and errors expire with their animation in `controls.css`; a warning stays until it is dismissed.
 import { X } from 'lucide-react';
 import type { ReactElement } from 'react';
 import { describe } from '../errors.ts';
@@ -8,22 +8,24 @@ import { Store, useStore } from '../state/store.ts';
 import { IconButton } from './IconButton.tsx';
 
 interface Toast {
+  /** A repeated text gets a new element, and so its full time. */
+  id: number;
   text: string;
   kind: 'notice' | 'error' | 'warning';
 }
 
 const TOASTS_MAX = 3;
-const NOTICE_MS = 4_000;
 
 const toasts = new Store<Toast[]>([]);
+let lastId = 0;
 
 route.subscribe(() => toasts.set(toasts.get().filter(({ kind }) => kind !== 'error')));
 
 const dismiss = (toast: Toast): void => toasts.set(toasts.get().filter((other) => other !== toast));
 
-function show(toast: Toast): void {
-  toasts.set([...toasts.get().filter(({ text }) => text !== toast.text), toast].slice(-TOASTS_MAX));
-  if (toast.kind === 'notice') setTimeout(() => dismiss(toast), NOTICE_MS);
+function show(toast: Omit<Toast, 'id'>): void {
+  lastId += 1;
+  toasts.set([...toasts.get().filter(({ text }) => text !== toast.text), { ...toast, id: lastId }].slice(-TOASTS_MAX));
 }
 
 export const showNotice = (text: string): void => show({ text, kind: 'notice' });
@@ -43,7 +45,7 @@ export function Toasts(): ReactElement {
   return (
     <section className="toasts" aria-label="Notices" aria-live="polite">
       {useStore(toasts).map((toast) => (
-        <div key={toast.text} className={toast.kind === 'notice' ? 'toast' : 'toast error'}>
+        <div key={toast.id} className={`toast ${toast.kind}`} onAnimationEnd={(event) => event.animationName === 'expire' && dismiss(toast)}>
           <span>{toast.text}</span>
           <IconButton icon={X} label="Dismiss" onClick={() => dismiss(toast)} />
         </div>
