@@ -15,6 +15,8 @@ export interface Draft {
   isDirty: boolean;
   /** Whether the cluster may have a text, which must be cleared when the message is sent. */
   isShared: boolean;
+  /** The texts that this browser has last read from the cluster and written to it. Any other is from another device. */
+  known: string[];
   replyTo?: Position | undefined;
   /** The message that is being edited. `text` waits meanwhile. */
   editing?: Position | undefined;
@@ -22,10 +24,10 @@ export interface Draft {
   edits: Record<number, string>;
 }
 
-export const NO_DRAFT: Draft = { text: '', isDirty: false, isShared: false, edits: {} };
+export const NO_DRAFT: Draft = { text: '', isDirty: false, isShared: false, known: [], edits: {} };
 
 /** No draft is ever evicted: the bound is the browser's quota, and reaching it is reported. */
-export const drafts = new ChannelTable<Draft>(localStorage, 'drafts', Number.POSITIVE_INFINITY, NO_DRAFT);
+export const drafts = new ChannelTable<Draft>(localStorage, 'drafts', Number.POSITIVE_INFINITY, { ...NO_DRAFT, known: [''] });
 
 export const draftOf = (place: Place): Draft => drafts.get(place) ?? NO_DRAFT;
 
@@ -57,15 +59,29 @@ export function endEdit(place: Place, seq: number): void {
   updateDraft(place, { editing: editing?.seq === seq ? undefined : editing, edits: others });
 }
 
+/** The cluster has only the beginning of a long draft, cut between two characters. */
+const isCopyOf = (remote: string, text: string): boolean => remote === text || (byteLength(remote) > REMOTE_BYTES_MAX - 4 && text.startsWith(remote));
+
 /** Adopts the draft of another device, unless this one has newer text. */
 export async function fetchDraft(client: Client, place: Place): Promise<void> {
   const before = draftOf(place);
   if (before.isDirty) return;
   const text = await client.draft(place.group, place.channel).catch(() => before.text);
-  // The cluster has only the beginning of a long draft, cut between two characters.
-  const isSame = text === before.text || (byteLength(text) > REMOTE_BYTES_MAX - 4 && before.text.startsWith(text));
   const now = draftOf(place);
-  if (!isSame && !now.isDirty && now.text === before.text) updateDraft(place, { text, isShared: text !== '' });
+  if (!isCopyOf(text, before.text) && !now.isDirty && now.text === before.text) updateDraft(place, { text, isShared: text !== '', known: [text] });
+}
+
+/** Saves a text, unless that would overwrite unseen text of another device. The draft then gets both, and is saved later. */
+async function upload(client: Client, place: Place, text: string): Promise<void> {
+  const before = draftOf(place);
+  const remote = await client.draft(place.group, place.channel);
+  const now = draftOf(place);
+  const isSeen = now.text.startsWith(remote) || [...before.known, ...now.known].some((known) => isCopyOf(remote, known));
+  if (!isSeen) return updateDraft(place, { text: [remote, now.text].filter(Boolean).join('\n'), isDirty: true, known: [remote] });
+  // The text was sent meanwhile.
+  if (text !== '' && now.text === '') return;
+  updateDraft(place, { known: [remote, text.slice(0, REMOTE_BYTES_MAX)] });
+  await client.keepDraft(place.group, place.channel, text);
 }
 
 /** Saves changed drafts in the cluster until the returned function is called. */
@@ -76,7 +92,7 @@ export function syncDrafts(client: Client): () => void {
     const place = placeOf(key);
     attempts.set(key, text);
     updateDraft(place, { isShared: true });
-    const error: ThrongError | undefined = await client.keepDraft(place.group, place.channel, text).catch((failure) => failure);
+    const error: ThrongError | undefined = await upload(client, place, text).catch((failure) => failure);
     if (attempts.get(key) !== text || (error && !error.isTemporary)) return;
     attempts.delete(key);
     if (!error && draftOf(place).text === text) updateDraft(place, { isDirty: false, isShared: text !== '' });
