@@ -45,9 +45,10 @@ test('bare markers and texts beyond the limits are not parsed', () => {
 });
 
 test('a mention is a whole known name outside code, links and addresses', () => {
-  const known = ['Bob', 'Bob Miller', 'ann', 'all'];
+  const known = ['Bob', 'Bob Miller', 'ann', 'all', '*دانة*_x_', '`a`'];
   const cases = {
     'hi @Bob Miller, and **@ANN**!': ['Bob Miller', 'ann'],
+    '**@`a` and @*دانة*_x_ too**': ['`a`', '*دانة*_x_'],
     '@Bob Millers': ['Bob'],
     '@anna x@ann `@ann` ann@ann.test https://a.test/@ann\n```\n@ann\n```': [],
   };

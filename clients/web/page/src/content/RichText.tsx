@@ -1,7 +1,7 @@
 // Renders a message's text: Markdown tokens become elements, and mentions are highlighted.
 import { type CSSProperties, createElement, Fragment, type MouseEvent, type ReactElement, type ReactNode, useMemo, useState } from 'react';
 import { parse, type Token } from './markdown.ts';
-import { EVERYONE, isEveryone, matchNames } from './mentions.ts';
+import { EVERYONE, isEveryone, literalsIn, matchNames } from './mentions.ts';
 
 /** A longer text is cut until the reader asks for the rest. */
 const COLLAPSED_CHARS = 3_000;
@@ -22,7 +22,7 @@ export function RichText({ text, isPlain, mentions, onMention }: Props): ReactEl
   const [isExpanded, setExpanded] = useState(false);
   const collapsed = useMemo(() => text.slice(0, COLLAPSED_CHARS).split('\n', COLLAPSED_LINES).join('\n'), [text]);
   const shown = isExpanded || collapsed === text ? text : `${collapsed}…`;
-  const tokens = useMemo(() => (isPlain ? undefined : parse(shown)), [isPlain, shown]);
+  const tokens = useMemo(() => (isPlain ? undefined : parse(shown, literalsIn(shown, mentions.users))), [isPlain, shown, mentions.users]);
   const names = [...(mentions.all ? EVERYONE : []), ...mentions.users];
   const prose = (run: string): ReactNode => highlight(run, names, onMention);
   return (

@@ -35,6 +35,15 @@ parser.core.ruler.after('block', 'keep_spaces', ({ src, tokens }) => {
   }
 });
 
+// The characters of a mentioned name are not markup.
+parser.inline.ruler.after('text', 'literals', (state, isProbe) => {
+  const literal = (state.env['literals'] as string[]).find((one) => state.src.startsWith(one, state.pos) && state.pos + one.length <= state.posMax);
+  if (!literal) return false;
+  if (!isProbe) state.pending += literal;
+  state.pos += literal.length;
+  return true;
+});
+
 // Emphasis does not begin inside a word or a path, as in `2*3*4` or `¯\_(ツ)_/¯`, and `__init__` is a name.
 parser.core.ruler.after('inline', 'keep_marks', ({ tokens }) => {
   for (const { children } of tokens) {
@@ -53,10 +62,10 @@ parser.core.ruler.after('inline', 'keep_marks', ({ tokens }) => {
 
 export type { Token };
 
-/** The tokens in document order, with inline tokens in place; `undefined` if the text is beyond the limits. */
-export function parse(source: string): Token[] | undefined {
+/** The tokens in document order, with inline tokens in place; `undefined` if the text is beyond the limits. `literals` begin with `@`. */
+export function parse(source: string, literals: string[] = []): Token[] | undefined {
   if (source.length > SOURCE_CHARS_MAX) return undefined;
-  const blocks = parser.parse(source, {});
+  const blocks = parser.parse(source, { literals });
   const tokens = blocks.flatMap((token) => (token.type === 'inline' ? (token.children ?? []) : token));
   // The parser drops what is nested too deeply, and a bare marker such as `>` or `1.` has no content.
   const isWhole = blocks.every(({ level }) => level < NESTING_MAX - 1) && tokens.some(({ content }) => content.trim());
@@ -64,9 +73,9 @@ export function parse(source: string): Token[] | undefined {
 }
 
 /** The runs of text in which a mention counts: those outside code and links. */
-export function proseOf(source: string): string[] {
+export function proseOf(source: string, literals: string[]): string[] {
   let isInLink = false;
-  const prose = parse(source)?.flatMap(({ type, nesting, content }) => {
+  const prose = parse(source, literals)?.flatMap(({ type, nesting, content }) => {
     if (type.startsWith('link_')) isInLink = nesting > 0;
     return type === 'text' && !isInLink ? content : [];
   });

@@ -36,12 +36,18 @@ export function matchNames(text: string, names: readonly string[]): Match[] {
   return matches;
 }
 
+/** The mentions as they are typed in a text, longest first, for the Markdown parser to leave alone. */
+export const literalsIn = (source: string, names: readonly string[]): string[] =>
+  matchNames(source, names)
+    .map(({ start, end }) => source.slice(start, end))
+    .sort((one, other) => other.length - one.length);
+
 export const isEveryone = (name: string): boolean => EVERYONE.includes(name.toLowerCase());
 
 /** The mentions of a message that is being written, among the known users. */
 export function mentionsIn(source: string, users: readonly string[]): { users: string[]; all: boolean } {
   if (!source.includes('@')) return { users: [], all: false };
-  const names = proseOf(source).flatMap((text) => matchNames(text, [...EVERYONE, ...users]).map(({ name }) => name));
+  const names = proseOf(source, literalsIn(source, users)).flatMap((text) => matchNames(text, [...EVERYONE, ...users]).map(({ name }) => name));
   return { users: [...new Set(names.filter((name) => !isEveryone(name)))].slice(0, MENTIONS_MAX), all: names.some(isEveryone) };
 }
 
