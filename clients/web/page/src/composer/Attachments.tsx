@@ -17,32 +17,41 @@ interface Attachment {
   name: string;
   /** `undefined` while it is being scaled. */
   picture?: PictureData;
+  /** Resolves when it is scaled, with `undefined` if that has failed. */
+  ready: Promise<PictureData | undefined>;
 }
 
 /** Those of all channels, so that they survive a look into another one. */
 const attachments = new Store<Attachment[]>([]);
 let lastId = 0;
+/** One picture is scaled at a time: a decoded photo takes hundreds of megabytes. */
+let scaling: Attachment['ready'] = Promise.resolve(undefined);
 
 export const detach = (id: number): void => attachments.set(attachments.get().filter((other) => other.id !== id));
 
 export const useAttachments = (place: Place): Attachment[] => useStore(attachments).filter(({ placeKey }) => placeKey === keyOf(place));
 
-export async function attach(place: Place, files: File[]): Promise<void> {
+export function attach(place: Place, files: File[]): void {
   const placeKey = keyOf(place);
   const room = ATTACHMENTS_MAX - attachments.get().filter((other) => other.placeKey === placeKey).length;
   if (files.length > room) showError(new AppError(`You can attach up to ${ATTACHMENTS_MAX} pictures at a time.`));
-  const added = files.slice(0, room).map((file) => ({ file, id: ++lastId }));
-  attachments.set([...attachments.get(), ...added.map(({ file, id }) => ({ id, placeKey, name: file.name }))]);
-  // One at a time: a decoded photo takes hundreds of megabytes.
-  for (const { file, id } of added) {
-    try {
-      const picture = await prepare(file);
-      if (picture.isFlattened) showNotice(`“${file.name}” is too large to stay animated. It will be sent as a still picture.`);
-      attachments.set(attachments.get().map((other) => (other.id === id ? { ...other, picture } : other)));
-    } catch (error) {
-      detach(id);
-      showError(error);
-    }
+  for (const file of files.slice(0, room)) {
+    const id = ++lastId;
+    scaling = scaling.then(() => scale(id, file));
+    attachments.set([...attachments.get(), { id, placeKey, name: file.name, ready: scaling }]);
+  }
+}
+
+async function scale(id: number, file: File): Promise<PictureData | undefined> {
+  try {
+    const picture = await prepare(file);
+    if (picture.isFlattened) showNotice(`“${file.name}” is too large to stay animated. It will be sent as a still picture.`);
+    attachments.set(attachments.get().map((other) => (other.id === id ? { ...other, picture } : other)));
+    return picture;
+  } catch (error) {
+    detach(id);
+    showError(error);
+    return undefined;
   }
 }
 
@@ -71,7 +80,7 @@ export function AttachButton({ place, disabled, onPicked }: { place: Place; disa
         multiple
         hidden
         onChange={({ currentTarget: input }) => {
-          void attach(place, [...(input.files ?? [])]);
+          attach(place, [...(input.files ?? [])]);
           input.value = '';
           onPicked();
         }}

@@ -87,7 +87,7 @@ export function TextBox({ place, access, label, box, text, onSubmit, onCancel }:
           access.revalidate();
           if (value && !editing && !access.restriction) channel.typing();
         }}
-        onPaste={({ clipboardData }) => void attach(place, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
+        onPaste={({ clipboardData }) => attach(place, clipboardData.getData('text/plain') ? [] : [...clipboardData.files])}
       />
     </>
   );

@@ -5,7 +5,7 @@ import type { PictureData } from '../content/pictures.ts';
 import { directoryOf } from '../people/directory.ts';
 import { AppError, type Place } from '../site.ts';
 import { ChannelTable, placeOf } from '../state/session.ts';
-import { showError } from '../ui/Toasts.tsx';
+import { showError, showNotice } from '../ui/Toasts.tsx';
 import { restoreText } from './drafts.ts';
 
 /** After this, a message goes out with the mentions that are known. */
@@ -26,18 +26,28 @@ type Journaled = Composed & { id: string; at: number };
 
 const journal = new ChannelTable<Journaled[]>(localStorage, 'journal', Number.POSITIVE_INFINITY, [{ id: '', at: 0, text: '' } as Journaled]);
 
-/** Keeps messages in order while one of them waits for its lookup. */
+/** Keeps messages in order while one of them waits for its lookup or its picture. */
 let queue: Promise<void> = Promise.resolve();
 
 function enqueue(step: () => Promise<void> | void): void {
   queue = queue.then(step).catch(showError);
 }
 
-async function resolveMentions(client: Client, group: string, text: string, mayMentionAll: boolean): Promise<Pick<Mentions, 'users' | 'all'>> {
-  const directory = directoryOf(client, group);
-  await directory.lookUp(text, AbortSignal.timeout(LOOKUP_WITHIN_MS));
+/** Those of `users` who cannot read a private channel, if one page of its members shows that. */
+async function outsidersOf(client: Client, { group, channel }: Place, users: string[], signal: AbortSignal): Promise<string[]> {
+  if (users.length === 0 || !client.list.get(group, channel)?.private || client.state.is !== 'open') return [];
+  const page = await client.members(group, { channel, signal }).catch(() => undefined);
+  return page && !page.next ? users.filter((user) => !page.members.some((member) => member.user === user)) : [];
+}
+
+async function resolveMentions(client: Client, place: Place, text: string, mayMentionAll: boolean): Promise<Pick<Mentions, 'users' | 'all'>> {
+  const directory = directoryOf(client, place.group);
+  const signal = AbortSignal.timeout(LOOKUP_WITHIN_MS);
+  await directory.lookUp(text, signal);
   const { users, all } = mentionsIn(text, directory.names.get());
-  return { users, all: all && mayMentionAll };
+  const outsiders = await outsidersOf(client, place, users, signal);
+  if (outsiders.length > 0) showNotice(`Not in this private channel, and so not notified: @${outsiders.join(', @')}`);
+  return { users: users.filter((user) => !outsiders.includes(user)), all: all && mayMentionAll };
 }
 
 function forget(place: Place, id: string): void {
@@ -47,7 +57,7 @@ function forget(place: Place, id: string): void {
 
 function transmit(client: Client, place: Place, { id, text, quote, mayMentionAll }: Journaled): void {
   enqueue(async () => {
-    const mentions = await resolveMentions(client, place.group, text, mayMentionAll);
+    const mentions = await resolveMentions(client, place, text, mayMentionAll);
     const sent = client.channel(place.group, place.channel).send(text, { id: BigInt(id), quote, mentions });
     sent.then(async (fate) => {
       forget(place, id);
@@ -64,8 +74,11 @@ export function sendText(client: Client, place: Place, composed: Composed): void
   transmit(client, place, message);
 }
 
-export function sendPicture(client: Client, place: Place, { body, contentType }: PictureData, quote: Position | undefined): void {
-  enqueue(() => void client.channel(place.group, place.channel).send(body, { contentType, quote }).catch(showError));
+export function sendPicture(client: Client, place: Place, ready: Promise<PictureData | undefined>, quote: Position | undefined): void {
+  enqueue(async () => {
+    const picture = await ready;
+    if (picture) client.channel(place.group, place.channel).send(picture.body, { contentType: picture.contentType, quote }).catch(showError);
+  });
 }
 
 function returnToDraft(place: Place, { id, text, quote }: Journaled): void {
@@ -91,7 +104,7 @@ export async function saveEdit(client: Client, { group, channel }: Place, target
   const original = client.channel(group, channel).timeline.get(target.seq);
   if (original?.text === text) return;
   directoryOf(client, group).add(original?.mentions.users ?? []);
-  const named = await resolveMentions(client, group, text, mayMentionAll);
+  const named = await resolveMentions(client, { group, channel }, text, mayMentionAll);
   await client.modify(group, channel, target, text, { mentions: original && mentionsAfterEdit(original, named) });
   // The text is saved, even if the user lacks the permission for the mark.
   if (!original?.expansion.has(EDITED)) client.expand(group, channel, target, { [EDITED]: '' }).catch(() => {});

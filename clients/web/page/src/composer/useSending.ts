@@ -6,7 +6,7 @@ import { deleteMessage } from '../conversation/actions.ts';
 import { sentenceFor } from '../errors.ts';
 import { byteLength } from '../format.ts';
 import type { Place } from '../site.ts';
-import { showError } from '../ui/Toasts.tsx';
+import { showError, showNotice } from '../ui/Toasts.tsx';
 import { detach, useAttachments } from './Attachments.tsx';
 import { type Draft, draftOf, endEdit, setText, updateDraft } from './drafts.ts';
 import { saveEdit, sendPicture, sendText } from './sending.ts';
@@ -29,11 +29,12 @@ export function useSending(place: Place, access: Access, typed: string, onSent: 
   const text = typed.trimEnd().replace(/^\s*\n/, '');
   const mayMentionAll = access.permissions.includes('mention_all');
   const problem = access.restriction ?? (byteLength(text) > BODY_BYTES_MAX ? sentenceFor('message_too_large') : undefined);
-  const canSubmit = !problem && (editing ? !isSaving : (text !== '' || pictures.length > 0) && pictures.every(({ picture }) => picture));
+  const canSubmit = !problem && (editing ? !isSaving : text !== '' || pictures.length > 0);
 
   const send = (): void => {
-    pictures.forEach(({ id, picture }, index) => {
-      if (picture) sendPicture(client, place, picture, index === 0 ? replyTo : undefined);
+    if (pictures.some(({ picture }) => !picture)) showNotice('Your message is sent as soon as its pictures are ready.');
+    pictures.forEach(({ id, ready }, index) => {
+      sendPicture(client, place, ready, index === 0 ? replyTo : undefined);
       detach(id);
     });
     if (text) sendText(client, place, { text, quote: pictures.length === 0 ? replyTo : undefined, mayMentionAll });
