@@ -1,7 +1,7 @@
 // Writing in the web app: drafts, edits, refusals and mentions. Nothing that the user has typed may be lost.
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
-import { Group, User, unique, WIDTHS } from './app.ts';
+import { DESKTOP, Group, User, unique, WIDTHS } from './app.ts';
 import { launch, serveBuilt } from './browser.ts';
 import { api } from './cluster.ts';
 import { act, at, boxHas, delivered, fill, gone, stored } from './compose.ts';
@@ -43,9 +43,20 @@ for (const width of WIDTHS) {
     await ann.press(`Join ${group.name}`);
     await ann.placed();
     await reload(ann);
+    await boxHas(ann, long);
+
+    // Text that a focused device has never seen is not overwritten. It takes two periodic saves, so one width is enough.
+    const text = width === DESKTOP ? `from the phone\n${long.slice(100)}` : long;
+    if (width === DESKTOP) {
+      await fill(phone, 'from the phone');
+      await phone.until('a saved draft', () => Object.values(localStorage).some((table) => table.includes('"from the phone","isDirty":false')));
+      await ann.page.$eval('textarea', (box) => box.select());
+      await ann.type(long.slice(100));
+      await boxHas(ann, text);
+    }
     await ann.page.focus('textarea');
     await ann.page.keyboard.press('Enter');
-    assert.equal((await delivered(ann, group, long)).text, long);
+    assert.equal((await delivered(ann, group, text)).text, text);
     await boxHas(phone, '');
     await reload(ann);
     await boxHas(ann, '');
@@ -148,7 +159,7 @@ for (const width of WIDTHS) {
     await ann.sees(at(place), 'better(edited)');
     await boxHas(ann, 'my draft');
 
-    // The page learns of an archived channel from the refusal, which is shown at the message.
+    // The page learns of an archived channel or a mute from the refusal, which is shown at the message.
     for (const choice of ['Edit', 'Retry', 'Delete']) {
       // A round trip, so that the page has no older request for its rights in flight.
       await ann.frames();
@@ -156,11 +167,12 @@ for (const width of WIDTHS) {
       await ann.send(`before ${choice}`);
       await delivered(ann, group, `before ${choice}`);
       await fill(ann, `refused, then ${choice}`);
-      await group.api('PUT', 'channels/general/archive');
+      const isMuted = choice === 'Delete';
+      await (isMuted ? group.api('PUT', mute, { seconds: 3_600 }) : group.api('PUT', 'channels/general/archive'));
       await ann.page.keyboard.press('Enter');
-      await ann.sees('.refusal', 'Not sent. This channel is archived');
+      await ann.sees('.refusal', isMuted ? 'Not sent. You were muted' : 'Not sent. This channel was archived');
       await ann.page.waitForSelector('textarea[placeholder="You cannot write here"] ~ [aria-label=Emoji]:disabled');
-      await group.api('DELETE', 'channels/general/archive');
+      await group.api('DELETE', isMuted ? mute : 'channels/general/archive');
       await ann.press(choice, '.refusal');
       await gone(ann, '.waiting');
       await boxHas(ann, choice === 'Edit' ? 'refused, then Edit' : '');
@@ -256,6 +268,38 @@ for (const width of WIDTHS) {
       await ann.send(' is ready');
       const mentions = (await delivered(ann, group, 'dinner is ready')).qualities?.mentions;
       assert.deepEqual([mentions?.roles, mentions?.users], [['cooks'], [zoe]]);
+    });
+    await context.test('a private channel offers to add people, shows its topic, and mentions no outsider', async () => {
+      const topic = 'A topic that is longer than the header of a phone. '.repeat(3).trim();
+      await group.api('PUT', 'channels/secret?private=true');
+      await group.api('POST', 'channels/secret/access/members', { users: [ann.name, bob] });
+      await group.api('PATCH', 'channels/secret/profile', { topic });
+      await ann.open(group, 'secret');
+      await ann.sees('.bar', topic);
+      await ann.send(`@${bob} and @${zoe}`);
+      await ann.sees('.message[data-seq]', zoe);
+      assert.deepEqual(await ann.page.$$eval('.message .mention', (all) => all.map((one) => one.textContent)), [`@${bob}`]);
+      await ann.sees('.toast', `not notified: @${zoe}`);
+      await ann.sees('.intro button', 'Add people');
+      await ann.shoot('private');
+      await ann.press('Channel actions');
+      await ann.press('Show topic');
+      await ann.sees('dialog p', topic);
+      await ann.shoot('topic');
+      await ann.press('Close');
+    });
+    await context.test('joining again does not restore a private channel, and says so', async () => {
+      await group.api('DELETE', `members/${ann.name}`);
+      await ann.press(`Join ${group.name}`);
+      await ann.sees('.closed', 'You no longer have access to this channel.');
+    });
+    await context.test('an invitation has the focus on Join, and then in the box', async () => {
+      const inviting = await Group.create([zoe]);
+      await ann.page.goto(inviting.url('general'));
+      await ann.page.waitForSelector('.closed button:focus');
+      await keyboard.press('Enter');
+      await ann.placed();
+      await ann.page.waitForSelector('textarea:focus');
     });
   });
 }

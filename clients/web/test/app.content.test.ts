@@ -88,6 +88,26 @@ for (const width of WIDTHS) {
       await offer(ann, 'paste', 'moving.gif', GIF);
       assert.deepEqual((await sendWith('moving')).body, GIF);
     });
+    await context.test('a message that is sent while its picture is being scaled waits for it', async () => {
+      const scaling = await ann.page.evaluateHandle(() => {
+        const decode = createImageBitmap;
+        const gate = { open: (): void => {} };
+        const opened = new Promise<void>((open) => Object.assign(gate, { open }));
+        Object.assign(globalThis, { createImageBitmap: (file: Blob) => opened.then(() => decode(file)) });
+        return gate;
+      });
+      await offer(ann, 'drop', 'slow.gif', GIF);
+      await ann.page.waitForSelector('.attachments .spinner');
+      await ann.send('early');
+      await scaling.evaluate((gate) => gate.open());
+      await delivered(ann, group, 'early');
+      assert.equal((await stored(group)).at(-2)?.body, GIF.toString('base64'));
+      await boxHas(ann, '');
+      await ann.page.$$eval('.toast button', (all) => {
+        for (const button of all) button.click();
+      });
+      await gone(ann, '.toast');
+    });
     await context.test('a bad file gets a sentence that can be dismissed and moves nothing', async () => {
       const top = (): Promise<number> => ann.page.$eval('.timeline', (log) => log.getBoundingClientRect().top);
       const before = await top();
@@ -232,6 +252,20 @@ for (const width of WIDTHS) {
       await ann.page.keyboard.press('Enter');
       await ann.sees(at(asked), 'شكرا(edited)');
       assert.equal((await edges(ann, `${at(asked)} .text`)).right, (await edges(ann, `${at(asked)} .content`)).right);
+    });
+    await context.test('a mention keeps the marks in a name, and leaves the avatar in place', async () => {
+      const odd = '*دانة*_x_';
+      await group.api('POST', 'members', { users: [odd] });
+      const id = await group.say('general', bobName, `@${name} meet @${odd}`, { mentions: { users: [name, odd] } });
+      await ann.page.waitForSelector(at(id));
+      await ann.frames();
+      await ann.shoot('mention');
+      const below = await ann.page.$eval(
+        at(id),
+        (row) => Number(row.querySelector('.avatar')?.getBoundingClientRect().bottom) - row.getBoundingClientRect().bottom,
+      );
+      assert.ok(below <= 0, `the avatar ends ${below} px below its message`);
+      await ann.sees(`${at(id)} .mention`, `@${odd}`);
     });
     await context.test('the label of the "New" line covers no text', async () => {
       await act(ann, ok, 'More');

@@ -92,6 +92,18 @@ for (const width of WIDTHS) {
       await shows(bob, head + 2);
       await titleCounts(bob, 0);
     });
+    await t.test('a selected message stops it', async () => {
+      const { last } = await viewOf(bob);
+      await bob.page.focus('.log');
+      await bob.page.keyboard.press('ArrowUp');
+      await standsStill(bob, last, async () => {
+        await say('held back');
+        await bob.sees('.message', 'held back');
+      });
+      await bob.press('1 new message');
+      await shows(bob, head);
+      await titleCounts(bob, 0);
+    });
     await t.test('a small turn of the wheel stops it', async () => {
       await wheel(bob, -5);
       await standsStill(bob, (await viewOf(bob)).last - 3, async () => {
@@ -189,6 +201,29 @@ for (const width of WIDTHS) {
       await bob.frames();
       await bob.page.keyboard.press('ArrowUp');
       assert.equal(await focusedSeq(bob), head);
+    });
+    await t.test('Shift+Tab from the box keeps the place', async () => {
+      // The toolbar of a hovered message would be a Tab stop.
+      await bob.page.mouse.move(0, 0);
+      await bob.page.focus('textarea');
+      await standsStill(bob, head, async () => {
+        await bob.page.keyboard.down('Shift');
+        for (let count = 0; count < 2; count += 1) await bob.page.keyboard.press('Tab');
+        await bob.page.keyboard.up('Shift');
+      });
+      assert.ok(await bob.page.$('.log:focus-within'));
+    });
+    await t.test('the toolbar of a tall message stays in view', async () => {
+      await bob.send('line\n'.repeat(38));
+      const tall = `[data-seq="${head + 1}"]`;
+      await bob.page.waitForSelector(tall);
+      await viewOf(bob);
+      await bob.page.mouse.move(width - 100, 400);
+      await bob.page.waitForSelector(`${tall} .tools`, { visible: true });
+      const topOf = (selector: string): Promise<number> => bob.page.$eval(selector, (one) => one.getBoundingClientRect().top);
+      const [message, log, tools] = [await topOf(tall), await topOf('.log'), await topOf(`${tall} .tools`)];
+      await bob.shoot('tall');
+      assert.ok(message < log && log <= tools, `message at ${message}, log at ${log}, toolbar at ${tools}`);
     });
   });
 }

@@ -31,6 +31,14 @@ const SENTENCES: Partial<Record<ErrorCode, string>> = {
 
 export const sentenceFor = (code: ErrorCode | undefined): string => SENTENCES[code ?? ''] ?? 'Something went wrong. Try again.';
 
+/** For a refused message, which stays in the log when the cause is gone. */
+export const REFUSED: Partial<Record<ErrorCode, string>> = {
+  channel_archived: 'This channel was archived.',
+  forbidden: 'You did not have permission.',
+  muted: 'You were muted in this group.',
+  not_member: 'You were not a member of this group.',
+};
+
 /** For a channel that the user could read before. */
 export const LOST_ACCESS: Partial<Record<ErrorCode, string>> = {
   channel_unknown: 'You no longer have access to this channel.',

@@ -1,17 +1,18 @@
 // An open channel: header, log, composer and the side panel.
 import type { Position, ThrongError } from '@throng/client';
 import { useChannelList, useChat, useClient, useTyping } from '@throng/client/react';
-import { AppWindow } from 'lucide-react';
+import { AppWindow, UserPlus } from 'lucide-react';
 import { type DragEvent, Fragment, type ReactElement, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { attach } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
 import { describe, explain, LOST_ACCESS } from '../errors.ts';
-import { MemberPanel } from '../people/MemberPanel.tsx';
+import { AddMembers, MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
 import { type Place, partner } from '../site.ts';
 import { hrefOf, route } from '../state/route.ts';
 import { signedIn } from '../state/session.ts';
+import { openOverlay } from '../ui/Overlay.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { openSecondWindow } from '../Welcome.tsx';
 import { useAccess } from './access.ts';
@@ -59,7 +60,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
   const onDrag = (event: DragEvent): void => {
     if (!event.dataTransfer.types.includes('Files')) return;
     event.preventDefault();
-    if (event.type === 'drop') void attach(place, [...event.dataTransfer.files]);
+    if (event.type === 'drop') attach(place, [...event.dataTransfer.files]);
   };
   const closePanel = (): void => setPanel(undefined);
   return (
@@ -67,9 +68,14 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
       <main className={panel ? 'conversation with-panel' : 'conversation'} onDragOver={onDrag} onDrop={onDrag}>
         <Header scope={scope} row={row} panel={panel} setPanel={setPanel} />
         {error ? (
-          <Closed group={group} error={error} wasListed={wasListed.current} />
+          <Closed scope={scope} error={error} wasListed={wasListed.current} />
         ) : (
-          <Log scope={scope} reader={reader} linked={message?.seq} intro={<Intro label={label} other={other} />} />
+          <Log
+            scope={scope}
+            reader={reader}
+            linked={message?.seq}
+            intro={<Intro place={place} isPrivate={row?.private ?? false} label={label} other={other} />}
+          />
         )}
         <Composer place={place} access={access} label={label} box={box} onSent={() => reader.showEnd()} />
         <Typing place={place} />
@@ -91,12 +97,21 @@ function useReader(place: Place, message: Position | undefined): Reader {
   return reader;
 }
 
-function Intro({ label, other }: { label: string; other: string | undefined }): ReactElement {
+function Intro({ place, isPrivate, label, other }: { place: Place; isPrivate: boolean; label: string; other: string | undefined }): ReactElement {
   return (
     <div className="intro">
       <h2>{other ? <Name user={other} /> : <bdi>Welcome to {label}</bdi>}</h2>
-      <p>{other ? 'This is the start of your direct chat.' : 'This is the start of the channel. Each window of this app can be another user.'}</p>
-      {!other && (
+      <p>
+        {other
+          ? 'This is the start of your direct chat.'
+          : `This is the start of the channel. ${isPrivate ? 'Only its members can see it.' : 'Each window of this app can be another user.'}`}
+      </p>
+      {!other && isPrivate && (
+        <button type="button" className="button" onClick={() => openOverlay(<AddMembers place={place} />)}>
+          <UserPlus size={16} /> Add people
+        </button>
+      )}
+      {!other && !isPrivate && (
         <button type="button" className="button" onClick={openSecondWindow}>
           <AppWindow size={16} /> Open a second window
         </button>
@@ -106,14 +121,25 @@ function Intro({ label, other }: { label: string; other: string | undefined }): 
 }
 
 /** Takes the place of the log if the user cannot read the channel, as after a kick or a link to another group. */
-function Closed({ group, error, wasListed }: { group: string; error: ThrongError; wasListed: boolean }): ReactElement {
+function Closed({ scope, error, wasListed }: { scope: MessageScope; error: ThrongError; wasListed: boolean }): ReactElement {
   const client = useClient();
-  const join = (): Promise<void> => client.join(group).catch(explain('forbidden', 'This group is closed: only its app can add members.')).catch(showError);
+  const { group, channel } = scope.place;
+  const button = useRef<HTMLButtonElement>(null);
+  // A user who is kicked while typing must not join by the next key.
+  useEffect(() => {
+    if (!wasListed) button.current?.focus();
+  }, [wasListed]);
+  const join = async (): Promise<void> => {
+    await client.join(group).catch(explain('forbidden', 'This group is closed: only its app can add members.'));
+    // A private channel does not return to the list, so only another attempt to open it renews the error.
+    client.chat(group, channel).close();
+    if (!matchMedia('(pointer: coarse)').matches) scope.focusComposer();
+  };
   return (
     <div className="closed">
       <p>{(wasListed && LOST_ACCESS[error.code]) || describe(error)}</p>
       {error.code === 'not_member' && (
-        <button type="button" className="button primary" onClick={join}>
+        <button ref={button} type="button" className="button primary" onClick={() => join().catch(showError)}>
           Join <bdi>{group}</bdi>
         </button>
       )}

@@ -1,7 +1,7 @@
 // The bar above a conversation: its name and topic, and its tools.
 import type { Listed } from '@throng/client';
 import { useChannelProfile, useClient } from '@throng/client/react';
-import { ArrowLeft, BellOff, Ellipsis, Hash, Lock, Pencil, Search, Users } from 'lucide-react';
+import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, Pencil, Search, Users } from 'lucide-react';
 import type { MouseEvent, ReactElement } from 'react';
 import { deadlineOf, TOPIC_CHARS_MAX } from '../format.ts';
 import { noteMemberChange, useMemberCount } from '../people/members.ts';
@@ -15,7 +15,7 @@ import { signedIn, useEntry } from '../state/session.ts';
 import { Field, FormDialog } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
-import { openOverlay } from '../ui/Overlay.tsx';
+import { Dialog, openOverlay } from '../ui/Overlay.tsx';
 
 export type PanelName = 'Members' | 'Search';
 
@@ -44,7 +44,22 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
   });
   const more = (event: MouseEvent): void => {
     const editTopic = { label: 'Edit topic', icon: Pencil, run: () => openOverlay(<TopicDialog place={place} topic={topic} />) };
-    if (row) openMenu(anchorOf(event), 'Channel actions', [!other && permissions.includes('manage') && editTopic, ...channelActions(client, row)]);
+    const showTopic = {
+      label: 'Show topic',
+      icon: Info,
+      run: () =>
+        openOverlay(
+          <Dialog title="Topic">
+            <p dir="auto">{topic}</p>
+          </Dialog>,
+        ),
+    };
+    if (row)
+      openMenu(anchorOf(event), 'Channel actions', [
+        topic !== '' && showTopic,
+        !other && permissions.includes('manage') && editTopic,
+        ...channelActions(client, row),
+      ]);
   };
   return (
     <header className="bar">

@@ -77,7 +77,8 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
       >
         <div className="canvas" style={{ height: list.getTotalSize() }}>
           <div className="log-head" style={{ height: HEAD_PX }}>
-            {segment.before || (!target && rows.length === 0) ? <span className="spinner" /> : intro}
+            {/* Out of view, the introduction's button would be a Tab stop that scrolls the log to its start. */}
+            {segment.before || (!target && rows.length === 0) ? <span className="spinner" /> : !list.range?.startIndex && intro}
           </div>
           {list.getVirtualItems().map(({ key, index, start }) => (
             <div key={key} ref={list.measureElement} className="item" data-index={index} style={{ top: start }}>

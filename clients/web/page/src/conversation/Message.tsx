@@ -11,7 +11,7 @@ import { isMarkdown, isText, Quoted, Sender } from '../content/Excerpt.tsx';
 import { Picture } from '../content/Picture.tsx';
 import { isPicture } from '../content/pictures.ts';
 import { RichText } from '../content/RichText.tsx';
-import { sentenceFor } from '../errors.ts';
+import { REFUSED, sentenceFor } from '../errors.ts';
 import { fullTimeOf, timeOf } from '../format.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { openPerson } from '../people/PersonCard.tsx';
@@ -38,7 +38,7 @@ export const Message = memo(function Message({ entry, original, isContinued, isT
   const { user } = useClient();
   const { quote, mentions, time } = entry;
   const [isApp, isGone] = [entry.senderNumber === 0n, entry.hole !== 'none'];
-  const classes = { message: true, continued: isContinued, target: isTarget, mentioned: mentions.all || mentions.users.includes(user) };
+  const classes = { message: true, continued: isContinued, target: isTarget, highlighted: mentions.all || mentions.users.includes(user) };
   const clock = (
     <time dateTime={time.toISOString()} title={fullTimeOf(time)}>
       {timeOf(time)}
@@ -98,12 +98,14 @@ function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): React
   };
   const more = (anchor: DOMRect): void => openMenu(anchor, 'Message actions', allActions(client, entry, scope, anchor));
   return (
-    <div className="tools">
-      {scope.canWrite && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react)} />}
-      {mainActions(client, entry, scope).map(
-        (action) => action && <IconButton key={action.label} icon={action.icon} label={action.label} onClick={action.run} />,
-      )}
-      <IconButton icon={Ellipsis} label="More" aria-haspopup="menu" onClick={(event) => more(anchorOf(event))} />
+    <div className="tools-track">
+      <div className="tools">
+        {scope.canWrite && <IconButton icon={SmilePlus} label="Add reaction" onClick={(event) => pickEmoji(event, react)} />}
+        {mainActions(client, entry, scope).map(
+          (action) => action && <IconButton key={action.label} icon={action.icon} label={action.label} onClick={action.run} />,
+        )}
+        <IconButton icon={Ellipsis} label="More" aria-haspopup="menu" onClick={(event) => more(anchorOf(event))} />
+      </div>
     </div>
   );
 }
@@ -135,7 +137,7 @@ export function PendingMessage({ message, isContinued, scope }: { message: Outgo
       </div>
       {refused && (
         <div className="refusal" role="alert">
-          Not sent. {sentenceFor(code)}
+          Not sent. {REFUSED[code ?? ''] ?? sentenceFor(code)}
           {code !== 'message_too_large' && (
             <button type="button" className="link" onClick={() => outbox.again(key).catch(showError)}>
               Retry

@@ -106,13 +106,14 @@ export class Viewport {
     else this.scrollToRow(layout, index, to.offset ?? 0);
   }
 
-  /** Follows new messages, but never scrolls one out of view that the user has not had on screen. */
+  /** Follows new messages, but never scrolls one out of view that the user has not had on screen, and never moves a selected one. */
   private follow(layout: Layout): void {
     const { element, list } = layout;
     const { rows, after } = layout.segment;
     // After a long absence, the first missed messages are still being loaded.
     if (this.isFollowing.get() && after?.from === this.shown + 1) return;
     const unseen = indexAfter(rows, this.shown, (entry) => isCounted(entry, this.client));
+    if (unseen >= 0 && roomBelow(element) > AT_END_PX && hasSelection(element)) this.isFollowing.set(false);
     const isOverflowing = unseen >= 0 && (list.measurementsCache[unseen]?.start ?? 0) - CONTEXT_PX < list.getTotalSize() - element.clientHeight;
     if (this.isFollowing.get() && (isOverflowing || after)) {
       this.isFollowing.set(false);
@@ -145,5 +146,9 @@ export function isAboveReader({ key, index, start, end }: VirtualItem, _delta: n
   for (let below = index + 1; below <= (list.range?.endIndex ?? 0); below += 1) if (list.itemSizeCache.has(list.options.getItemKey(below))) return true;
   return false;
 }
+
+/** Whether a message is selected by keyboard or by a tap. A click leaves the focus in a message too, but the mouse needs no selection. */
+const hasSelection = (log: HTMLElement): boolean =>
+  log.querySelector(matchMedia('(pointer: coarse)').matches ? '.message:focus, .tools :focus' : '.message:focus-visible, .tools :focus-visible') !== null;
 
 const roomBelow = ({ scrollHeight, scrollTop, clientHeight }: HTMLElement): number => scrollHeight - scrollTop - clientHeight;

@@ -109,7 +109,7 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
   );
 }
 
-function AddMembers({ place }: { place: Place }): ReactElement {
+export function AddMembers({ place }: { place: Place }): ReactElement {
   const client = useClient();
   const add = async (fields: Fields): Promise<void> => {
     await changeAccess(client.user, place, await resolveNames(client, [place.group], namesIn(fields('members'))), []);
