@@ -223,6 +223,8 @@ for (const width of WIDTHS) {
       const topOf = (selector: string): Promise<number> => bob.page.$eval(selector, (one) => one.getBoundingClientRect().top);
       const [message, log, tools] = [await topOf(tall), await topOf('.log'), await topOf(`${tall} .tools`)];
       await bob.shoot('tall');
+      // The next width reads the same log, and needs a last message that fits the screen.
+      await group.say('general', ann, 'short');
       assert.ok(message < log && log <= tools, `message at ${message}, log at ${log}, toolbar at ${tools}`);
     });
   });
