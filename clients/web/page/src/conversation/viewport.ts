@@ -141,7 +141,7 @@ export class Viewport {
 export function isAboveReader({ key, index, start, end }: VirtualItem, _delta: number, list: List): boolean {
   const top = list.scrollOffset ?? 0;
   if (list.itemSizeCache.has(key)) return end <= top;
-  if (start < top || list.scrollDirection !== 'backward') return start < top;
+  if (start < top) return true;
   // A long step upwards brings unmeasured rows into view, above those that were in view before.
   for (let below = index + 1; below <= (list.range?.endIndex ?? 0); below += 1) if (list.itemSizeCache.has(list.options.getItemKey(below))) return true;
   return false;
