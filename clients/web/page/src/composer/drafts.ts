@@ -72,9 +72,11 @@ export async function fetchDraft(client: Client, place: Place): Promise<void> {
 }
 
 /** Saves a text, unless that would overwrite unseen text of another device. The draft then gets both, and is saved later. */
-async function upload(client: Client, place: Place, text: string): Promise<void> {
+async function upload(client: Client, place: Place, text: string, isLatest: () => boolean): Promise<void> {
   const before = draftOf(place);
   const remote = await client.draft(place.group, place.channel);
+  // Reads can complete in any order.
+  if (!isLatest()) return;
   const now = draftOf(place);
   const isSeen = now.text.startsWith(remote) || [...before.known, ...now.known].some((known) => isCopyOf(remote, known));
   if (!isSeen) return updateDraft(place, { text: [remote, now.text].filter(Boolean).join('\n'), isDirty: true, known: [remote] });
@@ -90,10 +92,11 @@ export function syncDrafts(client: Client): () => void {
   const attempts = new Map<string, string>();
   const save = async (key: string, text: string): Promise<void> => {
     const place = placeOf(key);
+    const isLatest = (): boolean => attempts.get(key) === text;
     attempts.set(key, text);
     updateDraft(place, { isShared: true });
-    const error: ThrongError | undefined = await upload(client, place, text).catch((failure) => failure);
-    if (attempts.get(key) !== text || (error && !error.isTemporary)) return;
+    const error: ThrongError | undefined = await upload(client, place, text, isLatest).catch((failure) => failure);
+    if (!isLatest() || (error && !error.isTemporary)) return;
     attempts.delete(key);
     if (!error && draftOf(place).text === text) updateDraft(place, { isDirty: false, isShared: text !== '' });
   };
