@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'puppeteer-core';
-import { launch, Person, type Told } from './browser.ts';
+import { launch, PATIENCE_MS, Person, type Told } from './browser.ts';
 import { elsewhere, Network } from './network.ts';
 
 const link = process.env['LINK'] ?? '';
@@ -70,7 +70,9 @@ async function twoPeople(by: string, told: Told): Promise<void> {
   });
   await ann.page.locator('button.send[aria-label=Send][aria-disabled=false]').click();
   await bob.until('the picture', () => (document.querySelector('.picture img') as HTMLImageElement | null)?.naturalWidth);
-  assert.ok((await bob.dots(200, 0, 150)) > 20_000, 'the picture is on the screen');
+  // It is decoded asynchronously, and no event reports that it has been painted.
+  const deadline = Date.now() + PATIENCE_MS;
+  while ((await bob.dots(200, 0, 150)) <= 20_000) assert.ok(Date.now() < deadline, 'the picture is on the screen');
 
   // The page comes back as it was.
   const before = await bob.messages();
@@ -115,8 +117,9 @@ test('two people chat', TIMEOUT, async () => {
   await twoPeople('WebTransport', {});
 });
 
-test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
+test('what a window cannot send or keep is not lost', TIMEOUT, async (t) => {
   const network = await Network.to(0, { swallows: true });
+  t.after(() => network.close());
   const [ann, bob] = (await Promise.all(['ann', 'bob'].map((name) => Person.at(browser, link, name)))) as [Person, Person];
   await ann.writes('good morning');
   await bob.sees('good morning');
@@ -159,11 +162,10 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async () => {
   await cid.until('what the browser does not do', () => document.querySelector('.toast')?.textContent?.includes('cannot save data'));
   await bob.sees('there is no room');
   await cid.sees('there is no room');
-  network.close();
 });
 
-test('two people chat where UDP is dropped', TIMEOUT, async () => {
+test('two people chat where UDP is dropped', TIMEOUT, async (t) => {
   const network = await Network.to(0, { swallows: true });
+  t.after(() => network.close());
   await twoPeople('WebSocket', elsewhere(network, true));
-  network.close();
 });
