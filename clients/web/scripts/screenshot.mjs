@@ -34,7 +34,7 @@ async function shoot(browser, link) {
   await page.keyboard.sendCharacter(MESSAGE);
   await page.keyboard.press('Enter');
   await page.mouse.move(0, 0);
-  await page.waitForSelector('.message.mentioned');
+  await page.waitForSelector('.message.highlighted');
   await page.screenshot({ path: OUTPUT, quality: 88 });
 }
 
