@@ -77,6 +77,7 @@ fn code(answer: &Answer) -> Labels {
         Err(Refusal::Code { code, .. }) => code.name(),
         Err(Refusal::GrantStale) => "grant_stale",
         Err(Refusal::NoAccess) => "no_access",
+        Err(Refusal::RateLimited(_)) => throng_protocol::code::Code::RateLimited.name(),
     };
     vec![("code".to_owned(), code.to_owned())]
 }

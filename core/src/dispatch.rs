@@ -33,6 +33,7 @@ mod node;
 mod online;
 mod preferences;
 mod profiles;
+mod rate_limits;
 mod signal;
 mod unread;
 mod upgrade;
@@ -77,6 +78,7 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         ) => peer == PeerId::Admin,
         Request::Erasure(request) => erasure::permitted(peer, request),
         Request::Profile(request) => profiles::permitted(peer, request),
+        Request::Limits(request) => rate_limits::permitted(peer, request),
         // An edge is ready when it reaches who leads.
         Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
@@ -138,7 +140,7 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Deletion { .. } => false,
         },
         Request::User(request) => !matches!(request, UserRequest::Online { .. }),
-        Request::Node(_) | Request::Erasure(_) | Request::Profile(_) => false,
+        Request::Node(_) | Request::Erasure(_) | Request::Profile(_) | Request::Limits(_) => false,
     }
 }
 
@@ -202,6 +204,7 @@ async fn execute_other(ctx: &Context, request: Request) -> Answer {
         Request::User(request) => user::execute(ctx, request).await,
         Request::Erasure(request) => erasure::execute(ctx, request).await,
         Request::Profile(request) => profiles::execute(ctx, request).await,
+        Request::Limits(request) => rate_limits::execute(ctx, request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

@@ -516,6 +516,7 @@ fn changes(request: &Request) -> bool {
         ),
         Request::Fence { .. } => true,
         Request::Profile(request) => request.writes(),
+        Request::Limits(_) => false,
         Request::Meta(_) | Request::Channel { .. } | Request::Node(_) | Request::Erasure(_) => false,
     }
 }

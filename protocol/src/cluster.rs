@@ -27,6 +27,7 @@ mod nodes;
 mod pages;
 mod presence;
 mod profile;
+mod rate_limits;
 mod reply;
 mod request;
 mod signal;
@@ -84,6 +85,10 @@ pub use presence::{
 pub use profile::{
     AppSettings, AppSettingsUpdate, ChangedProfiles, Heading, HeadingUpdate, ProfileReply, ProfileRequest,
     UserProfile, UserProfileUpdate, user_mark,
+};
+pub use rate_limits::{
+    ChannelNames, EDGE_RULES_PER_APP_MAX, EdgeRules, LimitsReply, LimitsRequest, NamedRule, RULES_PAGE_MAX,
+    RULES_PER_APP_MAX, RuleChange, TOP_ROWS_MAX, Usage,
 };
 pub use reply::{Answer, PENDING_CHANNELS_MAX, Refusal, Reply};
 pub use request::{

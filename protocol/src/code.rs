@@ -121,6 +121,8 @@ codes! {
     SendUnknown = 406, "send_unknown", Fatal, false;
     /// The request exceeds one of the group's own limits.
     GroupLimit = 407, "group_limit", Fatal, false;
+    /// The request exceeds a rate limit of its app, group, channel or user; retry after the given delay.
+    RateLimited = 408, "rate_limited", Retryable, false;
     /// No leader could be reached; retry.
     Unavailable = 500, "unavailable", Retryable, false;
     /// The shard has stopped: its disk is full or its store failed an integrity check.

@@ -22,6 +22,7 @@ pub mod originals;
 pub mod placement;
 pub mod profile;
 pub mod rate;
+pub mod rate_limit;
 pub mod session;
 pub mod settings;
 pub mod steady;

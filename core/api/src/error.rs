@@ -117,6 +117,7 @@ impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::Code { code, text } => Self::new(code, text),
+            Refusal::RateLimited(limited) => Self::new(Code::RateLimited, limited.to_string()),
             Refusal::NotLeader { .. } => Self::new(Code::Unavailable, "no leader could be reached in time"),
             Refusal::GrantStale => Self::new(Code::Unavailable, "the user's rights are changing"),
             // What a member is not let into is not there for them.
@@ -141,7 +142,7 @@ fn status(code: Code) -> StatusCode {
         }
         Code::RetryTooOld | Code::TargetGone => StatusCode::GONE,
         Code::MessageTooLarge | Code::FrameTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-        Code::TooManyRequests => StatusCode::TOO_MANY_REQUESTS,
+        Code::TooManyRequests | Code::RateLimited => StatusCode::TOO_MANY_REQUESTS,
         Code::Unavailable | Code::StoreFailed | Code::Draining | Code::Overloaded => {
             StatusCode::SERVICE_UNAVAILABLE
         }

@@ -89,6 +89,7 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
         }
         Request::Erasure(_) => Ok(META_SHARD),
         Request::Profile(request) => super::profiles::route(ctx, request),
+        Request::Limits(_) => Ok(META_SHARD),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";
             Err(refused(Code::Forbidden, text))
@@ -123,7 +124,9 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                 }
                 sleep(CALL_RETRY_PAUSE).await;
             }
-            Err(of_grant @ (Refusal::GrantStale | Refusal::NoAccess)) => return Err(of_grant),
+            Err(other @ (Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_))) => {
+                return Err(other);
+            }
         }
     }
     Err(last)

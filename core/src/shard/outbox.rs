@@ -145,7 +145,7 @@ async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: 
                 break;
             }
             Err(_) if planted!("outbox_acked_early") => through = record.number,
-            Err(Refusal::NotLeader { .. }) => break,
+            Err(Refusal::NotLeader { .. } | Refusal::RateLimited(_)) => break,
             Err(Refusal::GrantStale | Refusal::NoAccess) => {
                 tracing::error!(%source, %target, "an outbox record was refused with a grant error");
                 break;

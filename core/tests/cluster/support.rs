@@ -306,7 +306,9 @@ impl TestPeer {
                     assert!(Instant::now() < deadline, "{text}");
                     (place + 1) % self.nodes.len()
                 }
-                Some(Err(of_grant @ (Refusal::GrantStale | Refusal::NoAccess))) => return Err(of_grant),
+                Some(Err(other @ (Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_)))) => {
+                    return Err(other);
+                }
                 Some(Err(Refusal::NotLeader { leader: Some(leader) })) => {
                     self.nodes.iter().position(|(id, _)| *id == leader).unwrap()
                 }

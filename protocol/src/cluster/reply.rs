@@ -13,6 +13,7 @@ use crate::code::Code;
 use crate::encoding::{self, As};
 use crate::ids::{ChannelId, Epoch, GroupId, NodeId, Seq, ShardId, Ts, UserNumber};
 use crate::placement::ClusterMap;
+use crate::rate_limit::Limited;
 
 /// Why a request was refused, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +37,8 @@ pub enum Refusal {
     /// The channel is private, and what the grant says is not on its access list. Never told to clients: for them
     /// there is no such channel.
     NoAccess,
+    /// A rate limit is exceeded, and this attempt had no effect. Older wire versions carry it as [`Code::RateLimited`].
+    RateLimited(Box<Limited>),
 }
 
 /// The answer to a [`Request`](super::Request).
@@ -245,6 +248,8 @@ pub enum Reply {
     Profile(super::ProfileReply),
     /// To `ListMembers`.
     MemberPage(super::MemberPage),
+    /// To `Limits`.
+    Limits(super::LimitsReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -63,6 +63,8 @@ pub enum Request {
     Erasure(super::ErasureRequest),
     /// About profiles and app settings.
     Profile(super::ProfileRequest),
+    /// About rate limits.
+    Limits(super::LimitsRequest),
 }
 
 /// What is asked of the meta shard: the cluster's map, apps and their keys.

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Answer, ChannelRequest, ClusterDecodeError, FeedEvent, NodeRequest, Request, ShardRequest, wire8,
+    Answer, ChannelRequest, ClusterDecodeError, FeedEvent, NodeRequest, Refusal, Request, ShardRequest, wire8,
 };
+use crate::code::Code;
 use crate::encoding;
 use crate::model::Level;
 
@@ -93,7 +94,7 @@ impl Request {
     /// silently gets an arm here too, for the case that the field is set.
     fn added_in(&self) -> Option<u16> {
         match self {
-            Self::Erasure(_) | Self::Profile(_) => Some(THIRD_LEVEL_SINCE),
+            Self::Erasure(_) | Self::Profile(_) | Self::Limits(_) => Some(THIRD_LEVEL_SINCE),
             Self::Group {
                 request: super::GroupRequest::ListMembers { .. },
                 ..
@@ -146,6 +147,10 @@ impl Request {
 pub fn encode_answer(answer: &Answer, version: u16) -> Bytes {
     match answer {
         Err(refusal) if version < CODES_SINCE => wire8::encode_refused(refusal),
+        Err(Refusal::RateLimited(limited)) if version < THIRD_LEVEL_SINCE => {
+            let (code, text) = (Code::RateLimited, limited.to_string());
+            encode_at(&Answer::Err(Refusal::Code { code, text }), version)
+        }
         _ => encode_at(answer, version),
     }
 }

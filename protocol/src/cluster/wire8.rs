@@ -60,6 +60,10 @@ impl From<&reply::Refusal> for Refusal {
             },
             reply::Refusal::GrantStale => Self::GrantStale,
             reply::Refusal::NoAccess => Self::NoAccess,
+            reply::Refusal::RateLimited(limited) => Self::Code {
+                place: place(Code::RateLimited),
+                text: limited.to_string(),
+            },
         }
     }
 }

@@ -4,6 +4,7 @@ use super::table::{Builder, Payload, Table};
 use super::{DecodeError, RequestId};
 use crate::code::{Class, Code};
 use crate::limits::TEXT_BYTES_MAX;
+use crate::rate_limit::Exceeded;
 use crate::wire::v1;
 
 macro_rules! session {
@@ -70,6 +71,8 @@ pub struct Error {
     pub message: String,
     /// Milliseconds to wait before a retry; 0 leaves it to the client.
     pub retry_after_ms: u32,
+    /// With [`Code::RateLimited`]: the limit, if this build knows its scope and kind.
+    pub limit: Option<Exceeded>,
 }
 
 impl Error {
@@ -88,6 +91,7 @@ impl Error {
             class: code.class(),
             message,
             retry_after_ms: 0,
+            limit: None,
         }
     }
 
@@ -189,12 +193,17 @@ impl Table for Error {
             // A class from the future is the cautious one.
             _ => Class::Fatal,
         };
+        let scope = t.scope().and_then(|name| name.parse().ok());
+        let kind = t.kind().and_then(|name| name.parse().ok());
         Ok(Self {
             request: t.request(),
             code: t.code(),
             class,
             message: fields.text("message", t.message(), TEXT_BYTES_MAX)?,
             retry_after_ms: t.retry_after_ms(),
+            limit: scope
+                .zip(kind)
+                .map(|(scope, kind)| Exceeded::new(scope, kind, t.limited_for_ms())),
         })
     }
 
@@ -206,6 +215,9 @@ impl Table for Error {
             class: class(self.class),
             message,
             retry_after_ms: self.retry_after_ms,
+            scope: self.limit.map(|limit| b.create_string(limit.scope.name())),
+            kind: self.limit.map(|limit| b.create_string(limit.kind.name())),
+            limited_for_ms: self.limit.map_or(0, |limit| limit.limited_for_ms),
         };
         let table = v1::Error::create(b, &args);
         b.finish_minimal(table);

@@ -4533,6 +4533,9 @@ impl<'a> Error<'a> {
   pub const VT_CLASS: ::flatbuffers::VOffsetT = 8;
   pub const VT_MESSAGE: ::flatbuffers::VOffsetT = 10;
   pub const VT_RETRY_AFTER_MS: ::flatbuffers::VOffsetT = 12;
+  pub const VT_SCOPE: ::flatbuffers::VOffsetT = 14;
+  pub const VT_KIND: ::flatbuffers::VOffsetT = 16;
+  pub const VT_LIMITED_FOR_MS: ::flatbuffers::VOffsetT = 18;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -4545,6 +4548,9 @@ impl<'a> Error<'a> {
   ) -> ::flatbuffers::WIPOffset<Error<'bldr>> {
     let mut builder = ErrorBuilder::new(_fbb);
     builder.add_request(args.request);
+    builder.add_limited_for_ms(args.limited_for_ms);
+    if let Some(x) = args.kind { builder.add_kind(x); }
+    if let Some(x) = args.scope { builder.add_scope(x); }
     builder.add_retry_after_ms(args.retry_after_ms);
     if let Some(x) = args.message { builder.add_message(x); }
     builder.add_code(args.code);
@@ -4588,6 +4594,27 @@ impl<'a> Error<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u32>(Error::VT_RETRY_AFTER_MS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn scope(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Error::VT_SCOPE, None)}
+  }
+  #[inline]
+  pub fn kind(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Error::VT_KIND, None)}
+  }
+  #[inline]
+  pub fn limited_for_ms(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Error::VT_LIMITED_FOR_MS, Some(0)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Error<'_> {
@@ -4601,6 +4628,9 @@ impl ::flatbuffers::Verifiable for Error<'_> {
      .visit_field::<ErrorClass>("class", Self::VT_CLASS, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("message", Self::VT_MESSAGE, false)?
      .visit_field::<u32>("retry_after_ms", Self::VT_RETRY_AFTER_MS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("scope", Self::VT_SCOPE, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("kind", Self::VT_KIND, false)?
+     .visit_field::<u32>("limited_for_ms", Self::VT_LIMITED_FOR_MS, false)?
      .finish();
     Ok(())
   }
@@ -4611,6 +4641,9 @@ pub struct ErrorArgs<'a> {
     pub class: ErrorClass,
     pub message: Option<::flatbuffers::WIPOffset<&'a str>>,
     pub retry_after_ms: u32,
+    pub scope: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub kind: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub limited_for_ms: u32,
 }
 impl<'a> Default for ErrorArgs<'a> {
   #[inline]
@@ -4621,6 +4654,9 @@ impl<'a> Default for ErrorArgs<'a> {
       class: ErrorClass::Retryable,
       message: None,
       retry_after_ms: 0,
+      scope: None,
+      kind: None,
+      limited_for_ms: 0,
     }
   }
 }
@@ -4651,6 +4687,18 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ErrorBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u32>(Error::VT_RETRY_AFTER_MS, retry_after_ms, 0);
   }
   #[inline]
+  pub fn add_scope(&mut self, scope: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Error::VT_SCOPE, scope);
+  }
+  #[inline]
+  pub fn add_kind(&mut self, kind: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Error::VT_KIND, kind);
+  }
+  #[inline]
+  pub fn add_limited_for_ms(&mut self, limited_for_ms: u32) {
+    self.fbb_.push_slot::<u32>(Error::VT_LIMITED_FOR_MS, limited_for_ms, 0);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ErrorBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ErrorBuilder {
@@ -4673,6 +4721,9 @@ impl ::core::fmt::Debug for Error<'_> {
       ds.field("class", &self.class());
       ds.field("message", &self.message());
       ds.field("retry_after_ms", &self.retry_after_ms());
+      ds.field("scope", &self.scope());
+      ds.field("kind", &self.kind());
+      ds.field("limited_for_ms", &self.limited_for_ms());
       ds.finish()
   }
 }

@@ -105,6 +105,7 @@ fn with_unknown_code(class: Class) -> (bool, Vec<Outcome>) {
             class,
             message,
             retry_after_ms,
+            limit: None,
         },
     );
     client.machine.handle_timeout(10_000);

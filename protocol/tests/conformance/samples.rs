@@ -782,6 +782,7 @@ fn rest() -> Vec<Sample> {
     };
     let waiting = Error {
         retry_after_ms: 1_500,
+        limit: None,
         ..Error::new(7, Code::Overloaded, "try again")
     };
     let future = Error {
@@ -790,6 +791,7 @@ fn rest() -> Vec<Sample> {
         class: Class::Redirect,
         message: "a code of a later version".to_owned(),
         retry_after_ms: 0,
+        limit: None,
     };
     vec![
         ("ping", Ping { nonce: 1 }.into()),

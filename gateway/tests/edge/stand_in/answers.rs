@@ -30,7 +30,7 @@ impl State {
             Request::Node(NodeRequest::Upgrade(_)) => Ok(Reply::Upgrade(UpgradeReply::Level(2))),
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
-            Request::Node(_) | Request::Profile(_) => Ok(Reply::Done),
+            Request::Node(_) | Request::Profile(_) | Request::Limits(_) => Ok(Reply::Done),
         }
     }
 

@@ -32,7 +32,9 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         Request::Shard { shard, request } => (SHARD, encode(shard), encode(request)),
         Request::User(request) => (USER, Bytes::new(), encode(request)),
         Request::Node(request) => (NODE, Bytes::new(), encode(request)),
-        Request::Erasure(_) | Request::Profile(_) => return (None, Bytes::new(), Bytes::new()),
+        Request::Erasure(_) | Request::Profile(_) | Request::Limits(_) => {
+            return (None, Bytes::new(), Bytes::new());
+        }
     };
     // An enum begins with the place in it, of one byte below 128.
     let place = request.first().and_then(|place| places.get(usize::from(*place)));

@@ -70,6 +70,7 @@ impl ClientMachine {
             class,
             message: ended.message,
             retry_after_ms: 0,
+            limit: None,
         };
         match class {
             Class::Fatal => self.end_subscription(key, error),

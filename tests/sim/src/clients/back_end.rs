@@ -99,7 +99,10 @@ impl BackEnd {
                     });
                 }
                 Err(Failed::Refused(Refusal::NotLeader { leader })) => leader,
-                Err(Failed::Refused(Refusal::GrantStale | Refusal::NoAccess) | Failed::Unreachable) => None,
+                Err(
+                    Failed::Refused(Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_))
+                    | Failed::Unreachable,
+                ) => None,
             };
             next = leader
                 .and_then(|leader| u8::try_from(leader.0).ok())

@@ -1,0 +1,138 @@
+//! Requests that read and change the rate limits of apps, and that report their usage.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{AppId, ChannelId, GroupId};
+use crate::rate_limit::{Kind, Limit, Rule, Scope, Target};
+
+/// Most rules of one app. Every core node keeps them in memory, at about 100 bytes each.
+pub const RULES_PER_APP_MAX: usize = 100_000;
+
+/// Most rules of one app whose kind edges enforce, because one reply carries them all.
+pub const EDGE_RULES_PER_APP_MAX: usize = 2_000;
+
+/// Most rules in a page, and most changes in a request.
+pub const RULES_PAGE_MAX: usize = 1_000;
+
+/// Most rows of each ranking in a reply to [`LimitsRequest::Top`].
+pub const TOP_ROWS_MAX: usize = 100;
+
+/// A request about rate limits. The leader of the meta shard answers all but [`Top`](Self::Top).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LimitsRequest {
+    /// The rules that edges enforce, for the apps whose version differs from the given one. An app without rules has version 0.
+    Poll {
+        /// At most [`APPS_PAGE_MAX`](super::APPS_PAGE_MAX), each with the version that the edge holds.
+        apps: Vec<(AppId, u64)>,
+    },
+    /// A page of an app's rules, ordered by target and kind. Not from edges.
+    List {
+        /// The app.
+        app: AppId,
+        /// The last rule of the previous page.
+        after: Option<(Target, Kind)>,
+    },
+    /// The rules of some targets. Not from edges.
+    Get {
+        /// The app.
+        app: AppId,
+        /// At most [`RULES_PAGE_MAX`].
+        targets: Vec<Target>,
+    },
+    /// Changes rules, all or none. Idempotent. Not from edges, and [`Target::Operator`] only from an admin.
+    Change {
+        /// The app.
+        app: AppId,
+        /// At most [`RULES_PAGE_MAX`], applied in order.
+        changes: Vec<RuleChange>,
+    },
+    /// The busiest and the most refused scopes of the node that is asked. Admin only.
+    Top {
+        /// Restricts the result to one app.
+        app: Option<AppId>,
+    },
+}
+
+/// The names of a channel.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChannelNames {
+    /// Its group.
+    pub group: GroupId,
+    /// Its name.
+    pub channel: ChannelId,
+}
+
+/// A rule as it is stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedRule {
+    /// The rule.
+    pub rule: Rule,
+    /// The names, if the target is one channel.
+    pub names: Option<ChannelNames>,
+}
+
+/// One change of an app's rules. It is stored in the Raft log, so the order of variants and fields is fixed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RuleChange {
+    /// Adds or replaces a rule.
+    Set(NamedRule),
+    /// Removes a rule, if it exists.
+    Remove {
+        /// Its target.
+        target: Target,
+        /// Its kind; `None` for all kinds.
+        kind: Option<Kind>,
+    },
+    /// Removes the rules of a group and of its channels.
+    RemoveGroup(GroupId),
+}
+
+/// The rules of one app that edges enforce.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EdgeRules {
+    /// The app.
+    pub app: AppId,
+    /// Changes whenever the rules do.
+    pub version: u64,
+    /// The rules.
+    pub rules: Vec<Rule>,
+}
+
+/// The recent requests of one kind in one scope, on one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// The app.
+    pub app: AppId,
+    /// The scope.
+    pub scope: Scope,
+    /// The name of the group or user, or `group/channel`; empty for the app.
+    pub name: String,
+    /// The kind.
+    pub kind: Kind,
+    /// The limit that applies, if any.
+    pub limit: Option<Limit>,
+    /// Admitted requests, or bytes.
+    pub admitted: u64,
+    /// Refused requests.
+    pub refused: u64,
+    /// Admitted requests that a count-only limit would have refused.
+    pub over: u64,
+}
+
+/// The reply to a [`LimitsRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LimitsReply {
+    /// To `Poll`. Apps that do not fit into the reply follow with a later poll.
+    Poll(Vec<EdgeRules>),
+    /// To `List` and `Get`. A page of `List` is the last one if it has fewer than [`RULES_PAGE_MAX`] rules.
+    Rules(Vec<NamedRule>),
+    /// To `Change`.
+    Changed,
+    /// To `Top`.
+    Top {
+        /// The time that the counts cover.
+        window_ms: u64,
+        /// The [`TOP_ROWS_MAX`] busiest scopes and as many of the most refused, in no order.
+        rows: Vec<Usage>,
+    },
+}
