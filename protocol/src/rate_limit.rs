@@ -6,6 +6,8 @@
 mod bucket;
 mod limiter;
 mod policy;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::str::FromStr;
