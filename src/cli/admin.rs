@@ -5,6 +5,7 @@ mod apps;
 mod digest;
 mod discovery;
 mod identity;
+mod limits;
 mod nodes;
 mod upgrade;
 
@@ -26,6 +27,7 @@ use tokio::time::Instant;
 
 pub use self::access::ChannelOf;
 pub use self::identity::REJOIN;
+pub use self::limits::NodeUsage;
 use super::cluster_file::{ClusterFile, app_id};
 use super::failure::Failure;
 use super::host_port::HostPort;

@@ -8,6 +8,7 @@ mod backup;
 mod edge;
 mod fetch;
 mod leaders;
+mod limits;
 mod members;
 mod node;
 mod status;
@@ -65,6 +66,9 @@ pub enum CtlCommand {
     /// List, create or delete apps, and rotate their token keys
     #[command(subcommand)]
     App(app::AppCommand),
+    /// Show or change an app's rate limits, and show the busiest groups, channels and users
+    #[command(subcommand)]
+    Limits(limits::LimitsCommand),
     /// Write cluster.json for manually started nodes, and register an app
     Adopt(adopt::AdoptArgs),
 }
@@ -84,6 +88,7 @@ pub async fn run(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Recover(args) => nodes::recover::run(args).await,
         CtlCommand::ApiKey(command) => api_key::run(command).await,
         CtlCommand::App(command) => app::run(command).await,
+        CtlCommand::Limits(command) => limits::run(command).await,
         CtlCommand::Api(args) => api::run(args).await,
         CtlCommand::Kick(member) => members::kick(member).await,
         CtlCommand::Mute { member, seconds } => members::mute(member, seconds).await,
