@@ -120,7 +120,7 @@ async fn step(ctx: &Context, shard: ShardId, command: &Bytes) -> Result<ErasureR
 
 /// Proposes a command only if a dry run on the linearized state has effects. Most of a scan finds nothing and so costs no log entry, and
 /// a repeated request does not write the erased name to the log again.
-async fn propose_unless_idle(replica: &Replica, command: Command) -> Result<StateReply, Refusal> {
+pub(super) async fn propose_unless_idle(replica: &Replica, command: Command) -> Result<StateReply, Refusal> {
     let encoded = replica.encode(&command)?;
     let (index, bytes) = (replica.applied() + 1, command.encode(replica.level()?));
     let effects = replica.read(|view| throng_state::apply(replica.plane(), view, index, &bytes))?;

@@ -89,7 +89,7 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
         }
         Request::Erasure(_) => Ok(META_SHARD),
         Request::Profile(request) => super::profiles::route(ctx, request),
-        Request::Limits(_) => Ok(META_SHARD),
+        Request::Limits(_) => super::rate_limits::route(ctx),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";
             Err(refused(Code::Forbidden, text))

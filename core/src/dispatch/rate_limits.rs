@@ -1,12 +1,24 @@
 //! Requests that read and change the rate limits of apps.
 
-use throng_protocol::cluster::{Answer, LimitsRequest, PeerId, RuleChange};
+use throng_protocol::cluster::{
+    APPS_PAGE_MAX, Answer, EDGE_RULES_PER_APP_MAX, EdgeRules, LimitsReply, LimitsRequest, PeerId,
+    RULES_PAGE_MAX, Refusal, Reply, RuleChange,
+};
 use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ShardId};
+use throng_protocol::model::Level;
 use throng_protocol::placement::META_SHARD;
 use throng_protocol::rate_limit::Target;
+use throng_state::command::{Command, MetaCommand};
+use throng_state::{ApplyError, Reply as StateReply, View, query};
 
 use super::Context;
-use crate::refusal::refused;
+use super::erasure::propose_unless_idle;
+use crate::refusal::{refused, unexpected};
+use crate::shard::replica::Replica;
+
+/// Most rules in the reply to a poll: less than 1 MB.
+const POLL_RULES_MAX: usize = 5 * EDGE_RULES_PER_APP_MAX;
 
 pub(super) fn permitted(peer: PeerId, request: &LimitsRequest) -> bool {
     match (peer, request) {
@@ -21,11 +33,105 @@ fn is_for_operators(change: &RuleChange) -> bool {
     match change {
         RuleChange::Set(named) => matches!(named.rule.target, Target::Operator(_)),
         RuleChange::Remove { target, .. } => matches!(target, Target::Operator(_)),
-        RuleChange::RemoveGroup(_) => false,
+        RuleChange::RemoveGroup(_) | RuleChange::RemoveChannel(_) => false,
     }
 }
 
-pub(super) async fn execute(ctx: &Context, _request: LimitsRequest) -> Answer {
-    ctx.cluster.replica(META_SHARD)?.check_lease().await?;
-    Err(refused(Code::NotSupported, "this node has no rate limits"))
+/// The shard for a request of a back end. The leader may run an older release, which could not refuse the request itself.
+pub(super) fn route(ctx: &Context) -> Result<ShardId, Refusal> {
+    require_support(ctx.cluster.level())?;
+    Ok(META_SHARD)
+}
+
+pub(super) async fn execute(ctx: &Context, request: LimitsRequest) -> Answer {
+    let meta = ctx.cluster.replica(META_SHARD)?;
+    let reply = match request {
+        LimitsRequest::Poll { apps } => {
+            at_most(APPS_PAGE_MAX, apps.len(), "apps")?;
+            // A lease read costs no message, and every edge polls twice a second.
+            meta.check_lease().await?;
+            LimitsReply::Poll(meta.read(|view| poll(view, &apps))?)
+        }
+        LimitsRequest::List { app, after } => {
+            meta.linearize().await?;
+            require_app(&meta, &app)?;
+            LimitsReply::Rules(
+                meta.read(|view| query::rate_limit_rules(view, &app, after.as_ref(), RULES_PAGE_MAX))?,
+            )
+        }
+        LimitsRequest::Get { app, targets } => {
+            at_most(RULES_PAGE_MAX, targets.len(), "targets")?;
+            meta.linearize().await?;
+            require_app(&meta, &app)?;
+            let rules: Vec<Vec<_>> = meta.read(|view| {
+                let of_target = |target| query::rate_limits_of(view, &app, target);
+                targets.iter().map(of_target).collect()
+            })?;
+            LimitsReply::Rules(rules.concat())
+        }
+        LimitsRequest::Change { app, changes } => {
+            // A new cluster has its initial version only once it has a map.
+            ctx.cluster.state()?;
+            change(&meta, app, changes).await?;
+            LimitsReply::Changed
+        }
+        LimitsRequest::Top { .. } => return Err(refused(Code::NotSupported, "this node reports no usage")),
+    };
+    Ok(Reply::Limits(reply))
+}
+
+fn require_support(level: Level) -> Result<(), Refusal> {
+    if level.stores_rate_limits() {
+        return Ok(());
+    }
+    let text = format!(
+        "rate limits need cluster version 3, and this cluster is at {level}; upgrade all nodes, then run `throng ctl upgrade finish`"
+    );
+    Err(refused(Code::NotSupported, text))
+}
+
+fn at_most(max: usize, count: usize, noun: &str) -> Result<(), Refusal> {
+    match count <= max {
+        true => Ok(()),
+        false => Err(refused(
+            Code::InvalidField,
+            format!("a request names at most {max} {noun}"),
+        )),
+    }
+}
+
+fn require_app(meta: &Replica, app: &AppId) -> Result<(), Refusal> {
+    match meta.read(|view| query::app_keys(view, app))? {
+        Some(_) => Ok(()),
+        None => Err(refused(Code::AppUnknown, format!("there is no app {app}"))),
+    }
+}
+
+fn poll(view: &dyn View, apps: &[(AppId, u64)]) -> Result<Vec<EdgeRules>, ApplyError> {
+    let (mut changed, mut rules) = (Vec::new(), 0);
+    for (app, held) in apps {
+        if rules + EDGE_RULES_PER_APP_MAX > POLL_RULES_MAX {
+            break;
+        }
+        if let Some(of_app) = query::edge_rate_limits(view, app, *held)? {
+            rules += of_app.rules.len();
+            changed.push(of_app);
+        }
+    }
+    Ok(changed)
+}
+
+async fn change(meta: &Replica, app: AppId, changes: Vec<RuleChange>) -> Result<(), Refusal> {
+    meta.linearize().await?;
+    require_support(meta.level()?)?;
+    // Every deletion of a group or channel removes its rules, and most have none.
+    match propose_unless_idle(
+        meta,
+        Command::Meta(MetaCommand::ChangeRateLimits { app, changes }),
+    )
+    .await?
+    {
+        StateReply::Done => Ok(()),
+        other => Err(unexpected(&other)),
+    }
 }

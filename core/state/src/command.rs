@@ -8,7 +8,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{AppSettingsUpdate, HeadingUpdate, KeepChange, UserProfileUpdate};
+use throng_protocol::cluster::{AppSettingsUpdate, HeadingUpdate, KeepChange, RuleChange, UserProfileUpdate};
 use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId, UserId,
@@ -61,7 +61,7 @@ impl Command {
             ) => Level::SECOND,
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
             Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
-            Self::Meta(MetaCommand::ChangeApp { .. }) => Level::THIRD,
+            Self::Meta(MetaCommand::ChangeApp { .. } | MetaCommand::ChangeRateLimits { .. }) => Level::THIRD,
             Self::Meta(MetaCommand::SetAppSettings { .. })
             | Self::Management(ManagementCommand::SetProfile(_) | ManagementCommand::SetHeading(_)) => {
                 Level::THIRD
@@ -198,6 +198,13 @@ pub enum MetaCommand {
         app: AppId,
         /// The update.
         update: AppSettingsUpdate,
+    },
+    /// Changes an app's rate limits, all or none. Answer: `Done`.
+    ChangeRateLimits {
+        /// The app.
+        app: AppId,
+        /// The changes, applied in order.
+        changes: Vec<RuleChange>,
     },
 }
 

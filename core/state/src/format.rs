@@ -148,6 +148,9 @@ records! {
     ProfileRecord: THIRD 1;
     HeadingRecord: THIRD 1;
     ProfileChangeRecord: THIRD 1;
+    RateLimitsChangedRecord: THIRD 1;
+    AppRateLimitsRecord: THIRD 1;
+    RuleRecord: THIRD 1;
 }
 
 #[cfg(test)]

@@ -17,6 +17,11 @@
 //! | 0x0b | meta       | app                          | `AppSettingsRecord`     | app settings |
 //! | 0x0c | meta       |                              | `BackupRecord`          | the last completed backup |
 //! | 0x0e | meta       |                              | `PastNodesRecord`       | ids that core nodes have had |
+//! | 0x10 | meta       |                              | `RateLimitsChangedRecord` | the last change of any rate limit |
+//! | 0x11 | meta       | app                          | `AppRateLimitsRecord`   | versions and counts of an app's rate limits |
+//! | 0x12 | meta       | app, target, kind u8         | `RuleRecord`            | rate limits |
+//! | 0x13 | meta       | app, target, kind u8         | `RuleRecord`            | the index of those that edges enforce |
+//! | 0x14 | meta       | app, group, channel, target, kind u8 | `RuleRecord`    | the index of those of channels, by name |
 //! | 0x18 | meta       |                              | `ErasuresRecord`        | the salt of name digests, and the last notice |
 //! | 0x19 | meta       | name digest                  | `ErasureRecord`         | the last erasure under a name |
 //! | 0x1a | meta       | name digest, user number u64 | `ErasureJobRecord`      | unfinished erasures |
@@ -89,6 +94,7 @@ mod management;
 mod message;
 mod meta;
 mod profile;
+mod rate_limits;
 mod session;
 
 use bytes::Bytes;
@@ -105,6 +111,7 @@ pub use management::*;
 pub use message::*;
 pub use meta::*;
 pub use profile::*;
+pub use rate_limits::*;
 pub use session::*;
 
 /// What people count of what a cluster holds.

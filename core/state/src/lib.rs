@@ -96,7 +96,7 @@ pub fn apply_within(
             effects.push(Effect::Digest);
             Ok(Reply::Digesting { index })
         }
-        (Plane::Meta, Command::Meta(command)) => meta::apply(view, command, &mut effects),
+        (Plane::Meta, Command::Meta(command)) => meta::apply(view, index, command, &mut effects),
         (Plane::Management, Command::Management(command)) => {
             management::apply(view, bounds, command, &mut effects)
         }

@@ -1,4 +1,4 @@
-//! State machine of the meta shard: the cluster map, cluster keys, apps and leases of user numbers. It is on
+//! State machine of the meta shard: the cluster map, cluster keys, apps, rate limits and leases of user numbers. It is on
 //! no per-message or per-user path.
 
 mod api_keys;
@@ -8,6 +8,7 @@ mod backup;
 mod bootstrap;
 mod erasure;
 mod lease;
+mod rate_limits;
 mod settings;
 
 use crate::View;
@@ -16,13 +17,16 @@ use crate::effect::Effects;
 use crate::outcome::Outcome;
 
 /// Applies a command to the meta shard.
-pub(crate) fn apply(view: &dyn View, command: &MetaCommand, effects: &mut Effects) -> Outcome {
+pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects: &mut Effects) -> Outcome {
     match command {
         MetaCommand::Bootstrap { map, cluster_key } => bootstrap::bootstrap(view, map, cluster_key, effects),
         MetaCommand::PutMap { map } => bootstrap::put_map(view, map, effects),
         MetaCommand::PutApp { app, keys } => app::put_app(view, app, keys, effects),
-        MetaCommand::ChangeApp { app, change } => app_change::apply(view, app, change, effects),
+        MetaCommand::ChangeApp { app, change } => app_change::apply(view, index, app, change, effects),
         MetaCommand::SetAppSettings { app, update } => settings::set(view, app, *update, effects),
+        MetaCommand::ChangeRateLimits { app, changes } => {
+            rate_limits::change(view, index, app, changes, effects)
+        }
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
         MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),

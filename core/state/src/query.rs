@@ -16,6 +16,7 @@ mod news;
 mod outbox;
 mod past_nodes;
 mod profile;
+mod rate_limits;
 mod reads;
 mod unread;
 
@@ -58,6 +59,10 @@ pub use outbox::{
 pub use past_nodes::past_nodes;
 pub use profile::{
     app_settings, group_profile, heading, profile, profile_changes, profile_position, profiles,
+};
+pub(crate) use rate_limits::rules_in;
+pub use rate_limits::{
+    edge_rate_limits, rate_limit_rules, rate_limit_versions, rate_limits_changed, rate_limits_of,
 };
 pub use reads::{channel_read, draft, read_all};
 pub use unread::{has_changed, unread};

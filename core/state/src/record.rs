@@ -10,6 +10,7 @@ mod management;
 mod message;
 mod meta;
 mod profile;
+mod rate_limits;
 mod session;
 
 use bytes::Bytes;
@@ -32,6 +33,7 @@ pub use management::*;
 pub use message::*;
 pub use meta::*;
 pub use profile::*;
+pub use rate_limits::*;
 pub use session::*;
 
 use crate::command::ClusterKey;

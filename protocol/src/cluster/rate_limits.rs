@@ -85,6 +85,8 @@ pub enum RuleChange {
     },
     /// Removes the rules of a group and of its channels.
     RemoveGroup(GroupId),
+    /// Removes the rules of a channel by its names, because the number of a deleted channel cannot be looked up.
+    RemoveChannel(ChannelNames),
 }
 
 /// The rules of one app that edges enforce.

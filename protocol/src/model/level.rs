@@ -90,6 +90,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether the meta shard stores rate limits.
+    #[inline]
+    pub fn stores_rate_limits(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether a group's creator loses the creator's permissions for good when the app kicks them.
     #[inline]
     pub fn demotes_kicked_creators(self) -> bool {

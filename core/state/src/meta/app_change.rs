@@ -5,21 +5,30 @@ use throng_protocol::cluster::{AppChange, AppOutcome};
 use throng_protocol::ids::AppId;
 use throng_protocol::model::AppKey;
 
-use super::api_keys;
 use super::app::put_keys;
+use super::{api_keys, rate_limits};
 use crate::effect::Effects;
 use crate::limits::REMOVED_KEYS_MAX;
 use crate::outcome::{Outcome, Stop};
 use crate::record::AppHistoryRecord;
 use crate::{Reply, View, keys, query};
 
-pub(super) fn apply(view: &dyn View, app: &AppId, change: &AppChange, effects: &mut Effects) -> Outcome {
+pub(super) fn apply(
+    view: &dyn View,
+    index: u64,
+    app: &AppId,
+    change: &AppChange,
+    effects: &mut Effects,
+) -> Outcome {
     let before = query::app_history(view, app)?;
     let mut history = before.clone();
     let outcome = match query::app_keys(view, app)? {
         Some(held) => of_existing(view, app, held, &mut history, change, effects)?,
         None => of_missing(app, &mut history, change, effects)?,
     };
+    if history.deleted && !before.deleted {
+        rate_limits::remove_app(view, index, app, effects)?;
+    }
     if history != before {
         effects.put(keys::app_history(app), &history);
     }

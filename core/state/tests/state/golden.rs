@@ -7,6 +7,7 @@ mod commands;
 mod deliveries;
 mod erasure;
 mod profiles;
+mod rate_limits;
 mod records;
 mod words;
 

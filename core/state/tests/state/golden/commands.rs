@@ -55,6 +55,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::PutMap { .. } => "put map",
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::SetAppSettings { .. } => "set app settings",
+        MetaCommand::ChangeRateLimits { .. } => "change rate limits",
         MetaCommand::AddApiKey { .. } => "add api key",
         MetaCommand::RemoveApiKey { .. } => "remove api key",
         MetaCommand::ChangeApp { change, .. } => match change {
@@ -139,6 +140,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([Command::Digest, backup]);
     let commands = commands.chain(super::erasure::commands());
     let commands = commands.chain(super::profiles::commands());
+    let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()
 }
 
