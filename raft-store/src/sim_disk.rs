@@ -18,6 +18,7 @@
 mod store;
 
 use std::fmt;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +79,7 @@ struct Inner {
     full: bool,
     failing: bool,
     slow: Duration,
+    log_bytes_per_second: Option<NonZeroU64>,
     commits: u64,
     journal: Option<Vec<Vec<Batch>>>,
 }
@@ -113,6 +115,7 @@ impl SimDisk {
                     full: false,
                     failing: false,
                     slow: Duration::ZERO,
+                    log_bytes_per_second: None,
                     commits: 0,
                     journal: None,
                 }),
@@ -236,6 +239,11 @@ impl SimDisk {
         self.shared.pace.notify_waiters();
     }
 
+    /// Limits the bandwidth for Raft log entries, so that a larger commit takes longer. Without it, size costs no time.
+    pub fn limit_log_bandwidth(&self, bytes_per_second: NonZeroU64) {
+        self.shared.inner.lock().log_bytes_per_second = Some(bytes_per_second);
+    }
+
     /// Syncs that were completed since the disk exists.
     pub fn commits(&self) -> u64 {
         self.shared.inner.lock().commits
@@ -286,7 +294,7 @@ impl SimDisk {
             }
             let changes = |batch: &Batch| !batch.is_empty() || batch.level() > level;
             inner.unsynced = batches.into_iter().filter(changes).collect();
-            inner.latency()
+            inner.latency() + inner.write_time()
         };
         self.wait(opening, Instant::now() + latency).await;
         let mut inner = self.shared.inner.lock();
@@ -361,6 +369,22 @@ impl Inner {
         if let Some(journal) = &mut self.journal {
             journal.push(batches);
         }
+    }
+
+    /// The time that the log entries of the open commit take at the limited bandwidth.
+    fn write_time(&self) -> Duration {
+        let Some(bandwidth) = self.log_bytes_per_second else {
+            return Duration::ZERO;
+        };
+        let bytes = self.unsynced.iter().flat_map(Batch::ops).map(|op| match op {
+            Op::Put {
+                table: Table::Log,
+                value,
+                ..
+            } => value.len() as u64,
+            _ => 0,
+        });
+        Duration::from_micros(bytes.sum::<u64>() * 1_000_000 / bandwidth)
     }
 
     fn latency(&mut self) -> Duration {
