@@ -1,6 +1,7 @@
 //! The command line of `throng-sim`.
 
 use std::io::Write;
+use std::num::NonZeroU32;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -11,6 +12,7 @@ use clap::Parser;
 use crate::hunt::{self, Effort, Part};
 use crate::planted;
 use crate::runner::{self, Report};
+use crate::scenario::{self, Scenario};
 use crate::summary::Counts;
 
 /// Every so many seeds one runs twice, and both traces must be equal.
@@ -43,6 +45,12 @@ struct Args {
     /// Prints everything that happened, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
+    /// Runs a scripted scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound or slow_mode.
+    #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
+    scenario: Option<Scenario>,
+    /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
+    #[arg(long, value_name = "KIB", requires = "scenario", default_value_t = scenario::LOG_KIB_PER_S)]
+    log_kib_per_s: NonZeroU32,
     /// Runs with this mistake turned on until a seed brings it to light, and fails then. Builds the
     /// program with the mistakes in it first, unless this is such a build.
     #[arg(long, value_name = "NAME")]
@@ -76,7 +84,8 @@ struct Args {
 /// Runs what the command line asks for.
 pub fn main() -> ExitCode {
     let args = Args::parse();
-    if args.one.is_some() && std::env::var_os("RUST_LOG").is_some() {
+    let seed = args.one.or(args.scenario.map(|_| 1));
+    if seed.is_some() && std::env::var_os("RUST_LOG").is_some() {
         // Without times: those of this machine mean nothing.
         tracing_subscriber::fmt()
             .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
@@ -84,7 +93,7 @@ pub fn main() -> ExitCode {
             .without_time()
             .init();
     }
-    match (&args.planted, args.one) {
+    match (&args.planted, seed) {
         (planted, Some(seed)) => match planted.as_deref().map_or(Ok(()), planted::choose) {
             Ok(()) => one(seed, &args),
             Err(error) => could_not(&error),
@@ -138,7 +147,12 @@ fn jobs(args: &Args) -> usize {
 }
 
 fn one(seed: u64, args: &Args) -> ExitCode {
-    match runner::run_here(seed, args.trace) {
+    let log_kib_per_s = args.log_kib_per_s;
+    let ran = match args.scenario {
+        Some(scenario) => runner::run_scenario(scenario, scenario::Options { seed, log_kib_per_s }),
+        None => runner::run_here(seed, args.trace),
+    };
+    match ran {
         Ok(report) => {
             show(&report, args.json);
             exit(report.passed())
@@ -244,6 +258,21 @@ fn show(report: &Report, json: bool) {
 
 fn write(out: &mut impl Write, report: &Report) -> std::io::Result<()> {
     let seed = report.seed;
+    if !report.figures.is_empty() {
+        report
+            .figures
+            .iter()
+            .try_for_each(|line| writeln!(out, "{line}"))?;
+        report
+            .broken
+            .iter()
+            .try_for_each(|reason| writeln!(out, "{reason}"))?;
+        return writeln!(
+            out,
+            "seed {seed} {}",
+            if report.passed() { "passed" } else { "FAILED" }
+        );
+    }
     if report.passed() {
         writeln!(out, "seed {seed} passed, trace {:016x}", report.trace)?;
         return writeln!(out, "{}", report.counts);

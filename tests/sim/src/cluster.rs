@@ -15,6 +15,7 @@ use throng_gateway::{
 };
 use throng_protocol::cluster::PeerId;
 use throng_protocol::ids::{EdgeId, NodeId, ShardId};
+use throng_protocol::model::Level;
 use throng_raft_store::sim_disk::Image;
 use throng_raft_store::{NodeStore, SimDisk};
 use throng_state::limits::Bounds;
@@ -81,6 +82,7 @@ pub struct Core {
     pub has_declared_stale: bool,
     /// The cluster version at which it founds the cluster.
     initial_level: u16,
+    config: CoreConfig,
     node: Arc<Mutex<Slot<CoreNode>>>,
 }
 
@@ -126,8 +128,19 @@ impl Core {
             is_restored: false,
             has_declared_stale: false,
             initial_level: crate::levels::initial(seed).number(),
+            config: core_config(id),
             node: Arc::new(Mutex::new(Slot::Starting)),
         }
+    }
+
+    /// A node for a scenario: it founds the cluster at the newest version, with one message shard per node, and takes snapshots as
+    /// rarely as a real node.
+    pub fn for_scenario(net: &Network, id: u8, seed: u64) -> Self {
+        let mut core = Self::new(net, id, seed);
+        core.initial_level = Level::NEWEST.number();
+        core.config.shards.message = CORES.into();
+        core.config.storage = Storage::default();
+        core
     }
 
     /// Starts the process.
@@ -137,7 +150,8 @@ impl Core {
         // A node that was there before has died with its host.
         self.node = Arc::new(Mutex::new(Slot::Starting));
         let slot = Arc::clone(&self.node);
-        let mut settings = core_config(id).settings();
+        let config = self.config.clone();
+        let mut settings = config.settings();
         settings.initial_level = Some(self.initial_level);
         self.host.spawn(async move {
             let peer = PeerId::Core(NodeId(id.into()));
@@ -156,7 +170,7 @@ impl Core {
                         observe: None,
                         sweep_every: SWEEP_EVERY,
                     };
-                    let started = CoreNode::start_on_with_settings(core_config(id), settings, parts).await;
+                    let started = CoreNode::start_on_with_settings(config, settings, parts).await;
                     started.map_err(|error| error.to_string())
                 }
                 Err(error) => Err(error.to_string()),

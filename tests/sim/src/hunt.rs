@@ -121,7 +121,7 @@ pub fn one(mistake: Mistake, effort: &Effort) -> Hunt {
                         hunt.lock().into_iter().for_each(|mut hunt| hunt.given_up = true);
                         return;
                     }
-                    let report = runner::run_apart(seed, Some(mistake.name));
+                    let report = runner::run_apart(seed, Some(mistake));
                     let Ok(mut hunt) = hunt.lock() else { return };
                     take(&mut hunt, report);
                     if hunt.found_as_intended() {
@@ -214,7 +214,6 @@ pub fn all(part: Part, from: usize, effort: &Effort) -> bool {
 mod tests {
     use super::*;
     use crate::runner::Violation;
-    use crate::summary::Counts;
 
     const MISTAKE: Mistake = Mistake {
         name: "forgets",
@@ -231,12 +230,8 @@ mod tests {
         };
         Report {
             seed,
-            trace: 0,
-            counts: Counts::default(),
             violations: invariants.iter().map(violation).collect(),
-            broken: None,
-            lasted_us: 0,
-            cpu_ms: 0,
+            ..Report::default()
         }
     }
 

@@ -38,6 +38,7 @@ pub mod rng;
 pub mod run;
 pub mod runner;
 pub mod scan;
+pub mod scenario;
 pub mod setup;
 pub mod simulation;
 mod stale;

@@ -13,7 +13,7 @@ use std::process::{Command, ExitCode};
 pub struct Mistake {
     /// The name it is planted under.
     pub name: &'static str,
-    /// The invariant that must be broken by it.
+    /// The invariant, or the scenario, that must detect it.
     pub found_by: &'static str,
     /// How many of the first seeds are left out: none of them brings it to light.
     pub skips: u64,
@@ -166,7 +166,7 @@ fn build() -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants;
+    use crate::{invariants, scenario};
 
     #[test]
     fn every_mistake_is_found_by_an_invariant_there_is() {
@@ -174,7 +174,7 @@ mod tests {
             let known = invariants::ALL
                 .iter()
                 .any(|invariant| invariant.name == mistake.found_by);
-            assert!(known, "{mistake:?}");
+            assert!(known || scenario::named(mistake.found_by).is_ok(), "{mistake:?}");
         }
         assert!(MISTAKES.len() >= 18);
         assert!(MISTAKES.windows(2).all(|pair| pair[0].name < pair[1].name));

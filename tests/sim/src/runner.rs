@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::entropy;
 use crate::history::Channel;
 use crate::invariants;
+use crate::planted::Mistake;
 use crate::run::Run;
+use crate::scenario::{self, Scenario};
 use crate::simulation::{Outcome, Simulation};
 use crate::summary::Counts;
 
@@ -22,7 +24,7 @@ const STACK_BYTES: usize = 64 * 1024 * 1024;
 const LAST_EVENTS: usize = 25;
 
 /// What came of a seed: the one line its process prints.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The seed.
     pub seed: u64,
@@ -34,6 +36,8 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// What is wrong with the run itself.
     pub broken: Option<String>,
+    /// The measurements of a scenario, one per line.
+    pub figures: Vec<String>,
     /// Simulated microseconds.
     pub lasted_us: u64,
     /// Processor time, in milliseconds.
@@ -63,6 +67,33 @@ impl Report {
 /// Runs a seed here, and prints its whole history if that is asked for. The process must not have
 /// run another.
 pub fn run_here(seed: u64, trace: bool) -> io::Result<Report> {
+    seeded(seed, move || report(seed, &Simulation::new(seed).run(), trace))
+}
+
+/// Runs a scenario in this process, which must not have run anything else.
+pub fn run_scenario(scenario: Scenario, options: scenario::Options) -> io::Result<Report> {
+    seeded(options.seed, move || {
+        let mut findings = scenario::Findings::default();
+        let broken = (scenario.run)(options, &mut findings).err();
+        let violations = findings.misses.into_iter().map(|text| Violation {
+            invariant: scenario.name.to_owned(),
+            clause: "scenario".to_owned(),
+            text,
+            events: Vec::new(),
+        });
+        Report {
+            seed: options.seed,
+            violations: violations.collect(),
+            broken: broken.map(|error| format!("{error:#}")),
+            figures: findings.figures,
+            cpu_ms: cpu_ms(),
+            ..Report::default()
+        }
+    })
+}
+
+/// Runs `work` with all of the process's randomness drawn from the seed.
+fn seeded(seed: u64, work: impl FnOnce() -> Report + Send + 'static) -> io::Result<Report> {
     entropy::seed(seed);
     let work = move || {
         let before = entropy::drawn();
@@ -70,8 +101,7 @@ pub fn run_here(seed: u64, trace: bool) -> io::Result<Report> {
         if entropy::drawn() == before {
             return Err(io::Error::other("hash maps do not draw their keys from the seed"));
         }
-        let outcome = Simulation::new(seed).run();
-        Ok(report(seed, &outcome, trace))
+        Ok(work())
     };
     // A thread of its own has drawn nothing yet.
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(work)?;
@@ -108,6 +138,7 @@ fn report(seed: u64, outcome: &Outcome, trace: bool) -> Report {
         counts: Counts::of(run),
         violations: violations.collect(),
         broken: outcome.broken.clone(),
+        figures: Vec::new(),
         lasted_us: outcome.lasted,
         cpu_ms: cpu_ms(),
     }
@@ -141,18 +172,20 @@ fn cpu_ms() -> u64 {
     u64::try_from(ms).unwrap_or_default()
 }
 
-/// Runs a seed in a process of its own, with a mistake turned on if one is named.
-pub fn run_apart(seed: u64, planted: Option<&str>) -> Report {
+/// Runs a seed in a process of its own, with a bug injected if one is given. A bug that a scenario detects runs in it.
+pub fn run_apart(seed: u64, planted: Option<Mistake>) -> Report {
     match child(seed, planted).and_then(|child| wait(child, seed)) {
         Ok(report) => report,
         Err(error) => lost(seed, error.to_string()),
     }
 }
 
-fn child(seed: u64, planted: Option<&str>) -> io::Result<Child> {
+fn child(seed: u64, planted: Option<Mistake>) -> io::Result<Child> {
+    let scenario = planted.and_then(|mistake| scenario::named(mistake.found_by).ok());
     Command::new(std::env::current_exe()?)
         .args(["--one", &seed.to_string(), "--json"])
-        .args(planted.iter().flat_map(|name| ["--planted", name]))
+        .args(planted.iter().flat_map(|mistake| ["--planted", mistake.name]))
+        .args(scenario.iter().flat_map(|scenario| ["--scenario", scenario.name]))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -200,11 +233,7 @@ fn wait(mut child: Child, seed: u64) -> io::Result<Report> {
 fn lost(seed: u64, reason: String) -> Report {
     Report {
         seed,
-        trace: 0,
-        counts: Counts::default(),
-        violations: Vec::new(),
         broken: Some(reason),
-        lasted_us: 0,
-        cpu_ms: 0,
+        ..Report::default()
     }
 }

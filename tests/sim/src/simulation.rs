@@ -23,7 +23,7 @@ use crate::run::Run;
 use crate::{levels, scan, setup, stale, world};
 
 /// The width of a window, and so the shortest delay of the network.
-const WINDOW: Us = 5_000;
+pub(crate) const WINDOW: Us = 5_000;
 /// How long the cluster may take to begin and to make the groups; nothing goes wrong meanwhile.
 const SETUP_MAX: Us = 20_000_000;
 /// How long things go wrong.

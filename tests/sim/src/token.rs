@@ -40,14 +40,19 @@ pub fn key() -> AppKey {
 
 /// Where a user's tokens come from.
 pub fn source(net: &Network, user: User) -> Arc<dyn TokenSource> {
-    let net = net.clone();
-    token_fn(move || std::future::ready(sign(&net, user)))
+    source_in(APP, net, user)
 }
 
-fn sign(net: &Network, user: User) -> Result<String, TokenError> {
+/// The same for another app, which has the same key.
+pub fn source_in(app: &'static str, net: &Network, user: User) -> Arc<dyn TokenSource> {
+    let net = net.clone();
+    token_fn(move || std::future::ready(sign(app, &net, user)))
+}
+
+fn sign(app: &'static str, net: &Network, user: User) -> Result<String, TokenError> {
     let iat = (EPOCH_MS + net.now() / 1_000) / 1_000 - ISSUED_BEFORE_S;
     let claims = Claims {
-        app: APP,
+        app,
         sub: user.to_string(),
         iat,
         exp: iat + LIFETIME_S,

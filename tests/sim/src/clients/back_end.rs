@@ -29,6 +29,8 @@ use crate::{token, world};
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// Before the next node is asked.
 const PAUSE: Duration = Duration::from_millis(50);
+/// Before a refused request is repeated.
+const INSIST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The back end of the app.
 #[derive(Debug, Clone)]
@@ -113,6 +115,21 @@ impl BackEnd {
             code: Code::Unavailable.number(),
             unknown: false,
         })
+    }
+
+    /// Sends a request once to one node; `None` without a reply.
+    pub async fn ask_node(&self, node: u8, request: &Request) -> Option<Reply> {
+        self.attempt(node, request).await.ok()
+    }
+
+    /// Repeats an idempotent request until it succeeds.
+    pub async fn insist(&self, request: &Request) -> Reply {
+        loop {
+            match self.ask(request).await {
+                Ok(reply) => return reply,
+                Err(_) => sleep(INSIST_PAUSE).await,
+            }
+        }
     }
 
     async fn attempt(&self, node: u8, request: &Request) -> Result<Reply, Failed> {

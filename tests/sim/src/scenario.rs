@@ -1,0 +1,70 @@
+//! Scripted scenarios: a fixed load and fixed faults on a simulated cluster, with measurements that must stay within bounds.
+//!
+//! Seeds check safety under random faults. Scenarios check latency and throughput, which need a steady load. The seed still
+//! decides network delays, disk latencies and jitter.
+
+use std::num::NonZeroU32;
+
+mod error_bound;
+mod noisy_neighbour;
+mod slow_mode;
+mod testbed;
+
+/// The default disk bandwidth for Raft logs. CPU time is free in the simulation, so this is the resource that requests compete for.
+pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
+
+const ALL: &[Scenario] = &[
+    error_bound::SCENARIO,
+    noisy_neighbour::SCENARIO,
+    slow_mode::SCENARIO,
+];
+
+/// A scenario.
+#[derive(Debug, Clone, Copy)]
+pub struct Scenario {
+    /// The name of its file.
+    pub name: &'static str,
+    /// Runs it. An error means that the script could not be completed.
+    pub run: fn(Options, &mut Findings) -> anyhow::Result<()>,
+}
+
+/// The parameters of a run.
+#[derive(Debug, Clone, Copy)]
+pub struct Options {
+    /// The seed.
+    pub seed: u64,
+    /// See [`LOG_KIB_PER_S`].
+    pub log_kib_per_s: NonZeroU32,
+}
+
+/// The results of a run.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// All measurements.
+    pub figures: Vec<String>,
+    /// Those that are out of bounds.
+    pub misses: Vec<String>,
+}
+
+impl Findings {
+    /// Records a measurement, and whether it is within its bounds.
+    fn check(&mut self, holds: bool, figure: String) {
+        let verdict = if holds { "ok  " } else { "MISS" };
+        self.figures.push(format!("{verdict} {figure}"));
+        if !holds {
+            self.misses.push(figure);
+        }
+    }
+}
+
+/// The scenario of a name.
+///
+/// # Errors
+/// The names of all scenarios, if none has this one.
+pub fn named(name: &str) -> Result<Scenario, String> {
+    let found = ALL.iter().copied().find(|scenario| scenario.name == name);
+    found.ok_or_else(|| {
+        let names: Vec<&str> = ALL.iter().map(|scenario| scenario.name).collect();
+        format!("expected one of {}", names.join(", "))
+    })
+}
