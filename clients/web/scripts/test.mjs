@@ -20,6 +20,7 @@ await build({
 });
 const built = files.map((file) => join(out, file.replace(/\.ts$/, '.mjs')));
 const only = process.argv[3] ? [`--test-name-pattern=^${process.argv[3]}$`] : [];
-const { status } = spawnSync(process.execPath, ['--enable-source-maps', '--test', ...only, ...built], { stdio: 'inherit' });
+const reporter = `--test-reporter=${new URL('reporter.mjs', import.meta.url)}`;
+const { status } = spawnSync(process.execPath, ['--enable-source-maps', '--test', reporter, ...only, ...built], { stdio: 'inherit' });
 rmSync(out, { recursive: true });
 process.exit(status ?? 1);
