@@ -1,6 +1,7 @@
 // The stores behind the React hooks, against mock edges. manual.test.ts runs the hooks in a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { codeNumber } from '../src/errors.ts';
 import { chatStore } from '../src/react/channel.ts';
 import { queryStore, stopAll } from '../src/react/store.ts';
 import { connect, edge, type Say, until } from './edge.ts';
@@ -20,15 +21,15 @@ test('a query that failed before the first connection is repeated', { timeout: 1
 });
 
 /** An edge with the empty channel `town/a`, and controls for the user's membership. */
-function town(): { kick(isListed: boolean): void; rejoin(): void; refusesPages: boolean } {
-  let [isMember, isListed, subscription] = [true, true, 0n];
+function town(): { kick(isListed: boolean, code: number): void; rejoin(): void; refusesPages: boolean } {
+  let [isMember, isListed, subscription, refusal] = [true, true, 0n, codeNumber('not_member')];
   let say: Say = () => {};
   const controls = {
     refusesPages: false,
-    kick(staysListed: boolean): void {
-      [isMember, isListed] = [false, staysListed];
+    kick(staysListed: boolean, code: number): void {
+      [isMember, isListed, refusal] = [false, staysListed, code];
       if (!isListed) say('ListChanged', {});
-      say('Ended', { request: subscription, channel: 5n, epoch: 1, code: 302 });
+      say('Ended', { request: subscription, channel: 5n, epoch: 1, code });
     },
     rejoin(): void {
       isMember = isListed = true;
@@ -42,8 +43,10 @@ function town(): { kick(isListed: boolean): void; rejoin(): void; refusesPages: 
       say('List', { request: fields.request, version: Buffer.from('1'), groups: [{ group: 'town', title: '', whole: true, rows }] });
     }
     if (name === 'ReadHidden') say('Hidden', { request: fields.request, epoch: 1 });
+    if (name === 'ReadChannels')
+      say('Channels', { request: fields.request, channels: isMember ? [{ channel: 'a', number: 5n, private: false, archived: false }] : [] });
     if (name !== 'Subscribe' && name !== 'History') return;
-    if (!isMember || (name === 'History' && controls.refusesPages)) return say('Error', { request: fields.request, code: 302, class: 'Fatal' });
+    if (!isMember || (name === 'History' && controls.refusesPages)) return say('Error', { request: fields.request, code: refusal, class: 'Fatal' });
     if (name === 'History') return say('Page', { request: fields.request, epoch: 1 });
     subscription = fields.request;
     say('Subscribed', { request: subscription, group: 'town', channel_name: 'a', channel: 5n, epoch: 1 });
@@ -51,8 +54,12 @@ function town(): { kick(isListed: boolean): void; rejoin(): void; refusesPages: 
   return controls;
 }
 
-for (const staysListed of [false, true]) {
-  test(`a rejoin clears the error of every hook at once, ${staysListed ? 'also if the list missed' : 'after'} the kick`, { timeout: 10_000 }, async (t) => {
+for (const [code, staysListed] of [
+  ['not_member', false],
+  ['not_member', true],
+  ['channel_unknown', true],
+] as const) {
+  test(`${code} stays in every hook until access is back, ${staysListed ? 'also if the list misses' : 'after'} the loss`, { timeout: 10_000 }, async (t) => {
     const { kick, rejoin } = town();
     const client = connect();
     t.after(() => client.close());
@@ -62,11 +69,18 @@ for (const staysListed of [false, true]) {
     const codes = (): unknown[] => stores.map((store) => store.get().error?.code);
     const changed = (listener: () => void): (() => void) => stopAll(channel.on(listener), client.on('list', listener));
     await until(changed, () => channel.timeline.epoch === 1 && client.list.get('town', 'a'));
-    kick(staysListed);
+    kick(staysListed, codeNumber(code));
     await until(changed, () => channel.error && Boolean(client.list.get('town', 'a')) === staysListed);
-    assert.deepEqual(codes(), ['not_member', 'not_member']);
-    rejoin();
+    const seen = new Set(codes());
+    const stop = channel.on(() => seen.add(channel.error?.code));
+    client.listing.refresh();
     await new Promise((resolve) => client.on('list', resolve));
+    // A round trip after the requests that the list has caused.
+    await client.channelsOf('town');
+    stop();
+    assert.deepEqual([...seen], [code]);
+    rejoin();
+    await until(changed, () => !channel.error);
     assert.deepEqual(codes(), [undefined, undefined]);
   });
 }

@@ -25,11 +25,19 @@ export function watch(client: Client, channel: Channel, changed: () => void): ()
     chat = client.chat(channel.group, channel.name);
     refused.close();
   };
+  const checks = new AbortController();
+  // The list lags behind a loss of access, and misses a brief one. Reopening on its word alone would clear an error that comes back at once.
+  const checkAccess = async (): Promise<void> => {
+    const isLost = channel.error?.code === 'not_member' || channel.error?.code === 'channel_unknown';
+    if (!isLost || !client.list.get(channel.group, channel.name)) return;
+    const accessible = await client.channelsOf(channel.group, { signal: checks.signal }).catch((): string[] => []);
+    if (accessible.includes(channel.name) && !checks.signal.aborted) reopen();
+  };
   return stopAll(
     channel.on(changed),
     onAccess(client, channel.group, channel.name, reopen),
-    // If the user rejoins soon after a kick, the channel never leaves the list.
-    client.on('list', (list) => channel.error?.code === 'not_member' && list.get(channel.group, channel.name) && reopen()),
+    client.on('list', () => void checkAccess()),
+    () => checks.abort(),
     () => chat.close(),
   );
 }
