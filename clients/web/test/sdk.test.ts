@@ -62,6 +62,12 @@ async function start(page: Page, setup: Setup): Promise<Page> {
 const device = async (setup: Setup): Promise<Page> => start(await newTab(), setup);
 const until = (page: Page, is: () => unknown): Promise<unknown> => page.waitForFunction(is, { polling: 50 });
 
+/** Reloads once the store has committed the writes that it already shows: IndexedDB runs this read after them, and a reload would abort them. */
+async function reload(page: Page): Promise<void> {
+  await page.evaluate(() => sdk.client.store.outgoing().then(() => {}));
+  await page.reload();
+}
+
 /** Sends without awaiting, and returns when the store has `stored` messages. */
 async function enqueue(page: Page, texts: string[], stored: number): Promise<void> {
   await page.evaluate((all) => all.map((one) => sdk.channel.send(one)).length, texts);
@@ -101,7 +107,7 @@ async function sendsInOrderAcrossTabs(): Promise<void> {
   await enqueue(second, numbers(5, 10), 10);
   await enqueue(first, numbers(10, 15), 15);
   await second.close();
-  await first.reload();
+  await reload(first);
   await start(first, setup);
   await first.evaluate(() => sdk.channel.send('15'));
   assert.deepEqual(await logOf(setup), numbers(0, 16));
@@ -136,11 +142,8 @@ async function survivesClosedDatabase(): Promise<void> {
   await close();
   await enqueue(page, ['3'], 4);
   assert.match(await page.evaluate(() => sdk.warnings.join()), /browser storage failed: the connection to the database server is lost/);
-  await page.evaluate(async () => {
-    Reflect.deleteProperty(indexedDB, 'open');
-    await sdk.client.store.outgoing();
-  });
-  await page.reload();
+  await page.evaluate(() => Reflect.deleteProperty(indexedDB, 'open'));
+  await reload(page);
   await start(page, setup);
   await page.evaluate(() => sdk.channel.send('4'));
   assert.deepEqual(await logOf(setup), numbers(0, 5));
@@ -152,7 +155,7 @@ async function keepsOwner(first: 'previous' | 'next'): Promise<void> {
   const next = { ...setup, user: `${setup.user}-next`, storeName: `${setup.group} ${setup.user}` };
   const page = await device(setup);
   await page.evaluate(() => sdk.channel.send('sent'));
-  await page.reload();
+  await reload(page);
   await start(page, { ...setup, addresses: OFFLINE });
   await enqueue(page, ['unsent'], 1);
   await until(page, () => sdk.client.user);
@@ -244,7 +247,7 @@ async function dropsHidden(): Promise<void> {
   await until(page, async () => (await sdk.stored('a')).join() === 'two,three,see there' && (await sdk.stored('b')).length === 0);
 
   // While the device is away: a message that it has, and one that it has never seen.
-  await page.reload();
+  await reload(page);
   for (const text of ['unseen', 'last']) await api('POST', `${setup.group}/channels/a/messages`, { text });
   await other.evaluate(() => sdk.channel.hide([2, 5]));
   await start(page, setup);
@@ -271,7 +274,7 @@ async function dropsExpired(): Promise<void> {
   await until(away, () => sdk.texts().length === 5);
   await away.evaluate(() => sdk.channel.close());
   await until(away, async () => (await sdk.stored('a')).length === 5);
-  await away.reload();
+  await reload(away);
 
   for (const channel of ['a', 'b']) await api('PUT', `${setup.group}/channels/${channel}/retention`, { max_bytes: 8 * BODY_BYTES_MAX });
   await until(page, () => sdk.texts().join() === 'see there,last');
