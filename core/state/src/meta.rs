@@ -30,7 +30,7 @@ pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects:
         MetaCommand::AddApiKey { app, key } => api_keys::add(view, app, key, effects),
         MetaCommand::RemoveApiKey { app, kid } => api_keys::remove(view, app, kid, effects),
         MetaCommand::RecordBackup { proposed_ms } => Ok(backup::record(*proposed_ms, effects)),
-        MetaCommand::Erasure(command) => erasure::apply(view, command, effects),
+        MetaCommand::Erasure(command) => erasure::apply(view, index, command, effects),
         MetaCommand::LeaseNumbers {
             shard,
             count,

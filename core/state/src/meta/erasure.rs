@@ -5,6 +5,7 @@ use throng_protocol::cluster::{ErasureNotice, ErasurePhase, NameDigest};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
 
+use super::rate_limits;
 use crate::effect::Effects;
 use crate::erasure::{Checkpoint, JobCommand, JobRef, Subject};
 use crate::limits::{ERASURE_JOBS_MAX, ERASURE_NOTICES_MAX};
@@ -14,7 +15,7 @@ use crate::record::{
 };
 use crate::{Reply, View, keys, query};
 
-pub(super) fn apply(view: &dyn View, command: &JobCommand, effects: &mut Effects) -> Outcome {
+pub(super) fn apply(view: &dyn View, index: u64, command: &JobCommand, effects: &mut Effects) -> Outcome {
     match command {
         JobCommand::Begin {
             app,
@@ -22,7 +23,12 @@ pub(super) fn apply(view: &dyn View, command: &JobCommand, effects: &mut Effects
             number,
             messages,
             proposed_ms,
-        } => begin(view, (app, user), *number, *messages, *proposed_ms, effects),
+        } => {
+            if let Some(number) = number {
+                rate_limits::remove_user(view, index, app, *number, effects)?;
+            }
+            begin(view, (app, user), *number, *messages, *proposed_ms, effects)
+        }
         JobCommand::Advance {
             jobs,
             from,

@@ -6,7 +6,7 @@ use throng_protocol::cluster::{
     ChannelNames, EDGE_RULES_PER_APP_MAX, NamedRule, RULES_PAGE_MAX, RULES_PER_APP_MAX, RuleChange,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, ChannelId, GroupId};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, UserNumber};
 use throng_protocol::rate_limit::{Kind, LimitError, Scope, Target};
 
 use crate::effect::Effects;
@@ -48,6 +48,19 @@ pub(super) fn change(
 pub(super) fn remove_app(view: &dyn View, index: u64, app: &AppId, effects: &mut Effects) -> Outcome<()> {
     let mut edits = Edits::new(view, app);
     edits.remove_stored(query::rate_limit_rules(view, app, None, RULES_PER_APP_MAX)?);
+    edits.write(index, effects)
+}
+
+/// Removes the rules of a user who is being erased. No request could name them afterwards.
+pub(super) fn remove_user(
+    view: &dyn View,
+    index: u64,
+    app: &AppId,
+    user: UserNumber,
+    effects: &mut Effects,
+) -> Outcome<()> {
+    let mut edits = Edits::new(view, app);
+    edits.remove(&Target::User(user), None)?;
     edits.write(index, effects)
 }
 

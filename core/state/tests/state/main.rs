@@ -34,6 +34,7 @@ mod page;
 mod profiles;
 mod qualities;
 mod quotes;
+mod rate_limits;
 mod rebuild;
 mod replay;
 mod retention;
