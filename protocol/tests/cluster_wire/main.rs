@@ -8,6 +8,7 @@
 mod events;
 mod exercise;
 mod profiles;
+mod rate_limits;
 mod replies;
 mod requests;
 mod sample;
@@ -50,6 +51,7 @@ fn every_message_matches_its_golden_bytes() {
         requests::add(&mut samples);
         replies::add(&mut samples);
         profiles::add(&mut samples);
+        rate_limits::add(&mut samples);
         events::add(&mut samples);
         let (encoded, requests) = samples.finish();
         let mut now: BTreeMap<_, _> = encoded

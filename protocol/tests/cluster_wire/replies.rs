@@ -5,6 +5,7 @@ use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
 use throng_protocol::listing::{LastContent, LastMessage, NewsItem, NewsRow};
 use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, ShardInfo};
+use throng_protocol::rate_limit::Subject;
 
 use crate::sample::Samples;
 use crate::values::*;
@@ -17,6 +18,7 @@ pub fn add(samples: &mut Samples) {
         refusal(),
         Refusal::GrantStale,
         Refusal::NoAccess,
+        crate::rate_limits::rate_limited(Subject::App),
     ];
     samples.answers(refusals, Err);
     let replies = [
@@ -30,6 +32,7 @@ pub fn add(samples: &mut Samples) {
         list_updates(),
         vec![Reply::Erasure(ErasureReply::Step(None))],
         vec![Reply::Profile(ProfileReply::Heading(Heading::default()))],
+        vec![Reply::Limits(LimitsReply::Changed)],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));
