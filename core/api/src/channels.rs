@@ -4,8 +4,8 @@ use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
-    AccessAnswer, AccessChange, AccessQuestion, CHANNELS_PAGE_MAX, ChannelInfo, FenceRequest, GroupRequest,
-    ListedChannel, Reply,
+    AccessAnswer, AccessChange, AccessQuestion, CHANNELS_PAGE_MAX, ChannelInfo, ChannelNames, FenceRequest,
+    GroupRequest, ListedChannel, Reply, RuleChange,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
@@ -17,6 +17,7 @@ use crate::deciding::{Deciding, ask, change_by, unlike};
 use crate::error::{ApiError, ErrorBody};
 use crate::found::found;
 use crate::input::{Input, Names, Parameters, limit};
+use crate::rate_limits::remove_deleted;
 use crate::retention::Kept;
 use crate::{Api, unexpected};
 
@@ -224,14 +225,14 @@ pub async fn delete_channel(
         Err(error) if error.code() == Code::ChannelUnknown => ChannelNumber(0),
         Err(error) => return Err(error),
     };
-    change_by(
-        &api,
-        caller,
-        group,
-        &deciding,
-        AccessChange::DeleteChannel { channel, number },
-    )
-    .await
+    let removal = RuleChange::RemoveChannel(ChannelNames {
+        group: group.clone(),
+        channel: channel.clone(),
+    });
+    let change = AccessChange::DeleteChannel { channel, number };
+    let deleted = change_by(&api, caller.clone(), group, &deciding, change).await?;
+    remove_deleted(&api, &caller.app, removal).await?;
+    Ok(deleted)
 }
 
 /// The default channel of a group.

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
     AccessChange, FenceRequest, GROUPS_PAGE_MAX, GroupInfo, GroupLimits, GroupRequest, MetaRequest, Reply,
-    Request, ShardRequest,
+    Request, RuleChange, ShardRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{GroupId, UserId};
@@ -18,6 +18,7 @@ use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
 use crate::input::{self, Input, Names, Parameters};
 use crate::people::number;
+use crate::rate_limits::remove_deleted;
 use crate::{Api, unexpected};
 
 /// A group to create.
@@ -211,7 +212,7 @@ pub async fn get_group(
 ///
 /// Permanently deletes the group with its channels and members. Connected clients are notified that the group
 /// no longer exists. The name can be reused at once, or shortly afterwards if the group had thousands of
-/// members; no rights carry over to the new group. Idempotent.
+/// members; no rights or rate limits carry over to the new group. Idempotent.
 #[utoipa::path(
     delete,
     path = "/v1/groups/{group}",
@@ -240,7 +241,9 @@ pub async fn delete_group(
         by: None,
     }
     .of(&caller.app, &group);
-    Ok(Json(fenced(&api, request).await?))
+    let deleted = fenced(&api, request).await?;
+    remove_deleted(&api, &caller.app, RuleChange::RemoveGroup(group)).await?;
+    Ok(Json(deleted))
 }
 
 impl Groups {

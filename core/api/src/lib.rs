@@ -46,6 +46,7 @@ mod people;
 mod plain;
 mod profiles;
 mod qualities;
+mod rate_limits;
 mod retention;
 mod roles;
 mod serve;
@@ -161,6 +162,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .routes(routes!(memberships::list_memberships))
         .routes(routes!(badges::count_unread))
         .merge(profile_routes())
+        .merge(rate_limit_routes())
         .routes(routes!(openapi::read_document))
         .split_for_parts();
     let parameters = Arc::new(KnownParameters::of(&document));
@@ -194,4 +196,26 @@ fn profile_routes() -> OpenApiRouter<Api> {
             headings::update_channel_profile
         ))
         .routes(routes!(settings::get_settings, settings::update_settings))
+}
+
+/// The endpoints of rate limits.
+fn rate_limit_routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(rate_limits::get_app_rate_limits))
+        .routes(routes!(
+            rate_limits::get_default_rate_limits,
+            rate_limits::update_default_rate_limits
+        ))
+        .routes(routes!(
+            rate_limits::get_group_rate_limits,
+            rate_limits::update_group_rate_limits
+        ))
+        .routes(routes!(
+            rate_limits::get_channel_rate_limits,
+            rate_limits::update_channel_rate_limits
+        ))
+        .routes(routes!(
+            rate_limits::get_user_rate_limits,
+            rate_limits::update_user_rate_limits
+        ))
 }

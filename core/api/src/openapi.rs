@@ -29,6 +29,7 @@ use crate::{Api, parameters};
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
         (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
+        (name = "rate limits", description = "Rate limits of groups, channels and users; slow mode"),
         (name = "settings", description = "Settings of the app"),
         (name = "api", description = "This document"),
     ),

@@ -9,5 +9,6 @@ mod http;
 mod paging;
 mod private;
 mod profiles;
+mod rate_limits;
 mod support;
 mod wrong_values;

@@ -26,6 +26,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{group}" => "town",
         "{channel}" => "hall",
         "{user}" => "bob",
+        "{scope}" => "user",
         "{role}" => "mod",
         "{user_group}" => "staff",
         "{message}" => "1-1",
@@ -124,14 +125,26 @@ async fn a_wrong_value_in_a_body_is_reported_with_its_path() {
     let (mut unnamed, mut swept) = (Vec::new(), 0);
     let mut operations = operations(&document);
     // These make the message, the sender or the limits useless for the other operations.
-    operations
-        .sort_by_key(|operation| ["recall_message", "mute_member", "set_limits"].contains(&operation.id()));
+    let last = [
+        "recall_message",
+        "mute_member",
+        "set_limits",
+        "update_channel_rate_limits",
+    ];
+    operations.sort_by_key(|operation| last.iter().position(|id| *id == operation.id()));
     for operation in operations {
         let schema = &operation.says["requestBody"]["content"]["application/json"]["schema"];
         for field in fields(&document, schema) {
+            // All routes of rate limits share one schema, and so do all kinds but slow mode.
+            let valid = match (operation.id(), field[0].as_str()) {
+                ("update_channel_rate_limits", "message") => json!({"message": {"rate": 1}}),
+                ("update_channel_rate_limits", "slow_mode") => json!({"slow_mode": {"seconds": 1}}),
+                (id, _) if id.ends_with("_rate_limits") => continue,
+                _ => valid_body(&operation),
+            };
             swept += 1;
             for value in values() {
-                let mut body = valid_body(&operation);
+                let mut body = valid.clone();
                 if field == ["body"] {
                     body.as_object_mut().unwrap().remove("text");
                 }

@@ -1,0 +1,300 @@
+//! The endpoints that read and set rate limits, and the removal of the limits of deleted groups and channels.
+
+mod json;
+
+use axum::Json;
+use axum::extract::State;
+use throng_protocol::cluster::{
+    ChannelNames, GroupRequest, LimitsReply, LimitsRequest, Reply, Request, RuleChange,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ChannelId, GroupId, UserId};
+use throng_protocol::rate_limit::{Rule, Scope, Target};
+
+use self::json::{AppRateLimits, RateLimits, RateLimitsPatch};
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::found::found;
+use crate::input::{Input, Names};
+use crate::{Api, people, unexpected};
+
+/// Get the rate limits of the app
+///
+/// The app-wide limits, which only the cluster's operator sets, and the defaults for each group, channel and user.
+#[utoipa::path(
+    get,
+    path = "/v1/rate-limits",
+    tag = "rate limits",
+    responses(
+        (status = OK, description = "The limits of each scope", body = AppRateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn get_app_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+) -> Result<Json<AppRateLimits>, ApiError> {
+    let targets = Scope::ALL.iter().copied().flat_map(defaults).collect();
+    Ok(Json(AppRateLimits::new(&rules(&api, &app, targets).await?)))
+}
+
+/// Get the default rate limits of groups, channels or users
+#[utoipa::path(
+    get,
+    path = "/v1/rate-limits/defaults/{scope}",
+    tag = "rate limits",
+    params(("scope" = String, Path, description = "`group`, `channel` or `user`")),
+    responses(
+        (status = OK, description = "The defaults in effect", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn get_default_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(scope): Names<String>,
+) -> Result<Json<RateLimits>, ApiError> {
+    in_effect(&api, &app, each(&scope)?).await
+}
+
+/// Update the default rate limits of groups, channels or users
+///
+/// A default applies to each of them that has no limit of its own, in place of the operator's default. Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/rate-limits/defaults/{scope}",
+    tag = "rate limits",
+    params(("scope" = String, Path, description = "`group`, `channel` or `user`")),
+    request_body = RateLimitsPatch,
+    responses(
+        (status = OK, description = "The defaults in effect after the update", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
+    ),
+)]
+pub async fn update_default_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(scope): Names<String>,
+    Input(patch): Input<RateLimitsPatch>,
+) -> Result<Json<RateLimits>, ApiError> {
+    let target = each(&scope)?;
+    change(&api, &app, patch.check(target.scope())?.changes(&target, None)).await?;
+    in_effect(&api, &app, target).await
+}
+
+/// Get the rate limits of a group
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/rate-limits",
+    tag = "rate limits",
+    params(("group" = String, Path, description = "The group")),
+    responses(
+        (status = OK, description = "The limits in effect", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn get_group_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+) -> Result<Json<RateLimits>, ApiError> {
+    api.ask(GroupRequest::Info.of(&app, &group)).await?;
+    in_effect(&api, &app, Target::Group(group)).await
+}
+
+/// Update the rate limits of a group
+///
+/// They count the requests of all its members in all its channels together. Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/groups/{group}/rate-limits",
+    tag = "rate limits",
+    params(("group" = String, Path, description = "The group")),
+    request_body = RateLimitsPatch,
+    responses(
+        (status = OK, description = "The limits in effect after the update", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn update_group_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+    Input(patch): Input<RateLimitsPatch>,
+) -> Result<Json<RateLimits>, ApiError> {
+    let target = Target::Group(group.clone());
+    let changes = patch.check(Scope::Group)?.changes(&target, None);
+    api.ask(GroupRequest::Info.of(&app, &group)).await?;
+    change(&api, &app, changes).await?;
+    // A concurrent deletion may have removed the rules before this change, and the next group of the name would inherit it.
+    if let Err(error) = api.ask(GroupRequest::Info.of(&app, &group)).await {
+        if error.code() == Code::GroupUnknown {
+            remove_deleted(&api, &app, RuleChange::RemoveGroup(group)).await?;
+        }
+        return Err(error);
+    }
+    in_effect(&api, &app, target).await
+}
+
+/// Get the rate limits of a channel
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/rate-limits",
+    tag = "rate limits",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    responses(
+        (status = OK, description = "The limits in effect", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn get_channel_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+) -> Result<Json<RateLimits>, ApiError> {
+    let info = found(&api, app, group, channel).await?;
+    in_effect(&api, &info.app, Target::Channel(info.number)).await
+}
+
+/// Update the rate limits of a channel
+///
+/// They count the requests of all members together, except `slow_mode`, which applies to each. Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/groups/{group}/channels/{channel}/rate-limits",
+    tag = "rate limits",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    request_body = RateLimitsPatch,
+    responses(
+        (status = OK, description = "The limits in effect after the update", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn update_channel_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+    Input(patch): Input<RateLimitsPatch>,
+) -> Result<Json<RateLimits>, ApiError> {
+    let update = patch.check(Scope::Channel)?;
+    let info = found(&api, app.clone(), group.clone(), channel.clone()).await?;
+    let (target, names) = (Target::Channel(info.number), ChannelNames { group, channel });
+    change(&api, &app, update.changes(&target, Some(&names))).await?;
+    in_effect(&api, &app, target).await
+}
+
+/// Get the rate limits of a user
+///
+/// A user who does not exist yet has the defaults.
+#[utoipa::path(
+    get,
+    path = "/v1/users/{user}/rate-limits",
+    tag = "rate limits",
+    params(("user" = String, Path, description = "The user")),
+    responses(
+        (status = OK, description = "The limits in effect", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn get_user_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(user): Names<UserId>,
+) -> Result<Json<RateLimits>, ApiError> {
+    let number = people::number_or_nobody(&api, &app, &user).await?;
+    in_effect(&api, &app, Target::User(number)).await
+}
+
+/// Update the rate limits of a user
+///
+/// They count the user's requests on all devices and in all groups together. Setting a limit registers a user who does not
+/// exist yet. Idempotent.
+#[utoipa::path(
+    patch,
+    path = "/v1/users/{user}/rate-limits",
+    tag = "rate limits",
+    params(("user" = String, Path, description = "The user")),
+    request_body = RateLimitsPatch,
+    responses(
+        (status = OK, description = "The limits in effect after the update", body = RateLimits),
+        (status = FORBIDDEN, description = "The cluster version is below 3, or the app has too many limits", body = ErrorBody),
+    ),
+)]
+pub async fn update_user_rate_limits(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(user): Names<UserId>,
+    Input(patch): Input<RateLimitsPatch>,
+) -> Result<Json<RateLimits>, ApiError> {
+    let update = patch.check(Scope::User)?;
+    let target = Target::User(match update.sets_any() {
+        true => people::number(&api, &app, &user).await?,
+        false => people::number_or_nobody(&api, &app, &user).await?,
+    });
+    change(&api, &app, update.changes(&target, None)).await?;
+    in_effect(&api, &app, target).await
+}
+
+/// Removes the rules of a deleted group or channel. They are in another shard, so every retry of the deletion must repeat this.
+pub async fn remove_deleted(api: &Api, app: &AppId, removal: RuleChange) -> Result<(), ApiError> {
+    match change(api, app, vec![removal]).await {
+        // Below cluster version 3 there are no rules.
+        Err(error) if error.code() == Code::NotSupported => Ok(()),
+        result => result,
+    }
+}
+
+/// The target of the back end's defaults for the scope in a path.
+fn each(name: &str) -> Result<Target, ApiError> {
+    match name.parse::<Scope>() {
+        Ok(Scope::App) => Err(ApiError::invalid(
+            "the path: `scope` is group, channel or user; the cluster's operator sets app-wide limits, with `throng ctl limits`",
+        )),
+        Ok(scope) => Ok(Target::Each(scope)),
+        Err(_) => Err(ApiError::invalid("the path: `scope` is group, channel or user")),
+    }
+}
+
+fn defaults(scope: Scope) -> [Target; 2] {
+    [Target::Operator(scope), Target::Each(scope)]
+}
+
+/// The limits of a target, including the inherited ones.
+async fn in_effect(api: &Api, app: &AppId, target: Target) -> Result<Json<RateLimits>, ApiError> {
+    let scope = target.scope();
+    let mut targets = [&defaults(scope)[..], &[target]].concat();
+    targets.dedup();
+    Ok(Json(RateLimits::new(scope, &rules(api, app, targets).await?)))
+}
+
+async fn rules(api: &Api, app: &AppId, targets: Vec<Target>) -> Result<Vec<Rule>, ApiError> {
+    let app = app.clone();
+    match api
+        .ask(Request::Limits(LimitsRequest::Get { app, targets }))
+        .await?
+    {
+        Reply::Limits(LimitsReply::Rules(rules)) => Ok(rules.into_iter().map(|named| named.rule).collect()),
+        other => Err(unexpected(&other)),
+    }
+}
+
+async fn change(api: &Api, app: &AppId, changes: Vec<RuleChange>) -> Result<(), ApiError> {
+    let app = app.clone();
+    match api
+        .ask(Request::Limits(LimitsRequest::Change { app, changes }))
+        .await?
+    {
+        Reply::Limits(LimitsReply::Changed) => Ok(()),
+        other => Err(unexpected(&other)),
+    }
+}
