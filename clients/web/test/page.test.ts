@@ -147,17 +147,25 @@ test('what a window cannot send or keep is not lost', TIMEOUT, async (t) => {
   await ann.until('nothing that is unread', () => document.title === 'throng');
   for (const one of [ann, bob]) await one.opens('general');
 
-  // A window without a connection is closed: another one of the same user sends what it has left.
-  const second = await Person.at(browser, link, 'ann', elsewhere(network, false), { context: ann.page.browserContext() });
-  await second.writes('left behind');
-  await second.until('what waits', () => document.querySelector('.waiting')?.textContent?.includes('left behind'));
-  await second.until('the message in the outbox', isStored, 'outgoing', '');
-  await second.page.close();
+  // A window without a connection is closed: the next one of the same user sends what it has left. An open one would empty the outbox at once.
+  const shared = { context: ann.page.browserContext() };
+  const offline = (): Promise<Person> => Person.at(browser, link, 'ann', elsewhere(network, false), shared);
+  const closing = await offline();
+  await ann.page.close();
+  await closing.writes('left behind');
+  await closing.until('what waits', () => document.querySelector('.waiting')?.textContent?.includes('left behind'));
+  await closing.until('the message in the outbox', isStored, 'outgoing', '');
+  await closing.page.close();
+  await Person.at(browser, link, 'ann', {}, shared);
   await bob.sees('left behind');
+
+  // A connected window sends for one that is not.
+  await (await offline()).writes('handed over');
+  await bob.sees('handed over');
 
   // The disk is full: the user hears of it, and the message goes out all the same.
   const cid = await Person.at(browser, link, 'cid', {}, { quota: 1 });
-  await cid.sees('left behind');
+  await cid.sees('handed over');
   await cid.writes('there is no room');
   await cid.until('what the browser does not do', () => document.querySelector('.toast')?.textContent?.includes('cannot save data'));
   await bob.sees('there is no room');
