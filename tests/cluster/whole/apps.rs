@@ -26,12 +26,12 @@ fn run(dir: &Path, line: &str) -> (i32, String) {
 }
 
 #[track_caller]
-fn expect(dir: &Path, line: &str, code: i32, words: &str) {
+pub fn expect(dir: &Path, line: &str, code: i32, words: &str) {
     let (found, text) = run(dir, line);
     assert!(found == code && text.contains(words), "{line}: {found} {text}");
 }
 
-fn json_of(dir: &Path, line: &str) -> Value {
+pub fn json_of(dir: &Path, line: &str) -> Value {
     let (_, text) = run(dir, line);
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{line}: {text}"))
 }

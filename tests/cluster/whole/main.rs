@@ -40,6 +40,7 @@ mod pages;
 mod phone;
 mod profiles;
 mod python;
+mod rate_limits;
 mod readiness;
 mod recover;
 mod refresh;
