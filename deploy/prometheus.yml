@@ -136,6 +136,16 @@ groups:
         annotations:
           summary: "p99 ack latency is {{ $value | humanizeDuration }}"
           description: "Check fsync latency on the core nodes, and leader placement with throng ctl leaders."
+      - alert: ThrongAppRateLimited
+        expr: |-
+          sum by (app, kind) (rate(throng_core_rate_limit_refused_total{scope="app"}[5m])) > 1
+          or sum by (app, kind) (rate(throng_gateway_rate_limit_refused_total{scope="app"}[5m])) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the app {{ $labels.app }} is above its {{ $labels.kind }} limit"
+          description: "Find the source with throng ctl limits top. Limit that group or user, or raise the limit of the app."
       - alert: ThrongEdgeNearlyFull
         expr: |-
           throng_gateway_connections > 0.9 * throng_gateway_connections_max
