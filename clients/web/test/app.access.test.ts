@@ -112,17 +112,17 @@ async function tourSidebar(user: User, group: Group, check: Check): Promise<void
   await fill(user, 'dialog input', group.name);
   await check('browse', '.groups li:only-child');
   await user.press(`Create a channel in ${group.name}`);
-  await user.page.locator('input[name=private]').click();
+  await user.click('input[name=private]');
   await submit(user, 'name', 'general');
   await check('new-channel', '.form-error:not(:empty)');
   await choose(user, 'Add a group or chat', 'Create a group');
   await check('new-group', 'dialog form');
   for (const [item, selector] of Object.entries({ 'Edit profile': '.avatars', 'Keyboard shortcuts': '.shortcuts' })) {
-    await user.page.click('.account');
+    await user.click('.account');
     await user.press(item);
     await check(selector.slice(1), selector);
   }
-  await user.page.click('a[title=Mentions]');
+  await user.click('a[title=Mentions]');
   await check('mentions', '.excerpt');
 }
 

@@ -248,7 +248,7 @@ for (const width of WIDTHS) {
       await keyboard.press('Enter');
       await ann.type('and @zo');
       await ann.sees('.suggestions', zoe);
-      await ann.page.click('.suggestions [role=option]');
+      await ann.click('.suggestions [role=option]');
       await boxHas(ann, `@${bob} and @${zoe} `);
       await keyboard.press('Enter');
       assert.deepEqual((await delivered(ann, group, ` and @${zoe}`)).qualities?.mentions?.users?.sort(), [bob, zoe]);

@@ -73,7 +73,7 @@ for (const width of WIDTHS) {
       await chooser.accept([join(directory, 'small.png')]);
       const { place } = await sendWith('small');
       assert.equal(await alphaOfCorner(ann, `${at(place)} .picture img`), 0);
-      await ann.page.click(`${at(place)} .picture`);
+      await ann.click(`${at(place)} .picture`);
       await ann.page.waitForSelector('.large-view img');
       await ann.press('Close');
       await act(ann, place, 'Reply');
@@ -180,12 +180,12 @@ for (const width of WIDTHS) {
       await ann.press('avocado');
       await ann.page.waitForSelector('textarea:focus');
       await bob.sees('.chip[aria-pressed=false]', '🥑 1');
-      await bob.page.click('.chip');
+      await bob.click('.chip');
       await ann.sees('.chip[aria-pressed=true]', '🥑 2');
       await act(ann, ok, 'See who reacted');
       await ann.sees('.reactors', bobName);
       await ann.press('Close');
-      await bob.page.locator('.chip[aria-pressed=true]').click();
+      await bob.click('.chip[aria-pressed=true]');
       await ann.sees('.chip', '🥑 1');
     });
     await context.test('an edit shows no typing, and a message ends it', async () => {

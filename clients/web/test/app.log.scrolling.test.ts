@@ -112,7 +112,7 @@ for (const width of WIDTHS) {
       });
     });
     await t.test('the wheel wins in a busy channel', async () => {
-      await bob.page.click('.jump');
+      await bob.click('.jump');
       await shows(bob, head);
       let isBusy = true;
       const traffic = (async () => {
@@ -141,7 +141,7 @@ for (const width of WIDTHS) {
     });
     await t.test('it stands still while messages, a quoted original and a profile arrive', async () => {
       const original = await group.say('other', name, 'a long original '.repeat(30));
-      await bob.page.click('.jump');
+      await bob.click('.jump');
       await titleCounts(bob, 0);
       await shows(bob, head);
       await wheel(bob, -30);

@@ -37,7 +37,7 @@ async function isAt(user: User, expected: View): Promise<void> {
 }
 
 async function jumpToLatest(user: User, head: number): Promise<void> {
-  await user.page.locator('.jump').click();
+  await user.click('.jump');
   await shows(user, head);
   await titleCounts(user, 0);
 }
@@ -227,7 +227,7 @@ for (const width of WIDTHS) {
       await go(bob, group.url('general', id));
       await bob.sees('.toast', 'no longer available');
       await viewOf(bob);
-      await bob.page.click('.toast button');
+      await bob.click('.toast button');
       await bob.page.waitForSelector('.toast', { hidden: true });
     };
 
@@ -237,7 +237,7 @@ for (const width of WIDTHS) {
     });
     await t.test('a quote leads to its original, and Back returns', async () => {
       const left = await viewOf(bob);
-      await bob.page.click('.quote');
+      await bob.click('.quote');
       await shows(bob, 10);
       await bob.page.waitForSelector('.target[data-seq="10"]');
       await bob.page.goBack();

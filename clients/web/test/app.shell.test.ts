@@ -40,7 +40,7 @@ const COUNT = '.bar .count';
 const mentioning = (user: User): object => ({ mentions: { users: [user.name] } });
 
 async function openMembers(user: User): Promise<void> {
-  await user.page.locator('button[title=Members]').click();
+  await user.click('button[title=Members]');
   await has(user, '.members li');
 }
 
@@ -55,7 +55,7 @@ async function openMember(user: User, name: string): Promise<void> {
 
 async function openAccount(user: User, item: string): Promise<void> {
   await user.showList();
-  await user.page.click('.account');
+  await user.click('.account');
   await user.press(item);
 }
 
@@ -115,7 +115,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     const twins = [bob.name.toUpperCase(), bob.name.replace('o', 'о')];
     await group.api('POST', 'members', { users: twins });
     await openAccount(ann, 'Edit profile');
-    await ann.page.locator('input[aria-label="🦊"]').click();
+    await ann.click('input[aria-label="🦊"]');
     await submit(ann, 'displayName', bob.name);
     await has(ann, '.account .avatar[data-initial="🦊"]');
     for (const sender of [ann.name, bob.name, ...twins]) await group.say('general', sender, 'hello');
@@ -191,7 +191,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     const add = async (typed: string): Promise<void> => {
       await ann.press('Add people');
       await fill(ann, 'input[name=members]', typed);
-      if (typed.length < bob.name.length) await ann.page.locator(`.suggested [title="@${bob.name}"]`).click();
+      if (typed.length < bob.name.length) await ann.click(`.suggested [title="@${bob.name}"]`);
       await has(ann, 'input[name=members]:focus');
       await keys(ann, 'Enter');
       await ann.sees('.panel h2', '2 members');
@@ -199,7 +199,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     };
     await Promise.all([ann.showList(), bob.showList()]);
     await ann.press(`Create a channel in ${club}`);
-    await ann.page.locator('input[name=private]').click();
+    await ann.click('input[name=private]');
     await submit(ann, 'name', 'secret');
     await ann.sees('main h1', 'secret');
     await api('PUT', `${encodeURIComponent(club)}/channels/marker`);
@@ -211,7 +211,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await choose(ann, 'Remove from channel', 'Remove');
     await Promise.all([lacks(bob, row), lacks(ann, 'dialog'), ann.sees('.panel h2', '1 member')]);
     await add(bob.name.replace('b', 'B'));
-    await bob.page.locator(row).click();
+    await bob.click(row);
     await bob.sees('main h1', 'secret');
     await openMembers(bob);
     await openMember(bob, ann.name);
@@ -253,7 +253,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
   await context.test('a direct chat is started from a part of a name', async () => {
     await choose(ann, 'Add a group or chat', 'New direct message');
     await fill(ann, 'dialog input', bob.name.slice(1));
-    await ann.page.locator(`.suggested [title="@${bob.name}"]`).click();
+    await ann.click(`.suggested [title="@${bob.name}"]`);
     await ann.press('Open');
     await ann.sees('.message', 'just us');
   });
@@ -277,7 +277,7 @@ scene('two people share groups and channels', async ({ context, width, ann, bob:
     await group.api('PUT', 'roles/everyone', { permissions: ['send'] });
     await go(bob, group.url('other'));
     await bob.sees('main h1', 'other');
-    await bob.page.locator('button[title=Members]').click();
+    await bob.click('button[title=Members]');
     await bob.sees('.members', 'This group does not show its members.');
     assert.deepEqual(await textsOf(bob, '.members button'), []);
   });
@@ -308,7 +308,7 @@ scene('the member panel', async ({ context, width, ann, bob, group }) => {
     await assert.rejects(group.say('general', bob, 'hello'), /muted/);
     await openMember(ann, bob);
     await ann.press('Mute');
-    await ann.page.locator('.choices label:last-child').click();
+    await ann.click('.choices label:last-child');
     await ann.press('Apply');
     await ann.sees('.toast', 'can write again');
     await group.say('general', bob, 'hello');
@@ -361,10 +361,10 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
   });
 
   await context.test('leads to the list of mentions, and that to the message', async () => {
-    await ann.page.click('a[title=Mentions]');
+    await ann.click('a[title=Mentions]');
     await ann.sees('.excerpt', `other · ${group.name}`);
     await has(ann, '.mentioned [aria-label=unread]');
-    await ann.page.click('.excerpt');
+    await ann.click('.excerpt');
     await ann.sees('.message.target', 'look');
     await ann.send('seen');
     await lacks(ann, `${row} .mentions`);
@@ -519,7 +519,7 @@ scene('addresses', async ({ context, width, ann, bob, group }) => {
     await ann.sees('.excerpt', 'It costs $5');
     assert.match((await textsOf(ann, '.excerpt .summary')).join(), /…$/);
     assert.equal((await textsOf(ann, '.excerpt mark')).join().normalize(), 'café');
-    await ann.page.click('.excerpt mark');
+    await ann.click('.excerpt mark');
     await ann.page.waitForSelector('.message.target', { visible: true });
     assert.equal(ann.page.url(), group.url('general', id));
   });

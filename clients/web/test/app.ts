@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import type { Browser, CDPSession, ElementHandle, Page } from 'puppeteer-core';
+import type { Browser, CDPSession, JSHandle, Page, Point } from 'puppeteer-core';
 import { PATIENCE_MS, serveBuilt, type Told } from './browser.ts';
 import { api, link } from './cluster.ts';
 
@@ -46,11 +46,34 @@ export class Group {
   }
 }
 
-/** Runs in the page. An error would otherwise expire before a slow machine has read or dismissed it. */
-function holdErrors(): void {
+/** Runs in the page. A toast would otherwise fade before a slow machine has read, audited or dismissed it. */
+function holdToasts(): void {
   const sheet = new CSSStyleSheet();
-  sheet.replaceSync('.toast.error { animation-delay: 1000s !important }');
+  sheet.replaceSync('.toast { animation-delay: 1000s !important }');
   document.adoptedStyleSheets = [sheet];
+}
+
+/**
+ * Runs in the page. Returns the centre of the first visible match, if a click there would hit it: it is not covered, and has not moved for a frame.
+ * With a `name`, the match is a control of that name in the open dialog, or else in the selected element.
+ */
+async function clickable(selector: string, name: string | null): Promise<Point | undefined> {
+  const controls = (): Element[] => [...((document.querySelector('dialog') ?? document.querySelector(selector))?.querySelectorAll('button, a') ?? [])];
+  const matches = name === null ? [...document.querySelectorAll(selector)] : controls().filter((one) => (one.ariaLabel ?? one.textContent.trim()) === name);
+  const target = matches.find((one) => one.checkVisibility({ visibilityProperty: true }));
+  if (!target) return undefined;
+  const centre = (): Point => {
+    const { left, top, width, height } = target.getClientRects()[0] ?? new DOMRect();
+    return { x: left + width / 2, y: top + height / 2 };
+  };
+  const before = centre();
+  // Resize observers, which place popovers and rows, run after the animation callbacks of their frame.
+  for (let frames = 0; frames < 2; frames += 1) await new Promise(requestAnimationFrame);
+  const { x, y } = centre();
+  if (x !== before.x || y !== before.y) return undefined;
+  if (target.contains(document.elementFromPoint(x, y))) return { x, y };
+  target.scrollIntoView({ block: 'nearest' });
+  return undefined;
 }
 
 /** A window with its own storage. It has the focus until `setFocus(false)`. */
@@ -75,7 +98,7 @@ export class User {
     page.setDefaultTimeout(PATIENCE_MS);
     page.on('pageerror', (error) => user.errors.push(`exception: ${(error as Error).stack ?? error}`));
     page.on('console', (message) => message.type() === 'error' && user.errors.push(message.text()));
-    await Promise.all([page.setViewport({ width, height: 800 }), user.setFocus(true), serveBuilt(page, told), page.evaluateOnNewDocument(holdErrors)]);
+    await Promise.all([page.setViewport({ width, height: 800 }), user.setFocus(true), serveBuilt(page, told), page.evaluateOnNewDocument(holdToasts)]);
     await page.goto(url);
     return user;
   }
@@ -96,8 +119,12 @@ export class User {
 
   /** Waits until a condition holds in the page. */
   async until<Args extends unknown[]>(what: string, holds: (...args: Args) => unknown, ...args: Args): Promise<void> {
+    await this.result(what, holds, ...args);
+  }
+
+  private async result<Args extends unknown[]>(what: string, holds: (...args: Args) => unknown, ...args: Args): Promise<JSHandle> {
     try {
-      await this.page.waitForFunction(holds as (...args: unknown[]) => unknown, {}, ...args);
+      return await this.page.waitForFunction(holds as (...args: unknown[]) => unknown, {}, ...args);
     } catch (error) {
       const text = await this.page.evaluate(() => document.body.textContent.slice(0, 2_000));
       throw new Error(`${this.name} did not get ${what}: ${(error as Error).message}\n${text}\n${this.errors.join('\n')}`);
@@ -136,12 +163,17 @@ export class User {
 
   /** Clicks the visible button, link or menu item with a name, in the open dialog if there is one. */
   async press(name: string, within = 'body'): Promise<void> {
-    const find = (name: string, within: string): Element | undefined =>
-      [...((document.querySelector('dialog') ?? document.querySelector(within))?.querySelectorAll('button, a') ?? [])].find(
-        (one) => (one.ariaLabel ?? one.textContent.trim()) === name && one.checkVisibility({ visibilityProperty: true }),
-      );
-    await this.until(`a control named “${name}”`, find, name, within);
-    await ((await this.page.evaluateHandle(find, name, within)) as ElementHandle).click();
+    await this.clickAt(await this.result(`a clickable control named “${name}”`, clickable, within, name));
+  }
+
+  /** Clicks the first visible element that matches a selector. */
+  async click(selector: string): Promise<void> {
+    await this.clickAt(await this.result(`a clickable ${selector}`, clickable, selector, null));
+  }
+
+  private async clickAt(point: JSHandle): Promise<void> {
+    const { x, y } = (await point.jsonValue()) as Point;
+    await this.page.mouse.click(x, y);
   }
 
   /** Shows the channel list, which at phone width means leaving the channel. */
@@ -152,7 +184,7 @@ export class User {
 
   async open(group: Group, channel: string): Promise<void> {
     await this.showList();
-    await this.page.locator(`.row[aria-label^="${channel} · ${group.name}"]`).click();
+    await this.click(`.row[aria-label^="${channel} · ${group.name}"]`);
     await this.placed();
   }
 
