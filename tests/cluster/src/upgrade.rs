@@ -6,6 +6,7 @@
 mod clients;
 mod finish;
 mod killed;
+mod limits;
 mod programs;
 mod records;
 pub mod released;
@@ -53,6 +54,8 @@ pub enum Phase {
     Killed,
     /// Clients and tools of the released build use a cluster of the new one.
     Clients,
+    /// Clients of the released SDK exceed a rate limit of the new build.
+    Limits,
     /// Programs that were written for the released SDK are built with the new one.
     Programs,
     /// The level of the cluster rises, and the released build takes no part any more.
@@ -61,11 +64,12 @@ pub enum Phase {
 
 impl Phase {
     /// Every phase, in its order.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Rolling,
         Self::Records,
         Self::Killed,
         Self::Clients,
+        Self::Limits,
         Self::Programs,
         Self::Finish,
     ];
@@ -77,6 +81,7 @@ impl Phase {
             Self::Records => "records",
             Self::Killed => "killed",
             Self::Clients => "clients",
+            Self::Limits => "limits",
             Self::Programs => "programs",
             Self::Finish => "finish",
         }
@@ -143,6 +148,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
             Phase::Records => records::run(orders, &folder, &mut report).await,
             Phase::Killed => killed::run(orders, &folder, &mut report).await,
             Phase::Clients => clients::run(orders, &folder, &mut report).await,
+            Phase::Limits => limits::run(orders, &folder, &mut report).await,
             Phase::Programs => programs::run(orders, &folder, &mut report),
             Phase::Finish => finish::run(orders, &folder, &mut report).await,
         };

@@ -19,7 +19,7 @@ use crate::system::blocking;
 const PLACE: [&str; 4] = ["--group", "lobby", "--channel", "general"];
 
 /// How the line begins by which `throng up` says that it serves.
-const SERVES: &str = "Talk to it";
+pub const SERVES: &str = "Talk to it";
 
 /// Starts a system as most do, and uses it as who has the released build.
 pub async fn run(orders: &Orders, folder: &Path, report: &mut Report) -> Result<()> {

@@ -89,6 +89,23 @@ pub struct Clients {
     pub python: bool,
 }
 
+/// The result of [`Phase::Limits`].
+#[derive(Debug, Default, Serialize)]
+pub struct Limits {
+    /// Clients of the released SDK.
+    pub clients: u64,
+    /// Clients whose messages are all in the log, once and in order.
+    pub clients_in_order: u64,
+    /// Messages of all clients.
+    pub sent: u64,
+    /// Messages in the log.
+    pub stored: u64,
+    /// Recent refusals at the leader, which show that the limit was reached.
+    pub refused_per_s: f64,
+    /// The duration of the replay.
+    pub seconds: f64,
+}
+
 /// What came of [`Phase::Programs`].
 #[derive(Debug, Default, Serialize)]
 pub struct Programs {
@@ -135,6 +152,8 @@ pub struct Report {
     pub killed: Option<Killed>,
     /// Clients and tools of the released build.
     pub clients: Option<Clients>,
+    /// Clients of the released SDK under a rate limit.
+    pub limits: Option<Limits>,
     /// Programs written for the released SDK.
     pub programs: Option<Programs>,
     /// The end of an upgrade.
@@ -170,6 +189,10 @@ impl Report {
                 .clients
                 .as_ref()
                 .is_some_and(|clients| clients.chat && clients.tools),
+            Phase::Limits => self.limits.as_ref().is_some_and(|limits| {
+                limits.refused_per_s > 0.0
+                    && (limits.stored, limits.clients_in_order) == (limits.sent, limits.clients)
+            }),
             Phase::Programs => self.programs.as_ref().is_some_and(|programs| programs.tests > 0),
             Phase::Finish => self.finish.as_ref().is_some_and(|finish| {
                 let settled = finish.readmitted || (finish.refused_at_folder && finish.refused_by_nodes);
@@ -186,6 +209,7 @@ impl Report {
             Phase::Records => serde_json::to_string(&self.records),
             Phase::Killed => serde_json::to_string(&self.killed),
             Phase::Clients => serde_json::to_string(&self.clients),
+            Phase::Limits => serde_json::to_string(&self.limits),
             Phase::Programs => serde_json::to_string(&self.programs),
             Phase::Finish => serde_json::to_string(&self.finish),
         };
@@ -236,6 +260,14 @@ mod tests {
                 tools: true,
                 python: false,
             }),
+            limits: Some(Limits {
+                clients: 2,
+                clients_in_order: 2,
+                sent: 20,
+                stored: 20,
+                refused_per_s: 3.0,
+                seconds: 1.0,
+            }),
             programs: Some(Programs {
                 examples: 1,
                 tests: 2,
@@ -261,7 +293,7 @@ mod tests {
         for phase in Phase::ALL {
             assert!(!Report::default().holds(&[phase]), "{phase:?}");
         }
-        let broken: [fn(&mut Report); 8] = [
+        let broken: [fn(&mut Report); 10] = [
             |report| report.failures.push("it".to_owned()),
             |report| report.rolling.as_mut().unwrap().talked.lost = 1,
             |report| report.rolling.as_mut().unwrap().replayed = 1,
@@ -269,6 +301,8 @@ mod tests {
             |report| report.records.as_mut().unwrap().led_by_new = 5,
             |report| report.killed.as_mut().unwrap().snapshots_to_old = 0,
             |report| report.clients.as_mut().unwrap().tools = false,
+            |report| report.limits.as_mut().unwrap().clients_in_order = 1,
+            |report| report.limits.as_mut().unwrap().refused_per_s = 0.0,
             |report| report.finish.as_mut().unwrap().refused_by_nodes = false,
         ];
         for (case, breakage) in broken.iter().enumerate() {
