@@ -12,6 +12,7 @@ mod fanout;
 mod growth;
 mod history;
 mod kernels;
+mod limits;
 mod list;
 mod observed;
 mod operator;
@@ -51,6 +52,8 @@ enum Command {
     Growth(growth::GrowthArgs),
     /// What it costs the core that many people read history at one edge
     History(history::HistoryArgs),
+    /// The accuracy of rate limits, and another app's latency under floods and overload
+    Limits(limits::LimitsArgs),
     /// What the list of all channels costs after an absence, whatever was missed
     List(list::ListArgs),
     /// How many commands it costs session shards that many people read a lively channel
@@ -77,6 +80,7 @@ fn main() -> ExitCode {
         Command::Changes(args) => on_tokio(changes::run(args)),
         Command::Commit(args) => on_tokio(commit::run(args)).map(|()| true),
         Command::History(args) => on_tokio(history::run(args)),
+        Command::Limits(args) => limits::run(&args),
         Command::List(args) => on_tokio(list::run(args)),
         Command::Readers(args) => on_tokio(readers::run(args)),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)).map(|()| true),

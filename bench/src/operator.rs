@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use throng_protocol::cluster::{
-    self, Answer, GroupRequest, MEMBERS_PAGE_MAX, PeerId, REQUEST_LANE, Refusal, Reply, Request,
+    self, Answer, GroupRequest, MEMBERS_PAGE_MAX, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request,
 };
 use throng_protocol::ids::{AppId, GroupId, NodeId, UserId, UserNumber};
+use throng_protocol::placement::ClusterMap;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
 /// How long one node may take to answer.
@@ -61,6 +62,14 @@ impl Operator {
             nodes: cores.collect(),
             app: AppId::new(&file.app_id)?,
         })
+    }
+
+    /// The cluster's shards and their nodes.
+    pub async fn map(&self) -> Result<ClusterMap> {
+        match self.ask(&Request::Meta(MetaRequest::Map)).await? {
+            Reply::Map(map) => Ok(map),
+            other => bail!("the reply to a request for the map is {other:?}"),
+        }
     }
 
     /// Makes so many users members of a group.

@@ -6,6 +6,9 @@ use std::process::Command;
 
 const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
 
+#[path = "fanout/limits.rs"]
+mod limits;
+
 #[test]
 fn every_system_delivers_everything_and_its_cost_is_told() {
     if !throng_tools::on_linux("CPU affinity and /proc") {

@@ -134,6 +134,13 @@ impl Factory {
         }
     }
 
+    /// For clients of another app than that of `cluster.json`.
+    pub fn of_app(cluster: &Path, app: &str, secret: &str) -> Result<Self> {
+        let mut factory = Self::read(cluster, 0)?;
+        (factory.file.app_id, factory.file.app_secret) = (app.to_owned(), secret.to_owned());
+        Ok(factory)
+    }
+
     fn read(cluster: &Path, clients: usize) -> Result<Self> {
         let file = std::fs::read(cluster.join("cluster.json")).context("reading cluster.json")?;
         let file: ClusterFile = serde_json::from_slice(&file)?;
@@ -156,6 +163,11 @@ impl Factory {
     /// The socket of a client.
     pub fn endpoint(&self, number: usize) -> &ClientEndpoint {
         &self.endpoints[number % self.endpoints.len()]
+    }
+
+    /// The addresses of all edges.
+    pub fn edges(&self) -> &[String] {
+        &self.file.edges
     }
 
     /// Where the edge is.
