@@ -3,8 +3,8 @@
 
 pub(crate) mod access;
 mod admit;
-mod append;
-mod change;
+pub(crate) mod append;
+pub(crate) mod change;
 pub(crate) mod changes;
 pub(crate) mod dedupe;
 mod deliver;

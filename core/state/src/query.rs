@@ -5,6 +5,7 @@ mod access;
 mod deletion;
 mod erasure;
 mod feed;
+mod forecast;
 mod hidden;
 mod management;
 mod members;
@@ -37,6 +38,7 @@ pub use access::{
 pub use deletion::{deleted_channels, forgetting, is_deleting, issued_channels, kept_channels};
 pub use erasure::{erasure_jobs, erasure_notices, erasure_status};
 pub use feed::{FeedPosition, FeedStep, feed_step, fence_table};
+pub use forecast::{Forecast, forecast};
 pub use hidden::hidden;
 pub use management::{
     Extent, NumberStock, Standing, channel_by_name, channels, channels_on, extent, group_info, groups,

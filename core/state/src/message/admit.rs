@@ -5,7 +5,7 @@ use throng_planted::planted;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ClientMessageId, Seq, Ts, UserNumber};
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
-use throng_protocol::model::{EntryKind, GrantClaims, KeptQualities, Permissions};
+use throng_protocol::model::{EntryKind, GrantClaims, KeptQualities, Level, Permissions};
 
 use super::At;
 use super::access;
@@ -54,8 +54,8 @@ pub(super) struct NextEntry {
 
 impl Writing<'_> {
     /// Judges it.
-    pub fn admit(&self, at: &At<'_>) -> Outcome<Admitted> {
-        let (view, channel) = (at.view, self.channel);
+    pub fn admit(&self, view: &dyn View, level: Level) -> Outcome<Admitted> {
+        let channel = self.channel;
         let Some(log) = read::<LogRecord>(view, &keys::log(channel))? else {
             let text = format!("there is no channel {channel} here");
             return Err(Stop::refused(Code::ChannelUnknown, text));
@@ -80,7 +80,7 @@ impl Writing<'_> {
             return Err(Stop::refused(Code::Internal, text));
         }
         let sent_key = keys::sent(channel, claims.number, self.id);
-        let keys = KeyTime::at(view, at.level, self.proposed_ms, ts)?;
+        let keys = KeyTime::at(view, level, self.proposed_ms, ts)?;
         match dedupe::lookup(view, &sent_key, &self.fields, keys)? {
             Known::Repeat { seq, ts } => return Ok(Admitted::Repeat { log, seq, ts }),
             Known::Conflict { seq } => {

@@ -2,17 +2,18 @@
 
 use throng_planted::planted;
 use throng_protocol::code::Code;
-use throng_protocol::ids::Seq;
+use throng_protocol::ids::{Epoch, Seq, Ts};
 use throng_protocol::limits::BODY_BYTES_MAX;
-use throng_protocol::model::{EntryKind, KeptQualities, Permissions, check_expansion};
+use throng_protocol::model::{EntryKind, KeptQualities, Level, Permissions, check_expansion};
 
 use super::admit::{Admitted, Writing};
 use super::{At, dedupe, mention, quote};
 use crate::command::AppendMessage;
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
+use crate::query::Forecast;
 use crate::record::{ChangedRecord, EntryRecord, ExpansionRecord};
-use crate::{Reply, keys};
+use crate::{Reply, View, keys};
 
 /// Appends a message, or answers as its first attempt was answered.
 pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects) -> Outcome {
@@ -22,26 +23,10 @@ pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects
         return Err(Stop::refused(Code::MessageTooLarge, text));
     }
     check(message)?;
-    let writing = Writing {
-        channel: message.channel,
-        claims: &message.claims,
-        id: message.client_message_id,
-        first_attempt_ms: message.first_attempt_ms,
-        proposed_ms: message.proposed_ms,
-        fields: dedupe::hash(message),
-        permission: permission(message),
-        speaks: true,
-    };
-    let place = match writing.admit(at)? {
+    let writing = writing(message);
+    let place = match writing.admit(at.view, at.level)? {
         Admitted::New(place) => place,
-        Admitted::Repeat { log, seq, ts } => {
-            return Ok(Reply::Appended {
-                epoch: log.epoch,
-                seq,
-                ts,
-                repeat: true,
-            });
-        }
+        Admitted::Repeat { log, seq, ts } => return Ok(repeated(log.epoch, seq, ts)),
     };
     if !planted!("group_limits_ignored") {
         judge_size(message)?;
@@ -76,6 +61,38 @@ pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects
         ts,
         repeat: false,
     })
+}
+
+/// The expected result of a message.
+pub(crate) fn forecast(view: &dyn View, level: Level, message: &AppendMessage) -> Outcome<Forecast> {
+    check(message)?;
+    Ok(match writing(message).admit(view, level)? {
+        Admitted::New(_) => Forecast::Accepted,
+        Admitted::Repeat { log, seq, ts } => Forecast::Stored(repeated(log.epoch, seq, ts)),
+    })
+}
+
+/// The ack of a retry.
+fn repeated(epoch: Epoch, seq: Seq, ts: Ts) -> Reply {
+    Reply::Appended {
+        epoch,
+        seq,
+        ts,
+        repeat: true,
+    }
+}
+
+fn writing(message: &AppendMessage) -> Writing<'_> {
+    Writing {
+        channel: message.channel,
+        claims: &message.claims,
+        id: message.client_message_id,
+        first_attempt_ms: message.first_attempt_ms,
+        proposed_ms: message.proposed_ms,
+        fields: dedupe::hash(message),
+        permission: permission(message),
+        speaks: true,
+    }
 }
 
 /// What its sender must be let do.

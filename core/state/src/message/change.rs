@@ -7,11 +7,11 @@
 use bytes::Bytes;
 use throng_planted::planted;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, Position, Seq, UserNumber};
+use throng_protocol::ids::{ChannelNumber, Position, Seq, Ts, UserNumber};
 use throng_protocol::limits::EXPANSION_KEYS_MAX;
 use throng_protocol::model::{
-    Change, EntryKind, GrantClaims, GroupLimits, Hole, KeptChange, KeptMentions, KeptQualities, Mentions,
-    Permissions, Qualities,
+    Change, EntryKind, GrantClaims, GroupLimits, Hole, KeptChange, KeptMentions, KeptQualities, Level,
+    Mentions, Permissions, Qualities,
 };
 
 use super::admit::{Admitted, NextEntry, Writing};
@@ -22,8 +22,10 @@ use crate::command::ChangeMessage;
 use crate::effect::Effects;
 use crate::limits::MENTIONED_BEFORE_MAX;
 use crate::outcome::{Outcome, Stop};
+use crate::query::Forecast;
 use crate::record::{
-    ANYBODY, ChangedRecord, EntryRecord, ExpansionRecord, Record, Touched, corrupt, read, read_present,
+    ANYBODY, ChangedRecord, EntryRecord, ExpansionRecord, LogRecord, Record, Touched, corrupt, read,
+    read_present,
 };
 use crate::{ApplyError, Reply, View, keys};
 
@@ -34,18 +36,9 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
     }
     let kind = message.change.said.kind();
     let writing = writing(message);
-    let mut place = match writing.admit(at)? {
+    let mut place = match writing.admit(at.view, at.level)? {
         Admitted::New(place) => place,
-        Admitted::Repeat { log, seq, ts } => {
-            let entry: EntryRecord = read_present(at.view, &keys::entry(message.channel, seq))?;
-            return Ok(Reply::Changed {
-                epoch: log.epoch,
-                seq,
-                ts,
-                repeat: true,
-                before: entry.before,
-            });
-        }
+        Admitted::Repeat { log, seq, ts } => return repeated(at.view, &log, seq, ts),
     };
     let (channel, target) = (message.channel, message.target);
     let mut changing = changeable(at.view, &place, channel, target, message.claims.number)?;
@@ -91,6 +84,34 @@ pub(super) fn change(at: &At<'_>, message: &ChangeMessage, effects: &mut Effects
         ts,
         repeat: false,
         before,
+    })
+}
+
+/// The expected result of a change.
+pub(crate) fn forecast(view: &dyn View, level: Level, message: &ChangeMessage) -> Outcome<Forecast> {
+    let place = match writing(message).admit(view, level)? {
+        Admitted::New(place) => place,
+        Admitted::Repeat { log, seq, ts } => return repeated(view, &log, seq, ts).map(Forecast::Stored),
+    };
+    let (change, claims) = (&message.change.said, &message.claims);
+    let changing = changeable(view, &place, message.channel, message.target, claims.number)?;
+    changing.judge(change, claims)?;
+    let removes = matches!(change, Change::Recall | Change::Delete);
+    Ok(match removes && changing.entry.sender_number != claims.number {
+        true => Forecast::Moderation,
+        false => Forecast::Accepted,
+    })
+}
+
+/// The ack of a retry.
+fn repeated(view: &dyn View, log: &LogRecord, seq: Seq, ts: Ts) -> Outcome {
+    let entry: EntryRecord = read_present(view, &keys::entry(log.info.number, seq))?;
+    Ok(Reply::Changed {
+        epoch: log.epoch,
+        seq,
+        ts,
+        repeat: true,
+        before: entry.before,
     })
 }
 
