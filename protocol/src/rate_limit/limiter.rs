@@ -20,6 +20,9 @@ const CACHED_MS_MIN: u64 = 100;
 /// The range of the jitter that is added to a wait: as long as the wait, within these bounds.
 const JITTER_MS: (u32, u32) = (100, 1_000);
 
+/// The delay of a peer's debits whose overshoot is still repaid in full.
+const PEER_DELAY_MS: u64 = 1_000;
+
 /// The owner of a bucket within an app.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Subject {
@@ -177,9 +180,31 @@ impl Limiter {
         Verdict::Admitted { charged, over }
     }
 
-    /// Takes a charge even if that leaves a debt: for a cost that is known only afterwards, or that another node admitted.
+    /// Takes a charge even if that leaves a debt: for a cost that is known only afterwards.
     pub fn debit(&mut self, app: &AppId, policy: &Policy, charge: &Charge, now_ms: u64) {
         if let Some(limit) = policy.limit(&charge.subject, charge.kind) {
+            self.take(app, charge, limit, now_ms);
+        }
+    }
+
+    /// Takes a charge that one of `peers` other nodes admitted, unless the debt already exceeds a burst and a second per peer.
+    /// Heartbeat delay cannot cause such a debt. Two peers that are cut off from each other can, without bound.
+    pub fn debit_from_peer(
+        &mut self,
+        app: &AppId,
+        policy: &Policy,
+        charge: &Charge,
+        peers: usize,
+        now_ms: u64,
+    ) {
+        let Some(limit) = policy.limit(&charge.subject, charge.kind) else {
+            return;
+        };
+        let is_capped = self.bucket(app, charge, limit, now_ms).is_some_and(|bucket| {
+            let per_peer_ms = bucket.burst_ms().saturating_add(PEER_DELAY_MS);
+            bucket.wait_ms(0) > per_peer_ms.saturating_mul(peers as u64)
+        });
+        if !is_capped {
             self.take(app, charge, limit, now_ms);
         }
     }

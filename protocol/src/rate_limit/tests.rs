@@ -42,6 +42,18 @@ fn send(limiter: &mut Limiter, policy: &Policy, subjects: &[Subject], now_ms: u6
 }
 
 #[test]
+fn the_debt_from_peers_is_capped() {
+    let policy = defaults(&[(Scope::App, Limit::per_second(10, 10))]);
+    let mut limiter = Limiter::new(16);
+    // Two peers that are cut off from each other both admit the full rate for a minute.
+    for now_ms in (0..=60_000).step_by(100) {
+        limiter.debit_from_peer(&app(), &policy, &charge(Subject::App, 2), 2, now_ms);
+    }
+    let limited = send(&mut limiter, &policy, &[Subject::App], 60_000).unwrap();
+    assert!((4_000..=4_300).contains(&limited.wait_ms), "{limited:?}");
+}
+
+#[test]
 fn the_most_specific_rule_wins() {
     let rate = |rate| Limit::per_second(rate, rate);
     let policy: Policy = [
