@@ -1,4 +1,5 @@
-//! The cluster as one node sees it: the map, membership, peers, heartbeats, leader placement, cluster versions and clock skew.
+//! The cluster as one node sees it: the map, membership, peers, heartbeats, leader placement, cluster versions, clock skew and
+//! rate limits.
 //!
 //! [`Cluster`] is the context of this layer. The layers above use it to find the replica or the leader of a shard.
 
@@ -12,6 +13,7 @@ pub(crate) mod map;
 pub(crate) mod membership;
 pub(crate) mod peers;
 pub(crate) mod placement;
+pub(crate) mod rate_limits;
 pub(crate) mod rtt;
 pub(crate) mod stale;
 pub(crate) mod traffic;
@@ -42,6 +44,7 @@ use levels::Levels;
 use map::{ClusterState, ClusterWatch};
 use peers::Peers;
 use placement::Leaders;
+use rate_limits::RateLimits;
 use rtt::RttMonitor;
 use stale::StoreChecks;
 
@@ -62,6 +65,7 @@ pub(crate) struct Cluster {
     /// The operator's leader preferences.
     pub placement: Leaders,
     pub levels: Levels,
+    pub rate_limits: RateLimits,
     pub local: membership::LocalNode,
     /// Cancelled when the node begins a graceful shutdown.
     pub draining: CancellationToken,

@@ -67,6 +67,22 @@ pub(crate) struct Counters {
     pub clock_ahead: Gauge<f64, AtomicU64>,
     /// The same in milliseconds, for the deprecated metric name.
     pub clock_ahead_ms: Gauge,
+    pub rate_limits: RateLimitCounters,
+}
+
+/// The counters of rate limits.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RateLimitCounters {
+    /// Requests admitted, with or without a limit, by app and kind.
+    pub admitted: Family<Labels, Counter>,
+    /// Requests refused, by app, kind and scope.
+    pub refused: Family<Labels, Counter>,
+    /// Requests admitted above a count-only limit, by app, kind and scope.
+    pub excess: Family<Labels, Counter>,
+    /// Token buckets in memory.
+    pub buckets: Gauge,
+    /// Token buckets dropped for lack of room.
+    pub evictions: Counter,
 }
 
 /// The result code of a request, as a label.

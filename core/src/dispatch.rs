@@ -4,6 +4,7 @@
 //! and linearizable reads; any other node redirects to the leader it knows.
 
 mod access;
+pub(crate) mod admission;
 mod apps;
 mod authorization;
 mod changes;
@@ -19,6 +20,7 @@ mod group;
 mod hidden;
 mod history_cache;
 mod incarnation;
+mod joins;
 mod leaders;
 pub(crate) mod list_notifier;
 mod list_updates;
@@ -171,7 +173,7 @@ pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Futu
         let text = "the node has not confirmed its cluster identity yet; see its /readyz";
         Either::Left(ready(Err(refused(Code::Unavailable, text))))
     } else if permitted(peer, &request) {
-        Either::Right(execute(ctx, request))
+        Either::Right(execute(ctx, peer, request))
     } else {
         let text = format!("{peer} is not permitted to make this request");
         Either::Left(ready(Err(refused(Code::Forbidden, text))))
@@ -179,21 +181,21 @@ pub(crate) fn answer(ctx: &Context, peer: PeerId, request: Request) -> impl Futu
     answer.inspect(|answer| ctx.cluster.counters().count_refusal(answer))
 }
 
-fn execute(ctx: &Context, request: Request) -> impl Future<Output = Answer> {
+fn execute(ctx: &Context, peer: PeerId, request: Request) -> impl Future<Output = Answer> {
     match request {
         Request::Shard {
             shard,
             request: ShardRequest::Append(append),
         } => Either::Left(message::append(ctx, shard, append)),
         // Boxed, so that the future of an append is not as large as the largest of these.
-        request => Either::Right(execute_other(ctx, request).boxed()),
+        request => Either::Right(execute_other(ctx, peer, request).boxed()),
     }
 }
 
-async fn execute_other(ctx: &Context, request: Request) -> Answer {
+async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer {
     match request {
         Request::Meta(request) => meta::execute(ctx, request).await,
-        Request::Group { app, group, request } => group::execute(ctx, app, group, request).await,
+        Request::Group { app, group, request } => group::execute(ctx, peer, app, group, request).await,
         Request::Fence { app, group, request } => fences::execute(ctx, app, group, request).await,
         Request::Channel {
             shard,
@@ -273,7 +275,7 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
             app,
             group,
             request: request @ (GroupRequest::Grant { .. } | GroupRequest::Channel { .. }),
-        } => group::execute(ctx, app, group, request).await,
+        } => group::execute(ctx, PeerId::Core(ctx.cluster.id()), app, group, request).await,
         Request::Shard {
             shard,
             request: request @ ShardRequest::Listed { .. },

@@ -304,3 +304,37 @@ pub const VOTE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a node with no data and no known peer waits for incoming connections before it bootstraps a cluster. Nodes that have
 /// lost a peer try to reach it more than once a second.
 pub const SOLO_BOOTSTRAP_DELAY: Duration = Duration::from_millis(1_500);
+
+/// Token buckets of rate limits on one node, at about 120 bytes each: 100,000 active scopes with two to three kinds. Full buckets
+/// are dropped, so only recent activity counts.
+pub const RATE_BUCKETS_MAX: usize = 262_144;
+
+/// How often full token buckets are dropped and a window of `ctl limits top` ends.
+pub const RATE_WINDOW: Duration = Duration::from_secs(10);
+
+/// The shortest pause between two reloads of the rate limits, which batches a series of changes.
+pub const POLICY_RELOAD_PAUSE_MIN: Duration = Duration::from_millis(20);
+
+/// The longest such pause, after a large policy: a change still applies within a second.
+pub const POLICY_RELOAD_PAUSE_MAX: Duration = Duration::from_millis(400);
+
+/// Buckets that one node heartbeat debits: about 15 KB, and over 13,000 distinct users per second at the default interval.
+pub const DEBITS_PER_HEARTBEAT_MAX: usize = 2_048;
+
+/// Buckets whose charges wait for one peer, among which a heartbeat selects the busiest.
+pub const DEBITS_PENDING_MAX: usize = 8 * DEBITS_PER_HEARTBEAT_MAX;
+
+/// Node heartbeats that a peer may miss before its pending debits are dropped.
+pub const DEBITS_MISSED_HEARTBEATS: u32 = 8;
+
+/// Charged messages with an unknown outcome whose retry is free. They arise only from a lost quorum or connection.
+pub const UNRESOLVED_ATTEMPTS_MAX: usize = 16_384;
+
+/// Apps with their own label in the metrics of rate limits.
+pub const APP_LABELS_MAX: usize = 100;
+
+/// Requests per window of `ctl limits top` that are counted exactly, before sampling starts.
+pub const TOP_EXACT_REQUESTS: u64 = 1_024;
+
+/// Scopes that one such window tracks. When it is full, the quieter half or more is dropped.
+pub const TOP_SCOPES_MAX: usize = 4_096;

@@ -18,10 +18,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use throng_protocol::cluster::{Answer, NodeStatus, Request};
+use throng_protocol::cluster::{Answer, NodeStatus, Refusal, Request};
 use throng_protocol::code::{CLOSE_NORMAL, Code};
-use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
 use throng_protocol::placement::META_SHARD;
+use throng_protocol::rate_limit::Kind;
 use throng_raft_store::NodeStore;
 use throng_transport::{CertificatesInUse, ClusterEndpoint};
 use tokio::net::TcpListener;
@@ -30,6 +31,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::clock::{SharedClock, SystemClock};
 use crate::cluster::Cluster;
+use crate::cluster::rate_limits::Demand;
 use crate::dispatch::{Context, forward};
 use crate::limits::SWEEP_INTERVAL;
 use crate::refusal::refused;
@@ -299,6 +301,12 @@ impl BackEnds {
         self.ctx.cluster.counters().count_back_end_request(&answer);
         drop(in_flight);
         answer
+    }
+
+    /// Charges one Server API call to the `api_call` rate limits of an app, and of the group that the call addresses.
+    pub fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
+        let demand = Demand::new(app, group, Kind::ApiCall);
+        self.ctx.cluster.rate_limits.admit(&demand).map(drop)
     }
 }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use throng_core::BackEnds;
-use throng_protocol::cluster::{Answer, Request};
-use throng_protocol::ids::AppId;
+use throng_protocol::cluster::{Answer, Refusal, Request};
+use throng_protocol::ids::{AppId, GroupId};
 use throng_server_api::{Cluster, Key};
 use throng_transport::tcp::{TcpPort, TcpTls};
 use throng_transport::{BindError, Certificate};
@@ -52,6 +52,10 @@ struct OfNode(BackEnds);
 impl Cluster for OfNode {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
         async move { self.0.ask(&request).await }.boxed()
+    }
+
+    fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
+        self.0.admit_call(app, group)
     }
 }
 

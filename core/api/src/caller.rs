@@ -11,7 +11,7 @@ use throng_protocol::ids::AppId;
 use crate::error::ApiError;
 use crate::input;
 use crate::key::Key;
-use crate::{Api, unexpected};
+use crate::{Api, call_limit, unexpected};
 
 /// The authenticated app.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +30,7 @@ impl FromRequestParts<Api> for Caller {
         if !is_known && !key.is_among(&confirmed(api, key.app(), known.is_some()).await?) {
             return Err(ApiError::unauthorized("the API key is unknown or revoked"));
         }
+        call_limit::admit(api, key.app(), parts).await?;
         api.parameters.check(parts)?;
         Ok(Self {
             app: key.app().clone(),

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::{Class, Code};
+use throng_protocol::rate_limit::Exceeded;
 use utoipa::ToSchema;
 
 use crate::limits::RETRY_AFTER_S;
@@ -30,6 +31,18 @@ pub struct ErrorDetail {
     pub text: String,
     /// Whether a retry of the same request may succeed.
     pub retryable: bool,
+    /// With `rate_limited`: the scope of the limit, one of `app`, `group`, `channel` and `user`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String, required = false, example = "channel")]
+    pub scope: Option<&'static str>,
+    /// With `rate_limited`: the kind of the limit, such as `message`, `slow_mode` or `api_call`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String, required = false, example = "message")]
+    pub kind: Option<&'static str>,
+    /// With `rate_limited`: the milliseconds to wait before a retry, including jitter.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = u32, required = false, example = 250)]
+    pub retry_after_ms: Option<u32>,
 }
 
 /// An error that is returned to the back end.
@@ -38,6 +51,8 @@ pub struct ApiError {
     status: StatusCode,
     code: Code,
     text: String,
+    /// The exceeded rate limit, and the wait in milliseconds.
+    limit: Option<(Exceeded, u32)>,
 }
 
 impl ApiError {
@@ -50,6 +65,7 @@ impl ApiError {
             status: status(code),
             code,
             text: text.into(),
+            limit: None,
         }
     }
 
@@ -117,7 +133,10 @@ impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::Code { code, text } => Self::new(code, text),
-            Refusal::RateLimited(limited) => Self::new(Code::RateLimited, limited.to_string()),
+            Refusal::RateLimited(limited) => Self {
+                limit: Some((limited.exceeded(), limited.retry_after_ms(rand::random()))),
+                ..Self::new(Code::RateLimited, limited.to_string())
+            },
             Refusal::NotLeader { .. } => Self::new(Code::Unavailable, "no leader could be reached in time"),
             Refusal::GrantStale => Self::new(Code::Unavailable, "the user's rights are changing"),
             // What a member is not let into is not there for them.
@@ -153,7 +172,13 @@ fn status(code: Code) -> StatusCode {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let Self { status, code, text } = self;
+        let Self {
+            status,
+            code,
+            text,
+            limit,
+        } = self;
+        let retry_after_ms = limit.map(|(_, wait_ms)| wait_ms);
         let retryable = code.class() != Class::Fatal;
         let body = Json(ErrorBody {
             error: ErrorDetail {
@@ -161,6 +186,9 @@ impl IntoResponse for ApiError {
                 name: code.name().to_owned(),
                 text,
                 retryable,
+                scope: limit.map(|(exceeded, _)| exceeded.scope.name()),
+                kind: limit.map(|(exceeded, _)| exceeded.kind.name()),
+                retry_after_ms,
             },
         });
         match status {
@@ -171,7 +199,8 @@ impl IntoResponse for ApiError {
                 (status, [(header::ACCEPT_ENCODING, "identity")], body).into_response()
             }
             _ if retryable => {
-                (status, [(header::RETRY_AFTER, RETRY_AFTER_S.to_string())], body).into_response()
+                let seconds = retry_after_ms.map_or(RETRY_AFTER_S, |wait_ms| wait_ms.div_ceil(1_000).into());
+                (status, [(header::RETRY_AFTER, seconds.to_string())], body).into_response()
             }
             _ => (status, body).into_response(),
         }

@@ -17,6 +17,7 @@ mod access;
 mod answers;
 mod badges;
 mod body;
+mod call_limit;
 mod caller;
 mod changes;
 mod channels;
@@ -66,6 +67,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, Refusal, Reply, Request};
 use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, GroupId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -82,6 +84,12 @@ use crate::parameters::KnownParameters;
 pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// Executes a request.
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer>;
+
+    /// Charges one call to the `api_call` rate limits of an app, and of the group that the call addresses. By default, calls are
+    /// not limited.
+    fn admit_call(&self, _app: &AppId, _group: Option<&GroupId>) -> Result<(), Refusal> {
+        Ok(())
+    }
 }
 
 /// State shared by all handlers.

@@ -1,7 +1,7 @@
 //! The shared parts of the OpenAPI document: metadata, the security scheme and common error responses.
 
 use axum::extract::State;
-use axum::http::header;
+use axum::http::{Method, header};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use utoipa::openapi::path::Operation;
@@ -10,7 +10,7 @@ use utoipa::openapi::{ContentBuilder, OpenApi as Document, PathItem, Ref, Respon
 use utoipa::{Modify, OpenApi, PartialSchema as _, ToSchema as _};
 
 use crate::error::{ErrorBody, ErrorDetail};
-use crate::{Api, parameters};
+use crate::{Api, call_limit, parameters};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -62,6 +62,12 @@ const ANY: [(&str, &str); 4] = [
 /// The error response of operations that take `by`.
 const BY_MEMBER: (&str, &str) = ("403", "The member named in `by` lacks permission");
 
+/// The error response of operations that rate limits apply to.
+const RATE_LIMITED: (&str, &str) = (
+    "429",
+    "A rate limit is exceeded; retry after `Retry-After` seconds",
+);
+
 /// The document without paths.
 pub fn base() -> Document {
     Base::openapi()
@@ -69,14 +75,12 @@ pub fn base() -> Document {
 
 /// Adds the common error responses and serializes the document.
 pub fn rendered(mut document: Document) -> Bytes {
-    document
-        .paths
-        .paths
-        .values_mut()
-        .flat_map(operations)
-        // What is open to everybody says so, and is answered in one way.
-        .filter(|operation| operation.security.is_none())
-        .for_each(with_any);
+    for (route, item) in &mut document.paths.paths {
+        // An operation that needs no key has only its own responses.
+        for (method, operation) in operations(item).filter(|(_, operation)| operation.security.is_none()) {
+            with_any(operation, !call_limit::is_exempt(&method, route));
+        }
+    }
     serde_json::to_vec_pretty(&document).unwrap_or_default().into()
 }
 
@@ -94,21 +98,22 @@ pub async fn read_document(State(api): State<Api>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json")], api.document)
 }
 
-fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
+fn operations(item: &mut PathItem) -> impl Iterator<Item = (Method, &mut Operation)> {
     [
-        &mut item.get,
-        &mut item.put,
-        &mut item.post,
-        &mut item.patch,
-        &mut item.delete,
+        (Method::GET, &mut item.get),
+        (Method::PUT, &mut item.put),
+        (Method::POST, &mut item.post),
+        (Method::PATCH, &mut item.patch),
+        (Method::DELETE, &mut item.delete),
     ]
     .into_iter()
-    .flatten()
+    .filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
 }
 
-fn with_any(operation: &mut Operation) {
+fn with_any(operation: &mut Operation, is_limited: bool) {
     let by = parameters::names(operation).any(|name| name == "by");
-    for (status, description) in ANY.into_iter().chain(by.then_some(BY_MEMBER)) {
+    let optional = [by.then_some(BY_MEMBER), is_limited.then_some(RATE_LIMITED)];
+    for (status, description) in ANY.into_iter().chain(optional.into_iter().flatten()) {
         let content = ContentBuilder::new()
             .schema(Some(Ref::from_schema_name(ErrorBody::name())))
             .build();

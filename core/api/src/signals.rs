@@ -5,7 +5,7 @@ use axum::extract::State;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
-    By, ChannelInfo, GroupRequest, MetaRequest, Reply, Request, ShardRequest, Signal, SignalContent,
+    ChannelInfo, GroupRequest, MetaRequest, Reply, Request, ShardRequest, Signal, SignalContent,
 };
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::Plane;
@@ -118,13 +118,23 @@ pub async fn send_signal(
         }
     };
     let id = rand::random();
-    let passed = places.into_iter().map(|place| {
-        let content = SignalContent {
-            users: place.users,
-            ..content.clone()
+    let mut passed = places.into_iter().enumerate().map(|(index, place)| {
+        let signal = Signal {
+            id,
+            channel: place.channel.as_ref().map(|info| info.number),
+            by: by.clone(),
+            content: SignalContent {
+                users: place.users,
+                ..content.clone()
+            },
+            is_copy: index > 0,
         };
-        pass(&api, place.shard, place.channel, id, by.clone(), content)
+        pass(&api, place.shard, place.channel, signal)
     });
+    // The first shard decides on the rate limits for all.
+    if let Some(first) = passed.next() {
+        first.await?;
+    }
     for passed in join_all(passed).await {
         passed?;
     }
@@ -136,16 +146,8 @@ async fn pass(
     api: &Api,
     shard: ShardId,
     channel: Option<ChannelInfo>,
-    id: u64,
-    by: By,
-    content: SignalContent,
+    signal: Signal,
 ) -> Result<(), ApiError> {
-    let signal = Signal {
-        id,
-        channel: channel.as_ref().map(|info| info.number),
-        by,
-        content,
-    };
     let request = ShardRequest::Signal(signal).to(shard);
     let reply = match &channel {
         Some(info) => found::ask(api, info, request).await?,

@@ -26,8 +26,9 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use crate::cluster::Cluster;
+use crate::cluster::rate_limits::Debits;
 use crate::cluster::stale::{self, StoreCheck};
-use crate::limits::HEARTBEATS_PENDING_MAX;
+use crate::limits::{DEBITS_MISSED_HEARTBEATS, HEARTBEATS_PENDING_MAX};
 use crate::raft::NODE_HEARTBEAT_LANE;
 
 /// A node heartbeat; both the request and the response.
@@ -37,6 +38,9 @@ struct Heartbeat {
     leads: Vec<(ShardId, u64)>,
     #[serde(with = "Since::<3>")]
     stores: StoreCheck,
+    /// The charges to rate limits that the sender has admitted since its last heartbeat to the receiver.
+    #[serde(with = "Since::<3>")]
+    debits: Debits,
 }
 
 /// The node heartbeats that this node has received.
@@ -92,6 +96,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             Some(()) = in_flight.next() => continue,
         }
         stale::on_tick(&cluster);
+        distribute_debits(&cluster);
         cluster
             .replicas()
             .for_each(|replica| replica.handle().update_ticking());
@@ -164,10 +169,21 @@ fn local_heartbeat(cluster: &Cluster, to: NodeId) -> Heartbeat {
         let leads = is_member && leadership.leads && replica.handle().has_leader();
         leads.then_some((replica.shard(), leadership.term))
     });
+    distribute_debits(cluster);
     Heartbeat {
         leads: led.collect(),
         stores: stale::check_for(cluster, to),
+        debits: cluster.rate_limits.debits.take(to),
     }
+}
+
+fn distribute_debits(cluster: &Cluster) {
+    cluster.rate_limits.debits.distribute(|| {
+        let silence = cluster.shards.context().timing.heartbeat * DEBITS_MISSED_HEARTBEATS;
+        let mut peers = cluster.others();
+        peers.retain(|peer| cluster.peers.is_alive(*peer, silence));
+        peers
+    });
 }
 
 fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
@@ -185,6 +201,8 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
             None => replica.handle().on_leadership_unclaimed(from),
         }
     }
+    let peers = cluster.peers.members().len().saturating_sub(1);
+    cluster.rate_limits.receive(beat.debits, peers);
 }
 
 #[cfg(test)]
@@ -198,6 +216,7 @@ mod tests {
         let beat = Heartbeat {
             leads: vec![(ShardId(101), 3)],
             stores: StoreCheck::default(),
+            debits: Debits::new(),
         };
         assert_eq!(cluster::encode_at(&beat, 10), [1, 101, 3].as_slice());
     }

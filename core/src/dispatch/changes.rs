@@ -4,9 +4,10 @@ use throng_protocol::cluster::{Answer, AppendChange, Change, Reply};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
-use throng_state::command::{ChangeMessage, Command, MessageCommand};
+use throng_state::command::{ChangeMessage, MessageCommand};
 
 use super::Context;
+use super::admission::{Submission, submit};
 use super::authorization::writer;
 use super::message::{inboxes, redact_refusal};
 use crate::refusal::{refused, unexpected};
@@ -41,7 +42,10 @@ pub(super) async fn append(ctx: &Context, shard: ShardId, append: AppendChange) 
         target: append.target,
         change,
     });
-    let changed = replica.propose(Command::Message(command)).await;
+    let changed = match submit(ctx, &replica, command)? {
+        Submission::Unlimited(command) => replica.commit(command).await,
+        Submission::Limited(committing) => committing.await,
+    };
     match changed.map_err(|refusal| redact_refusal(&replica, refusal, channel, target, sender))? {
         StateReply::Changed {
             epoch,

@@ -7,6 +7,7 @@ use throng_protocol::cluster::{Answer, GroupLimits, Request};
 use throng_protocol::ids::ShardId;
 use tokio_util::task::TaskTracker;
 
+use super::admission::Attempts;
 use super::forward;
 use super::list_notifier::ListNotifier;
 use crate::cluster::Cluster;
@@ -23,6 +24,7 @@ pub(crate) struct Context {
     pub feeds: Arc<FeedRegistry>,
     pub presence: Presence,
     pub list_notifier: ListNotifier,
+    pub attempts: Attempts,
     /// Serialises the commands of a recovered cluster whose counters are close to the clock.
     pub counter_pacing: tokio::sync::Mutex<()>,
     /// The requests in flight, which a graceful shutdown waits for.

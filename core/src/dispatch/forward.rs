@@ -102,12 +102,16 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
     let mut hint = ctx.cluster.known_leader(shard);
     let mut turn = 0;
     let mut last = Refusal::NotLeader { leader: None };
+    let mut may_have_run = false;
     while Instant::now() < deadline {
         let Some(node) = hint.take().or_else(|| ctx.cluster.voter(shard, turn)) else {
             return Err(last);
         };
         turn += 1;
-        let attempt = timeout_at(deadline, attempt(ctx, caller, shard, node, request));
+        let attempt = timeout_at(
+            deadline,
+            attempt(ctx, caller, shard, node, request, &mut may_have_run),
+        );
         match attempt.await.unwrap_or_else(|_| Err(timed_out(ctx, node))) {
             Ok(reply) => return Ok(reply),
             Err(Refusal::NotLeader { leader }) => {
@@ -118,11 +122,17 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
                 }
             }
             Err(Refusal::Code { code, text }) => {
+                may_have_run |= code != Code::Overloaded;
                 last = Refusal::Code { code, text };
                 if code.class() != Class::Retryable {
                     return Err(last);
                 }
                 sleep(CALL_RETRY_PAUSE).await;
+            }
+            // `rate_limited` promises that the request had no effect.
+            Err(Refusal::RateLimited(limited)) if may_have_run => {
+                let text = format!("an earlier attempt may have been executed, and now {limited}");
+                return Err(refused(Code::Unavailable, text));
             }
             Err(other @ (Refusal::GrantStale | Refusal::NoAccess | Refusal::RateLimited(_))) => {
                 return Err(other);
@@ -132,7 +142,15 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
     Err(last)
 }
 
-async fn attempt(ctx: &Context, caller: Caller, shard: ShardId, node: NodeId, request: &Request) -> Answer {
+/// Sends a request to one node. Sets `abandoned` if it stops waiting for the response and redirects.
+async fn attempt(
+    ctx: &Context,
+    caller: Caller,
+    shard: ShardId,
+    node: NodeId,
+    request: &Request,
+    abandoned: &mut bool,
+) -> Answer {
     if node == ctx.cluster.id() {
         return match caller {
             // Boxed: else the futures of back ends' requests are nested too deeply for the compiler.
@@ -148,7 +166,10 @@ async fn attempt(ctx: &Context, caller: Caller, shard: ShardId, node: NodeId, re
     let result = tokio::select! {
         biased;
         result = sent => result,
-        leader = successor(ctx, shard, node) => return Err(Refusal::NotLeader { leader: Some(leader) }),
+        leader = successor(ctx, shard, node) => {
+            *abandoned = true;
+            return Err(Refusal::NotLeader { leader: Some(leader) });
+        }
     };
     match result {
         Ok(answer) => answer,
@@ -221,10 +242,12 @@ mod tests {
                 low: false,
                 body: bytes::Bytes::new(),
             },
+            is_copy: false,
         };
         let shard = ShardId(101);
         let asked = Caller::BackEnd.timeout(&ShardRequest::Signal(signal).to(shard));
-        assert!(asked + SIGNAL_WAIT_MAX < SIGNAL_KNOWN);
+        // The first shard, and then the others.
+        assert!(2 * asked + SIGNAL_WAIT_MAX < SIGNAL_KNOWN);
         assert_eq!(
             Caller::BackEnd.timeout(&MetaRequest::Map.into()),
             BACK_END_TIMEOUT

@@ -1,15 +1,21 @@
 //! Routes requests about a group to their handlers on its management shard.
 
-use throng_protocol::cluster::{Answer, GroupRequest};
+use throng_protocol::cluster::{Answer, GroupRequest, PeerId};
 use throng_protocol::ids::{AppId, GroupId, GroupRef};
 
 use super::Context;
 use super::{access, management, members, memberships, mentions};
 
-pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: GroupRequest) -> Answer {
+pub(super) async fn execute(
+    ctx: &Context,
+    peer: PeerId,
+    app: AppId,
+    group: GroupId,
+    request: GroupRequest,
+) -> Answer {
     match request {
         GroupRequest::CreateGroup { user, number } => {
-            management::create_group(ctx, app, group, user, number).await
+            management::create_group(ctx, peer, app, group, user, number).await
         }
         GroupRequest::CreateChannel { channel, by, private } => {
             management::create_channel(ctx, app, group, channel, by, private).await

@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::{
     Answer, CHANNELS_PAGE_MAX, ChannelInfo, GROUPS_PAGE_MAX, Grant, GrantClaims, GroupInfo, GroupLimits,
-    MEMBERS_PAGE_MAX, Refusal, Reply,
+    MEMBERS_PAGE_MAX, PeerId, Refusal, Reply,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
@@ -13,6 +13,7 @@ use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
 
 use super::Context;
+use super::joins::{self, Joining};
 use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
 use crate::refusal::{refused, unexpected};
@@ -36,19 +37,30 @@ pub(super) async fn groups(
 /// Creates a group.
 pub(super) async fn create_group(
     ctx: &Context,
+    peer: PeerId,
     app: AppId,
     group: GroupId,
     user: UserId,
     number: UserNumber,
 ) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
+    let of = GroupRef {
+        app: &app,
+        group: &group,
+    };
+    let ticket = match peer {
+        PeerId::Edge(_) => Some(joins::admit_group(ctx, &replica, of, (number, &user))?),
+        _ => None,
+    };
     let command = ManagementCommand::CreateGroup {
         app: app.clone(),
         group,
         user: user.clone(),
         number,
     };
-    match replica.propose(Command::Management(command)).await? {
+    let applied = replica.propose(Command::Management(command)).await;
+    joins::settle(ticket, &applied);
+    match applied? {
         StateReply::Group { .. } => {
             ctx.list_notifier.push(&app, [(user, number)]);
             Ok(Reply::Done)
@@ -66,21 +78,28 @@ pub(super) async fn join(
     number: UserNumber,
 ) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    let command = ManagementCommand::Join {
-        app: app.clone(),
-        group: group.clone(),
-        user: user.clone(),
-        number,
-        proposed_ms: ctx.cluster.now_ms(),
+    let of = GroupRef {
+        app: &app,
+        group: &group,
     };
-    match replica.propose(Command::Management(command)).await? {
-        StateReply::Membership { .. } => {
-            // Also if this is a repetition: the node that was asked first may have told nobody.
-            ctx.list_notifier.push(&app, [(user, number)]);
-            Ok(Reply::Done)
+    if let Joining::Admitted(ticket) = joins::admit_join(ctx, &replica, of, (number, &user)).await? {
+        let command = ManagementCommand::Join {
+            app: app.clone(),
+            group,
+            user: user.clone(),
+            number,
+            proposed_ms: ctx.cluster.now_ms(),
+        };
+        let applied = replica.propose(Command::Management(command)).await;
+        joins::settle(Some(ticket), &applied);
+        match applied? {
+            StateReply::Membership { .. } => {}
+            other => return Err(unexpected(&other)),
         }
-        other => Err(unexpected(&other)),
     }
+    // Also after a retry: the node that took the first attempt may not have sent the notification.
+    ctx.list_notifier.push(&app, [(user, number)]);
+    Ok(Reply::Done)
 }
 
 /// Makes many users members.
@@ -91,13 +110,20 @@ pub(super) async fn join_all(
     members: Vec<(UserId, UserNumber)>,
 ) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
+    let of = GroupRef {
+        app: &app,
+        group: &group,
+    };
+    let ticket = joins::admit_batch(ctx, &replica, of, &members)?;
     let command = ManagementCommand::JoinAll {
         app: app.clone(),
         group: group.clone(),
         members: members.clone(),
         proposed_ms: ctx.cluster.now_ms(),
     };
-    match replica.propose(Command::Management(command)).await? {
+    let applied = replica.propose(Command::Management(command)).await;
+    joins::settle(ticket, &applied);
+    match applied? {
         StateReply::Joined { joined } => {
             ctx.list_notifier.push(&app, members);
             Ok(Reply::Joined { joined })
@@ -227,6 +253,12 @@ pub(super) async fn create_channel(
     let target = ctx
         .cluster
         .shard_of(PlacementKey::Channel(&app, &group, &channel))?;
+    let of = GroupRef {
+        app: &app,
+        group: &group,
+    };
+    let ticket = by.map(|number| joins::admit_channel(ctx, &replica, of, number));
+    let ticket = ticket.transpose()?;
     let command = ManagementCommand::CreateChannel {
         app,
         group,
@@ -238,9 +270,10 @@ pub(super) async fn create_channel(
         configured: ctx.group_limits(),
     };
     let permit = super::incarnation::permit_creation(ctx, &replica).await?;
-    let applied = replica.propose(Command::Management(command)).await?;
+    let applied = replica.propose(Command::Management(command)).await;
     drop(permit);
-    match applied {
+    joins::settle(ticket, &applied);
+    match applied? {
         StateReply::Channel { info, .. } => await_open(&replica, info).await,
         other => Err(unexpected(&other)),
     }

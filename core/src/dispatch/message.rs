@@ -15,9 +15,10 @@ use throng_state::outbox::Delivery;
 use throng_state::{ApplyError, Reply as StateReply, View, query};
 
 use super::Context;
+use super::admission::{Submission, submit};
 use super::authorization::{claims, read_refusal, writer};
 use crate::refusal::{refused, unexpected};
-use crate::shard::replica::{Encoded, Replica};
+use crate::shard::replica::Replica;
 
 /// The location of a channel's log.
 #[derive(Clone, Copy)]
@@ -33,13 +34,16 @@ pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Futu
     async move {
         let Appending {
             replica,
-            command,
+            submission,
             bytes,
             channel,
             sender,
             quoted,
         } = appending?;
-        let stored = replica.commit(command).await;
+        let stored = match submission {
+            Submission::Unlimited(command) => replica.commit(command).await,
+            Submission::Limited(committing) => committing.await,
+        };
         let stored = stored.map_err(|refusal| match quoted {
             Some(seq) => redact_refusal(&replica, refusal, channel, seq, sender),
             None => refusal,
@@ -68,9 +72,9 @@ pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Futu
 }
 
 /// A message on its way to the log.
-struct Appending {
+struct Appending<'a> {
     replica: Arc<Replica>,
-    command: Encoded,
+    submission: Submission<'a>,
     /// Of its body.
     bytes: usize,
     channel: ChannelNumber,
@@ -79,7 +83,7 @@ struct Appending {
     quoted: Option<Seq>,
 }
 
-fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, Refusal> {
+fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending<'_>, Refusal> {
     let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
     replica.must_lead()?;
     let bytes = append.body.len();
@@ -117,7 +121,7 @@ fn prepare(ctx: &Context, shard: ShardId, append: Append) -> Result<Appending, R
         expansion: append.expansion,
     });
     Ok(Appending {
-        command: replica.encode(&Command::Message(command))?,
+        submission: submit(ctx, &replica, command)?,
         replica,
         bytes,
         channel,

@@ -1,4 +1,4 @@
-//! Requests that read and change the rate limits of apps.
+//! Requests that read and change the rate limits of apps, and report their usage.
 
 use throng_protocol::cluster::{
     APPS_PAGE_MAX, Answer, EDGE_RULES_PER_APP_MAX, EdgeRules, LimitsReply, LimitsRequest, PeerId,
@@ -7,7 +7,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId};
 use throng_protocol::model::Level;
-use throng_protocol::placement::META_SHARD;
+use throng_protocol::placement::{META_SHARD, Plane};
 use throng_protocol::rate_limit::Target;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{ApplyError, Reply as StateReply, View, query};
@@ -75,9 +75,20 @@ pub(super) async fn execute(ctx: &Context, request: LimitsRequest) -> Answer {
             change(&meta, app, changes).await?;
             LimitsReply::Changed
         }
-        LimitsRequest::Top { .. } => return Err(refused(Code::NotSupported, "this node reports no usage")),
+        LimitsRequest::Top { app } => top(ctx, app.as_ref()),
     };
     Ok(Reply::Limits(reply))
+}
+
+fn top(ctx: &Context, app: Option<&AppId>) -> LimitsReply {
+    let mut replicas = ctx.cluster.shards.all();
+    replicas.retain(|replica| replica.plane() == Plane::Message);
+    let (window_ms, rows) = ctx.cluster.rate_limits.top(app, |app, number| {
+        let info = |replica: &Replica| replica.read(|view| query::channel(view, number)).ok().flatten();
+        let mut found = replicas.iter().filter_map(|replica| info(replica));
+        found.find(|info| info.app == *app).map(|info| info.channel)
+    });
+    LimitsReply::Top { window_ms, rows }
 }
 
 fn require_support(level: Level) -> Result<(), Refusal> {

@@ -5,10 +5,12 @@ use throng_protocol::cluster::{Answer, FedSignal, GrantClaims, Refusal, Reply, S
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::placement::Plane;
+use throng_protocol::rate_limit::Kind;
 use throng_state::{Reply as StateReply, query};
 
 use super::Context;
 use super::authorization::writer;
+use crate::cluster::rate_limits::Demand;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
@@ -42,6 +44,7 @@ async fn to_users(ctx: &Context, replica: &Replica, signal: Signal) -> Answer {
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, signal.by, now_ms)?;
     check_grant(replica, &claims, now_ms)?;
+    admit(ctx, &claims, None, signal.is_copy)?;
     let group = claims.group.clone();
     let signal = to_feed_signal(id, None, claims, now_ms, 0, content);
     let dropped = ctx.presence.signal(replica.shard(), &group, &users, &signal);
@@ -55,6 +58,7 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
         channel,
         by,
         content,
+        is_copy,
     } = signal;
     let shard = replica.shard();
     replica.check_lease().await?;
@@ -64,16 +68,32 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     if channel.is_none() && !ctx.feeds.is_followed(&group) {
         // The shard may know nothing of the group, and there is nobody here to hear of it.
         check_grant(replica, &claims, now_ms)?;
+        admit(ctx, &claims, None, is_copy)?;
         return Ok(Reply::Done);
     }
     let judged = replica.read(|view| query::signal(view, channel, &claims, now_ms))?;
     let fenced = judged.map_err(refusal)?;
+    admit(ctx, &claims, channel, is_copy)?;
     let signal = to_feed_signal(id, channel, claims, now_ms, fenced, content);
     let dropped = match channel {
         Some(channel) => ctx.feeds.signal((shard, channel), &signal),
         None => ctx.feeds.signal_group(&group, &signal),
     };
     Ok(count_forwarded(ctx, dropped))
+}
+
+/// Charges an authorized signal to its rate limits, unless another shard has done so.
+fn admit(
+    ctx: &Context,
+    claims: &GrantClaims,
+    channel: Option<ChannelNumber>,
+    is_copy: bool,
+) -> Result<(), Refusal> {
+    if is_copy {
+        return Ok(());
+    }
+    let demand = Demand::granted(claims, channel, Kind::Signal);
+    ctx.cluster.rate_limits.admit(&demand).map(drop)
 }
 
 /// Refuses a sender whose grant alone forbids signals.

@@ -80,6 +80,7 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     metrics.observe_store(cluster.shards.store().metrics());
     metrics.observe_certificates(&certificates.lifetimes());
     metrics.observe_traffic(&traffic.paths(cluster));
+    cluster.rate_limits.observe();
     metrics.observe_level(cluster.level());
     metrics.observe_readiness(&Readiness::of(cluster));
     match metrics::render(registry) {

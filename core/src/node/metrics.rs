@@ -159,6 +159,7 @@ impl Metrics {
     pub fn registry(&self) -> Registry {
         let mut registry = Registry::default();
         self.register_requests(&mut registry);
+        self.register_rate_limits(&mut registry);
         self.register_pages(&mut registry);
         self.register_feeds(&mut registry);
         self.register_store(&mut registry);
@@ -226,6 +227,35 @@ impl Metrics {
             "throng_core_back_end_requests",
             "Requests of app back ends, by result code",
             m.counters.back_end_requests.clone(),
+        );
+    }
+
+    fn register_rate_limits(&self, r: &mut Registry) {
+        let limits = &self.counters.rate_limits;
+        r.register(
+            "throng_core_rate_limit_admitted",
+            "Requests admitted, with or without a rate limit, by app and kind",
+            limits.admitted.clone(),
+        );
+        r.register(
+            "throng_core_rate_limit_refused",
+            "Requests refused by a rate limit, by app, kind and scope",
+            limits.refused.clone(),
+        );
+        r.register(
+            "throng_core_rate_limit_excess",
+            "Requests admitted above a count-only limit, by app, kind and scope",
+            limits.excess.clone(),
+        );
+        r.register(
+            "throng_core_rate_limit_buckets",
+            "Token buckets in memory",
+            limits.buckets.clone(),
+        );
+        r.register(
+            "throng_core_rate_limit_evictions",
+            "Token buckets dropped for lack of room before they were full",
+            limits.evictions.clone(),
         );
     }
 

@@ -28,11 +28,13 @@ use crate::cluster::identity::{self, Identity};
 use crate::cluster::levels::{self, Levels};
 use crate::cluster::map::{ClusterState, ClusterWatch};
 use crate::cluster::peers::Peers;
+use crate::cluster::rate_limits::{self, RateLimits};
 use crate::cluster::rtt::RttMonitor;
 use crate::cluster::stale::{self, StoreChecks};
 use crate::cluster::{Cluster, bootstrap, membership, placement};
 use crate::counters::Counters;
 use crate::dispatch::Context;
+use crate::dispatch::admission::Attempts;
 use crate::dispatch::erasure::coordinator;
 use crate::dispatch::list_notifier::{self, ListNotifier};
 use crate::feed::FeedRegistry;
@@ -54,10 +56,7 @@ pub(super) async fn start(
         address: config.listen,
         reason: error.to_string(),
     })?;
-    let observe = parts
-        .observe
-        .as_ref()
-        .and_then(|listener| listener.local_addr().ok());
+    let observe = parts.observe.as_ref().and_then(|http| http.local_addr().ok());
     let initial = config.initial_map();
     let pool = ClusterPool::new(Arc::clone(&endpoint));
     let peers = Arc::new(Peers::new(pool.clone(), &initial));
@@ -97,11 +96,13 @@ pub(super) async fn start(
         store_checks: StoreChecks::default(),
         placement: config.leaders.clone(),
         levels: Levels::new(shards.store().clone(), Arc::clone(&endpoint)),
+        rate_limits: RateLimits::new(shards.context().counters.rate_limits.clone()),
         local: membership::LocalNode::default(),
         draining: CancellationToken::new(),
         abdicated,
         shards,
     });
+    cluster.rate_limits.policies.load(&cluster.shards).await;
     let node = CoreNode {
         ctx: Arc::new(dispatch_context(Arc::clone(&cluster), feeds)),
         cluster,
@@ -119,6 +120,7 @@ pub(super) async fn start(
 
 fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
     Context {
+        attempts: Attempts::default(),
         counter_pacing: tokio::sync::Mutex::default(),
         cluster,
         feeds,
@@ -165,6 +167,7 @@ impl CoreNode {
             self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));
             self.spawn(bootstrap::begin(cluster(), meta, initial));
         }
+        self.spawn(rate_limits::run(cluster()));
         self.spawn(clock_skew::run(cluster()));
         let watched = cluster();
         self.spawn(async move { watched.shards.fail_with_store().await });

@@ -108,6 +108,7 @@ fn signal(id: u64, shard: ShardId, users: &[u64], by: &Grant) -> Request {
             low: false,
             body: Bytes::new(),
         },
+        is_copy: false,
     })
     .to(shard)
 }

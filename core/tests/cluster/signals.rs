@@ -21,6 +21,7 @@ fn signal(id: u64, channel: Option<&ChannelInfo>, shard: ShardId, grant: &Grant)
             low: false,
             body: Bytes::from_static(b"..."),
         },
+        is_copy: false,
     })
     .to(shard)
 }

@@ -55,7 +55,7 @@ impl Requests {
         };
         let id = rand::random();
         self.member.outbox.own_signal(id);
-        let passed = places.into_iter().map(|(shard, users)| {
+        let mut passed = places.into_iter().enumerate().map(|(index, (shard, users))| {
             let signal = Signal {
                 id,
                 channel: info.as_ref().map(|info| info.number),
@@ -66,9 +66,14 @@ impl Requests {
                     low,
                     body: body.clone(),
                 },
+                is_copy: index > 0,
             };
             self.pass(shard, signal, info.as_deref(), &group, granted.clone(), by)
         });
+        // The first shard decides on the rate limits for all.
+        if let Some(first) = passed.next() {
+            first.await?;
+        }
         join_all(passed).await.into_iter().collect::<Result<(), _>>()?;
         Ok(done(request))
     }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::By;
 use crate::code::Code;
+use crate::encoding::Since;
 use crate::ids::{ChannelNumber, UserId, UserNumber};
 use crate::limits::{CONTENT_TYPE_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX};
 
@@ -22,6 +23,10 @@ pub struct Signal {
     pub by: By,
     /// What it says.
     pub content: SignalContent,
+    /// Whether another shard has admitted this signal. A signal for several shards goes to one first, which charges its rate
+    /// limits. The copies for the others are never limited, so no limit causes a partial delivery.
+    #[serde(with = "Since::<3>")]
+    pub is_copy: bool,
 }
 
 /// What a signal says, and to whom.

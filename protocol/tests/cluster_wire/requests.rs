@@ -403,6 +403,7 @@ fn writes() -> Vec<ShardRequest> {
             channel: Some(CHANNEL),
             by: By::Member(grant()),
             content: signal_content(),
+            is_copy: true,
         }),
         ShardRequest::Read { reads: vec![read] },
         ShardRequest::Listed { users: vec![NUMBER] },

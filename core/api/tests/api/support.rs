@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use throng_core::{BackEnds, CoreConfig, CoreNode, InitialShards, Storage, Timings, TlsFiles};
 use throng_protocol::cluster::{
-    self, Answer, AppKey, MetaRequest, PeerId, REQUEST_LANE, Reply, Request, TokenAlgorithm,
+    self, Answer, AppKey, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm,
 };
-use throng_protocol::ids::{AppId, NodeId};
+use throng_protocol::ids::{AppId, GroupId, NodeId};
 use throng_server_api::{Cluster, Key, router};
 use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
@@ -43,6 +43,10 @@ impl Cluster for OfNode {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
         self.asked.lock().push(request.clone());
         async move { self.back_ends.ask(&request).await }.boxed()
+    }
+
+    fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
+        self.back_ends.admit_call(app, group)
     }
 }
 

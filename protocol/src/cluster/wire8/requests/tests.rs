@@ -264,6 +264,7 @@ fn requests() -> Vec<Request> {
                 low: false,
                 body: Bytes::new(),
             },
+            is_copy: false,
         })
         .to(shard),
         FenceRequest::SetRetention {

@@ -1,0 +1,84 @@
+//! A request as rate limits see it: its kinds and the scopes that it counts against.
+
+use throng_protocol::cluster::GrantClaims;
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId, UserId, UserNumber};
+use throng_protocol::rate_limit::{Charge, Kind, Policy, Subject};
+
+/// A request that asks for admission.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Demand<'a> {
+    pub app: &'a AppId,
+    pub kind: Kind,
+    /// The number of requests that it counts as.
+    pub cost: u32,
+    pub group: Option<&'a GroupId>,
+    pub channel: Option<ChannelNumber>,
+    /// `None` for the app itself.
+    pub user: Option<(UserNumber, &'a UserId)>,
+    /// Whether it also counts as [`Kind::MassMention`].
+    pub is_mass_mention: bool,
+    /// Whether the channel's slow mode applies.
+    pub obeys_slow_mode: bool,
+    /// Whether the current state would refuse it. Then only its user's limits are checked: it holds no shared token even briefly,
+    /// and its refusal reveals no private channel.
+    pub is_expected_to_fail: bool,
+}
+
+impl<'a> Demand<'a> {
+    /// One request of the app itself.
+    pub fn new(app: &'a AppId, group: Option<&'a GroupId>, kind: Kind) -> Self {
+        Self {
+            app,
+            kind,
+            cost: 1,
+            group,
+            channel: None,
+            user: None,
+            is_mass_mention: false,
+            obeys_slow_mode: false,
+            is_expected_to_fail: false,
+        }
+    }
+
+    /// One request under a verified grant.
+    pub fn granted(claims: &'a GrantClaims, channel: Option<ChannelNumber>, kind: Kind) -> Self {
+        Self {
+            channel,
+            user: (claims.number != UserNumber(0)).then_some((claims.number, &claims.user)),
+            ..Self::new(&claims.app, Some(&claims.group), kind)
+        }
+    }
+
+    /// Its kinds, except slow mode.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> {
+        std::iter::once(self.kind).chain(self.is_mass_mention.then_some(Kind::MassMention))
+    }
+
+    /// The owners of its buckets, except slow mode.
+    pub(super) fn subjects(&self) -> impl Iterator<Item = Subject> {
+        let subjects = [
+            self.user.map(|(number, _)| Subject::User(number)),
+            self.channel.map(Subject::Channel),
+            self.group.cloned().map(Subject::Group),
+            Some(Subject::App),
+        ];
+        subjects.into_iter().flatten()
+    }
+
+    /// Its charges to the buckets that have a limit.
+    pub(super) fn charges(&self, policy: &Policy) -> Vec<Charge> {
+        let rates = self.kinds().filter(|kind| policy.limits(*kind));
+        let rates = rates.flat_map(|kind| self.subjects().map(move |subject| (subject, kind)));
+        let member = self.channel.zip(self.user).filter(|_| self.obeys_slow_mode);
+        let slow_mode = member.map(|(channel, (user, _))| (Subject::Member(channel, user), Kind::SlowMode));
+        rates
+            .chain(slow_mode)
+            .filter(|(subject, kind)| policy.limit(subject, *kind).is_some())
+            .map(|(subject, kind)| Charge {
+                subject,
+                kind,
+                cost: self.cost,
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,139 @@
+//! Admission of messages and changes at the shard's leader: idempotency first, then rate limits, then the proposal.
+//!
+//! A retry is never charged twice. If its key is stored, it is answered from the applied state; if an earlier attempt is in flight,
+//! it waits for that one. A request to which no limit applies is only counted.
+
+mod attempts;
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use throng_protocol::cluster::{Change, Permissions, Refusal};
+use throng_protocol::code::Code;
+use throng_protocol::ids::ClientMessageId;
+use throng_protocol::rate_limit::Kind;
+use throng_state::Reply as StateReply;
+use throng_state::command::{Command, MessageCommand};
+use throng_state::query::{self, Forecast};
+
+pub(crate) use attempts::Attempts;
+
+use super::Context;
+use crate::cluster::rate_limits::{Demand, Outcome};
+use crate::refusal::refused;
+use crate::shard::replica::{Encoded, Replica};
+
+/// A message or change on its way to the log.
+pub(super) enum Submission<'a> {
+    /// No limit applies.
+    Unlimited(Encoded),
+    /// Admits and commits it. Boxed to keep the future of an unlimited message small.
+    Limited(BoxFuture<'a, Result<StateReply, Refusal>>),
+}
+
+/// Prepares a message or change for its shard.
+pub(super) fn submit<'a>(
+    ctx: &'a Context,
+    replica: &Arc<Replica>,
+    command: MessageCommand,
+) -> Result<Submission<'a>, Refusal> {
+    let (limits, command) = (&ctx.cluster.rate_limits, Command::Message(command));
+    if let Some((demand, _)) = describe(&command) {
+        if limits.applies(&demand) {
+            let limited = admit_and_commit(ctx, Arc::clone(replica), command);
+            return Ok(Submission::Limited(limited.boxed()));
+        }
+        limits.count(&demand);
+    }
+    replica.encode(&command).map(Submission::Unlimited)
+}
+
+/// The demand and the idempotency key of a message or change; `None` for other commands.
+fn describe(command: &Command) -> Option<(Demand<'_>, ClientMessageId)> {
+    match command {
+        Command::Message(MessageCommand::Append(message)) => {
+            let qualities = message.qualities.as_deref();
+            let demand = Demand {
+                is_mass_mention: qualities.is_some_and(|kept| kept.said.mentions.is_wide()),
+                obeys_slow_mode: !message.claims.permissions.has(Permissions::MANAGE),
+                ..Demand::granted(&message.claims, Some(message.channel), Kind::Message)
+            };
+            Some((demand, message.client_message_id))
+        }
+        Command::Message(MessageCommand::Change(change)) => {
+            let demand = Demand {
+                is_mass_mention: matches!(
+                    &change.change.said,
+                    Change::Modify { mentions: Some(mentions), .. } if mentions.is_wide()
+                ),
+                ..Demand::granted(&change.claims, Some(change.channel), Kind::Change)
+            };
+            Some((demand, change.client_message_id))
+        }
+        _ => None,
+    }
+}
+
+async fn admit_and_commit(
+    ctx: &Context,
+    replica: Arc<Replica>,
+    command: Command,
+) -> Result<StateReply, Refusal> {
+    let (Some((mut demand, id)), Command::Message(write)) = (describe(&command), &command) else {
+        return replica.propose(command).await;
+    };
+    // Before the state is read: an earlier attempt is then either applied or recorded as unresolved.
+    let mut attempt = ctx.attempts.begin(&demand, id).await?;
+    let is_free = match replica.read(|view| query::forecast(view, write))? {
+        Forecast::Stored(reply) => {
+            attempt.is_paid = false;
+            return match reply {
+                StateReply::Refused { code, text } => Err(refused(code, text)),
+                ack => Ok(ack),
+            };
+        }
+        Forecast::Moderation => true,
+        Forecast::Accepted => attempt.is_paid,
+        Forecast::Refused => {
+            demand.is_expected_to_fail = true;
+            false
+        }
+    };
+    let encoded = replica.encode(&command)?;
+    let was_paid = attempt.is_paid;
+    let ticket = match is_free {
+        true => None,
+        false => {
+            let ticket = ctx.cluster.rate_limits.admit(&demand)?;
+            attempt.is_paid |= !demand.is_expected_to_fail;
+            Some(ticket)
+        }
+    };
+    drop(command);
+    let result = replica.commit(encoded).await;
+    let outcome = match &result {
+        Ok(StateReply::Appended { repeat: true, .. } | StateReply::Changed { repeat: true, .. }) => {
+            Outcome::Void
+        }
+        Ok(_) => Outcome::Done,
+        Err(refusal) => Outcome::of_refusal(refusal),
+    };
+    match &result {
+        _ if outcome == Outcome::Unknown => {}
+        // The client will retry, and an earlier attempt's payment still stands.
+        Err(
+            Refusal::NotLeader { .. }
+            | Refusal::GrantStale
+            | Refusal::Code {
+                code: Code::Overloaded,
+                ..
+            },
+        ) => attempt.is_paid = was_paid,
+        _ => attempt.is_paid = false,
+    }
+    if let Some(ticket) = ticket {
+        ticket.settle(outcome);
+    }
+    result
+}

@@ -1,0 +1,132 @@
+//! The rate-limited messages and changes that are in flight or have an unknown outcome, by idempotency key.
+//!
+//! The applied state cannot recognize their retries yet. Without this table, slow mode would refuse the retry of the very message
+//! that started its interval.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::Refusal;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, UserNumber};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::rate_limits::Demand;
+use crate::limits::{PROPOSE_TIMEOUT, UNRESOLVED_ATTEMPTS_MAX};
+use crate::refusal::refused;
+
+type Key = (ClientMessageId, Option<ChannelNumber>, Option<UserNumber>, AppId);
+
+#[derive(Debug)]
+enum State {
+    /// In flight. The first retry adds a token, which is cancelled at the end.
+    Running(Option<CancellationToken>),
+    /// Charged, with an unknown outcome.
+    Unresolved,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// The running attempts are bounded by the proposals that a shard accepts.
+    states: BTreeMap<Key, State>,
+    /// The keys that became unresolved, oldest first.
+    unresolved: VecDeque<Key>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Attempts(Mutex<Table>);
+
+/// The only running attempt under its key.
+#[derive(Debug)]
+pub(super) struct Attempt<'a> {
+    attempts: &'a Attempts,
+    key: Key,
+    /// Whether the key is charged and its outcome is open. If that holds when the attempt is dropped, the next one inherits it.
+    pub is_paid: bool,
+}
+
+impl Attempts {
+    /// Starts an attempt, after waiting for a running one under the same key.
+    pub(super) async fn begin(
+        &self,
+        demand: &Demand<'_>,
+        id: ClientMessageId,
+    ) -> Result<Attempt<'_>, Refusal> {
+        let user = demand.user.map(|(number, _)| number);
+        let key = (id, demand.channel, user, demand.app.clone());
+        let mut deadline = None;
+        loop {
+            let ended = match self.try_begin(&key) {
+                Ok(attempt) => return Ok(attempt),
+                Err(ended) => ended,
+            };
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + PROPOSE_TIMEOUT);
+            if timeout_at(deadline, ended.cancelled()).await.is_err() {
+                let text = "an earlier attempt with the same idempotency key is still in flight";
+                return Err(refused(Code::Unavailable, text));
+            }
+        }
+    }
+
+    fn try_begin(&self, key: &Key) -> Result<Attempt<'_>, CancellationToken> {
+        let mut table = self.0.lock();
+        if let Some(State::Running(ended)) = table.states.get_mut(key) {
+            return Err(ended.get_or_insert_default().clone());
+        }
+        let unresolved = table.states.insert(key.clone(), State::Running(None));
+        Ok(Attempt {
+            attempts: self,
+            key: key.clone(),
+            is_paid: unresolved.is_some(),
+        })
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        let mut table = self.attempts.0.lock();
+        if let Some(State::Running(Some(ended))) = table.states.remove(&self.key) {
+            ended.cancel();
+        }
+        if !self.is_paid {
+            return;
+        }
+        if table.unresolved.len() >= UNRESOLVED_ATTEMPTS_MAX
+            && let Some(oldest) = table.unresolved.pop_front()
+            && matches!(table.states.get(&oldest), Some(State::Unresolved))
+        {
+            table.states.remove(&oldest);
+        }
+        table.states.insert(self.key.clone(), State::Unresolved);
+        table.unresolved.push_back(self.key.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use throng_protocol::rate_limit::Kind;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_retry_waits_for_the_running_attempt_and_inherits_an_open_payment() {
+        let (attempts, app) = (Attempts::default(), AppId::new("app").unwrap());
+        let demand = Demand::new(&app, None, Kind::Message);
+        let begin = |id| attempts.begin(&demand, ClientMessageId(id));
+        let mut first = begin(0).await.unwrap();
+        assert!(!first.is_paid);
+        first.is_paid = true;
+        let mut retry = Box::pin(begin(0));
+        assert!(retry.as_mut().now_or_never().is_none());
+        drop(first);
+        assert!(retry.await.unwrap().is_paid);
+
+        for id in 1..=UNRESOLVED_ATTEMPTS_MAX as u64 {
+            begin(id).await.unwrap().is_paid = true;
+        }
+        assert_eq!(attempts.0.lock().states.len(), UNRESOLVED_ATTEMPTS_MAX);
+        assert!(!begin(0).await.unwrap().is_paid, "the oldest is forgotten");
+    }
+}

@@ -1,0 +1,125 @@
+//! Admission of joins, and of clients' creations of groups and channels, under the `join` rate limits.
+
+use throng_protocol::cluster::Refusal;
+use throng_protocol::ids::{GroupRef, UserId, UserNumber};
+use throng_protocol::rate_limit::Kind;
+use throng_state::Reply as StateReply;
+use throng_state::query::{self, Standing};
+
+use super::Context;
+use super::erasure::refuse_erased;
+use crate::cluster::rate_limits::{Demand, Outcome, Ticket};
+use crate::shard::replica::Replica;
+
+/// The admission of a user's own join.
+pub(super) enum Joining<'a> {
+    /// The user is a member already; nothing is charged or proposed.
+    Member,
+    Admitted(Ticket<'a>),
+}
+
+/// Admits a user's own join.
+pub(super) async fn admit_join<'a>(
+    ctx: &'a Context,
+    replica: &Replica,
+    of: GroupRef<'_>,
+    user: (UserNumber, &UserId),
+) -> Result<Joining<'a>, Refusal> {
+    replica.must_lead()?;
+    let limits = &ctx.cluster.rate_limits;
+    let mut demand = Demand {
+        user: Some(user),
+        ..Demand::new(of.app, Some(of.group), Kind::Join)
+    };
+    if limits.applies(&demand) {
+        let standing = || replica.read(|view| query::standing(view, of.app, of.group, user.0));
+        if matches!(standing()?, Standing::Member { .. }) {
+            replica.linearize().await?;
+            if matches!(standing()?, Standing::Member { .. }) {
+                refuse_erased(replica, user.0)?;
+                return Ok(Joining::Member);
+            }
+        }
+        let group = replica.read(|view| query::group_info(view, of.app, of.group))?;
+        demand.is_expected_to_fail = group.is_none_or(|group| group.closed);
+    }
+    limits.admit(&demand).map(Joining::Admitted)
+}
+
+/// Admits the members that a back end adds. Existing members are free.
+pub(super) fn admit_batch<'a>(
+    ctx: &'a Context,
+    replica: &Replica,
+    of: GroupRef<'_>,
+    members: &[(UserId, UserNumber)],
+) -> Result<Option<Ticket<'a>>, Refusal> {
+    replica.must_lead()?;
+    let limits = &ctx.cluster.rate_limits;
+    let mut demand = Demand::new(of.app, Some(of.group), Kind::Join);
+    let mut new = members.len();
+    if limits.applies(&demand) {
+        let mut numbers: Vec<UserNumber> = members.iter().map(|(_, number)| *number).collect();
+        numbers.sort_unstable();
+        numbers.dedup();
+        let found = replica.read(|view| query::members_among(view, of.app, of.group, &numbers))?;
+        let found = found.map(|(_, found)| found).unwrap_or_default();
+        new = found.iter().filter(|member| **member == UserNumber(0)).count();
+    }
+    demand.cost = u32::try_from(new).unwrap_or(u32::MAX);
+    (new > 0).then(|| limits.admit(&demand)).transpose()
+}
+
+/// Admits a client's creation of a group.
+pub(super) fn admit_group<'a>(
+    ctx: &'a Context,
+    replica: &Replica,
+    of: GroupRef<'_>,
+    user: (UserNumber, &UserId),
+) -> Result<Ticket<'a>, Refusal> {
+    replica.must_lead()?;
+    let existing = replica.read(|view| query::group_info(view, of.app, of.group))?;
+    ctx.cluster.rate_limits.admit(&Demand {
+        user: Some(user),
+        is_expected_to_fail: existing.is_some(),
+        ..Demand::new(of.app, None, Kind::Join)
+    })
+}
+
+/// Admits a client's creation of a channel.
+pub(super) fn admit_channel<'a>(
+    ctx: &'a Context,
+    replica: &Replica,
+    of: GroupRef<'_>,
+    number: UserNumber,
+) -> Result<Ticket<'a>, Refusal> {
+    replica.must_lead()?;
+    let (name, is_member) = match replica.read(|view| query::standing(view, of.app, of.group, number))? {
+        Standing::Member { name, .. } => (name, true),
+        // The request does not carry the name.
+        _ => {
+            let name = UserId::new(&format!("#{number}"));
+            (name.expect("a number is a valid name"), false)
+        }
+    };
+    ctx.cluster.rate_limits.admit(&Demand {
+        user: Some((number, &name)),
+        is_expected_to_fail: !is_member,
+        ..Demand::new(of.app, Some(of.group), Kind::Join)
+    })
+}
+
+/// Settles a ticket with the result of its proposal.
+pub(super) fn settle(ticket: Option<Ticket<'_>>, result: &Result<StateReply, Refusal>) {
+    let outcome = match result {
+        Ok(StateReply::Membership { changed: false, .. } | StateReply::Joined { joined: 0 }) => Outcome::Void,
+        // Unlike a repeated join, a repeated creation always costs a proposal.
+        Ok(StateReply::Group { created: false, .. } | StateReply::Channel { created: false, .. }) => {
+            Outcome::Failed
+        }
+        Ok(_) => Outcome::Done,
+        Err(refusal) => Outcome::of_refusal(refusal),
+    };
+    if let Some(ticket) = ticket {
+        ticket.settle(outcome);
+    }
+}
