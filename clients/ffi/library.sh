@@ -19,9 +19,16 @@ target=${1:-}
 if [ -z "$target${THRONG_PORTABLE:-}" ] && [ "$(getconf GNU_LIBC_VERSION 2>/dev/null | awk '{ split($2, v, "."); print (v[1] * 1000 + v[2] >= 2036) }')" = 1 ]; then
     RUSTFLAGS="$RUSTFLAGS -C link-arg=-Wl,-z,pack-relative-relocs"
 fi
+# Identical code folding needs LLD: Android's linker, and the one that Rust's own builds bring for x86-64 Linux.
+fold="-C link-arg=-Wl,--icf=all -C link-arg=-Wl,-O2"
+case ${target:-$(rustc --print host-tuple)} in
+*-android*) ;;
+x86_64-unknown-linux-gnu) [ -x "$(rustc --print sysroot)/lib/rustlib/x86_64-unknown-linux-gnu/bin/gcc-ld/ld.lld" ] || fold= ;;
+*) fold= ;;
+esac
 kind=cdylib
 case $target in *-apple-*) kind=staticlib ;; esac
-cargo rustc --locked --profile sdk --lib --crate-type "$kind" ${target:+--target "$target"} >&2
+cargo rustc --locked --profile sdk --lib --crate-type "$kind" ${target:+--target "$target"} -- $fold >&2
 
 built="$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/${target:+$target/}sdk"
 ls "$built"/libthrong_ffi.so "$built"/libthrong_ffi.dylib "$built"/libthrong_ffi.a 2>/dev/null | head -n 1

@@ -267,10 +267,8 @@ impl ChannelList {
     /// The visible rows in display order: pinned channels first, then by last message, newest first.
     pub fn shown(&self) -> Vec<(&GroupId, &ListRow)> {
         let mut shown: Vec<_> = self.rows().filter(|(_, row)| !row.hidden).collect();
-        shown.sort_by_key(|(_, row)| {
-            let last_s = row.last.as_ref().map_or(0, |last| last.at_s);
-            Reverse((row.pinned, last_s))
-        });
+        let rank = |row: &ListRow| Reverse((row.pinned, row.last.as_ref().map_or(0, |last| last.at_s)));
+        crate::sort::sort_by(&mut shown, |one, other| rank(one.1).cmp(&rank(other.1)));
         shown
     }
 

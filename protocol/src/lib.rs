@@ -25,6 +25,7 @@ pub mod rate;
 pub mod rate_limit;
 pub mod session;
 pub mod settings;
+pub mod sort;
 pub mod steady;
 pub mod timeline;
 mod wire;

@@ -209,7 +209,7 @@ impl Timeline {
         let Some(held) = held.filter(|held| held.version == version && held.hole == 0) else {
             return false;
         };
-        expansion.sort_unstable();
+        crate::sort::sort_by(&mut expansion, Ord::cmp);
         (held.expansion, held.keys_elsewhere) = (expansion, false);
         true
     }

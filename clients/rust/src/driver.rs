@@ -134,7 +134,7 @@ pub(crate) struct Shared {
     pub(crate) removals: Removals,
     pub(crate) progress: Arc<Progress>,
     /// The channels that are on screens.
-    pub(crate) chats: Mutex<BTreeMap<Key, Weak<Followed>>>,
+    pub(crate) chats: Mutex<HashMap<Key, Weak<Followed>>>,
     /// Read positions that the driver has not taken over, by channel.
     pub(crate) read: Mutex<BTreeMap<Key, Noted>>,
 }
@@ -233,7 +233,7 @@ pub(crate) struct Driver {
     stalled: bool,
     save_at: Option<Instant>,
     reports: Reports,
-    saved: BTreeMap<Key, Position>,
+    saved: HashMap<Key, Position>,
     token: Token,
     disconnect: Option<DisconnectReason>,
     edges: Edges,
@@ -296,7 +296,7 @@ impl Driver {
             stalled: false,
             save_at: None,
             reports: Reports::default(),
-            saved: BTreeMap::new(),
+            saved: HashMap::new(),
             token: Token::None,
             disconnect: None,
             next: Next::default(),

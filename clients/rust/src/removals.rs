@@ -6,7 +6,7 @@
 //! messages. The version is the checkpoint in the store: the next run checks only the channels that have changed since,
 //! and those that are new to the store.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -45,13 +45,13 @@ pub(crate) struct Removals {
     /// Locked while the checkpoint is written, so that it never passes an unchecked channel.
     stored: Mutex<Stored>,
     /// The generations of read positions in the list, of at most `LIST_ROWS_MAX` channels.
-    generations: Mutex<BTreeMap<Key, u32>>,
+    generations: Mutex<HashMap<Key, u32>>,
 }
 
 #[derive(Debug, Default)]
 struct Stored {
     /// The epochs that this run has stored entries of, for at most `LIST_ROWS_MAX` channels.
-    epochs: BTreeMap<Key, Epoch>,
+    epochs: HashMap<Key, Epoch>,
     /// Channels that are new to the store, until the task takes them over. The store bounds it.
     unchecked: BTreeSet<Key>,
     /// The checkpoint was erased because of them.
@@ -63,7 +63,7 @@ struct Pending {
     /// The list is to be read.
     list: bool,
     /// The oldest entries that list updates have named, of at most `LIST_ROWS_MAX` channels.
-    oldest: BTreeMap<Key, Position>,
+    oldest: HashMap<Key, Position>,
 }
 
 impl Removals {
@@ -194,12 +194,12 @@ struct Reconciler {
     version: Bytes,
     checkpoint: Bytes,
     /// The oldest entry that was applied last, by channel.
-    oldest: BTreeMap<Key, Position>,
+    oldest: HashMap<Key, Position>,
     /// Channels whose hidden messages are to be read, first in, first out, and the same as a set.
     queue: VecDeque<Key>,
     queued: BTreeSet<Key>,
     /// Hashes of the pages of hidden messages that the store has, by channel and `after`; of at most `LIST_ROWS_MAX` channels.
-    saved: BTreeMap<Key, BTreeMap<Seq, u64>>,
+    saved: HashMap<Key, BTreeMap<Seq, u64>>,
     hasher: RandomState,
     is_list_stale: bool,
     list_reads: Bucket,
@@ -218,10 +218,10 @@ impl Reconciler {
             client,
             checkpoint: version.clone(),
             version,
-            oldest: BTreeMap::new(),
+            oldest: HashMap::new(),
             queue: VecDeque::new(),
             queued: BTreeSet::new(),
-            saved: BTreeMap::new(),
+            saved: HashMap::new(),
             hasher: RandomState::new(),
             is_list_stale: false,
             list_reads: Bucket::new(LIST_BURST),

@@ -172,7 +172,7 @@ pub fn check_expansion(set: &[(String, String)], remove: &[String]) -> Result<()
     if longest > EXPANSION_VALUE_BYTES_MAX {
         return Err(ChangeError::Value(longest));
     }
-    keys.sort_unstable();
+    crate::sort::sort_by(&mut keys, Ord::cmp);
     match keys.windows(2).any(|pair| pair[0] == pair[1]) {
         true => Err(ChangeError::KeyTwice),
         false => Ok(()),

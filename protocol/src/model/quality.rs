@@ -80,7 +80,7 @@ impl Mentions {
 /// Each name once.
 fn in_order<T: Ord + Clone>(names: &[T]) -> Vec<T> {
     let mut names = names.to_vec();
-    names.sort_unstable();
+    crate::sort::sort_by(&mut names, Ord::cmp);
     names.dedup();
     names
 }

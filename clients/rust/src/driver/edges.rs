@@ -2,12 +2,13 @@
 //!
 //! Decides which edges join a handshake race and when each starts; `race` runs it.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use throng_protocol::sort::sort_by;
 
 /// Edges asked at the same time: each handshake is work for its edge.
 const TOGETHER_MAX: usize = 8;
@@ -47,7 +48,7 @@ pub(super) struct Edges {
     /// The one that the client is at, or was at last.
     at: String,
     /// How long the last handshake with each took.
-    took: BTreeMap<String, Duration>,
+    took: HashMap<String, Duration>,
 }
 
 impl Edges {
@@ -178,7 +179,9 @@ impl Edges {
         edges.shuffle(random);
         let is_known = |edge: &&str| self.distance(edge).is_some();
         let (mut known, others): (Vec<&str>, Vec<&str>) = edges.into_iter().partition(is_known);
-        known.sort_by_key(|edge| self.distance(edge));
+        sort_by(&mut known, |one, other| {
+            self.distance(one).cmp(&self.distance(other))
+        });
         let rest = known.split_off(known.len().min(TOGETHER_MAX / 2));
         let some = known.into_iter().chain(others).chain(rest);
         some.take(TOGETHER_MAX).collect()
@@ -188,7 +191,7 @@ impl Edges {
 /// Lets a few begin at once, and the others one after the other. All clients of an edge have to go at the same moment when it
 /// dies or loses the core, and each handshake is work for the edge that gets it: the others must not get one of every client.
 fn few_first(mut candidates: Vec<Candidate>) -> Vec<Candidate> {
-    candidates.sort_by_key(|candidate| candidate.after);
+    sort_by(&mut candidates, |one, other| one.after.cmp(&other.after));
     for (candidate, turn) in candidates.iter_mut().skip(FIRST).zip(1..) {
         candidate.after += NEXT_AFTER * turn;
     }

@@ -31,7 +31,7 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         Request::SetGroupProfile(set) => set.check().map_err(CommandError::Profile)?,
         // In any order for applications; the wire wants them ascending.
         Request::Hide(hide) => {
-            hide.seqs.sort_unstable();
+            crate::sort::sort_by(&mut hide.seqs, Ord::cmp);
             hide.seqs.dedup();
         }
         _ => {}
