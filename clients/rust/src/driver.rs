@@ -10,6 +10,7 @@ mod edges;
 mod next;
 mod online;
 mod race;
+mod rate_limits;
 mod reports;
 pub(crate) mod server_name;
 mod sinks;
@@ -49,6 +50,7 @@ use crate::unsent::UnsentMessage;
 use absence::Absence;
 use edges::Edges;
 use next::{Next, Returns};
+use rate_limits::RateLimits;
 pub(crate) use reports::Noted;
 use reports::Reports;
 use sinks::Sink;
@@ -257,6 +259,7 @@ pub(crate) struct Driver {
     absence: Absence,
     untrusted: usize,
     retry_after: Duration,
+    rate_limits: RateLimits,
 }
 
 impl Driver {
@@ -314,6 +317,7 @@ impl Driver {
             absence: Absence::default(),
             untrusted: 0,
             retry_after: Duration::ZERO,
+            rate_limits: RateLimits::default(),
         };
         driver.restore()?;
         Ok(driver)
@@ -343,6 +347,7 @@ impl Driver {
             self.last_words().await;
         }
         self.watched.note(None);
+        self.watched.rate_limits.send_replace(Vec::new());
         self.watched.state.send_replace(State::Closed(reason));
         if let Some(told) = told {
             let _ = told.send(());
@@ -464,6 +469,7 @@ impl Driver {
         self.give_up_abandoned();
         self.flush_sinks();
         self.note_trouble();
+        self.publish_rate_limits();
     }
 
     /// Publishes why the application's requests wait.
@@ -486,7 +492,7 @@ impl Driver {
     fn handle_welcomed(&mut self, welcome: Welcome) {
         self.welcomed = true;
         self.edge = Arc::from(self.machine.edge());
-        (self.failure, self.given_up) = (None, None);
+        (self.failure, self.given_up, self.rate_limits.connection) = (None, None, None);
         let user = Some((welcome.user, welcome.user_number));
         self.watched.user.send_if_modified(|known| {
             let is_news = *known != user;

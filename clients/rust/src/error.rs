@@ -74,7 +74,12 @@ impl RequestError {
             code,
             number: error.code,
             class: error.class,
-            text: format!("{} ({name})", error.message),
+            text: match error.limit {
+                Some(limit) if error.is_rate_limited() => {
+                    crate::rate_limit::error_text(&error.message, limit)
+                }
+                _ => format!("{} ({name})", error.message),
+            },
             outcome_unknown: false,
         }
     }
@@ -91,6 +96,7 @@ impl From<MachineError> for RequestError {
             MachineError::Deadline { attempted, last } => Self {
                 outcome_unknown: attempted,
                 ..match last {
+                    Some(last) if last.is_rate_limited() => Self::from_wire(&last),
                     Some(last) => Self {
                         text: format!("request timed out; last error: {}", last.message),
                         class: Class::Retryable,

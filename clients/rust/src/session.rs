@@ -13,6 +13,7 @@ use crate::config::ClientConfig;
 use crate::driver::{Driver, Shared};
 use crate::error::{CloseReason, ConnectError};
 use crate::inbox::Inbox;
+use crate::rate_limit::RateLimit;
 
 /// Controls on their way to the driver: few, and each is handled at once.
 const CONTROLS_MAX: usize = 16;
@@ -39,7 +40,7 @@ pub enum State {
 }
 
 /// The reason why requests are stalled: there is no session, or the cluster cannot serve them. The client keeps
-/// retrying.
+/// retrying. A request that waits for a rate limit is no trouble; see [`Client::rate_limits`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
     /// When the stall began. Most last less than a second and need not be shown.
@@ -53,6 +54,7 @@ pub struct Trouble {
 pub(crate) struct Watched {
     pub(crate) state: watch::Sender<State>,
     pub(crate) trouble: watch::Sender<Option<Trouble>>,
+    pub(crate) rate_limits: watch::Sender<Vec<RateLimit>>,
     pub(crate) user: watch::Sender<Option<(UserId, UserNumber)>>,
 }
 
@@ -61,19 +63,28 @@ pub(crate) struct Watched {
 pub(crate) struct Session {
     state: watch::Receiver<State>,
     trouble: watch::Receiver<Option<Trouble>>,
+    rate_limits: watch::Receiver<Vec<RateLimit>>,
     user: watch::Receiver<Option<(UserId, UserNumber)>>,
 }
 
 fn watched() -> (Watched, Session) {
     let (state_in, state) = watch::channel(State::Connecting { attempts: 0 });
     let (trouble_in, trouble) = watch::channel(None);
+    let (rate_limits_in, rate_limits) = watch::channel(Vec::new());
     let (user_in, user) = watch::channel(None);
     let watched = Watched {
         state: state_in,
         trouble: trouble_in,
+        rate_limits: rate_limits_in,
         user: user_in,
     };
-    (watched, Session { state, trouble, user })
+    let session = Session {
+        state,
+        trouble,
+        rate_limits,
+        user,
+    };
+    (watched, session)
 }
 
 impl Watched {
@@ -180,6 +191,12 @@ impl Client {
     /// covers an open session whose edge cannot reach the rest of the cluster.
     pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
         self.session.trouble.clone()
+    }
+
+    /// Watches the rate limits that requests or the connection are waiting for; empty while there is none. The client
+    /// retries by itself and keeps the order of sends, so this is for display, such as a slow mode countdown.
+    pub fn rate_limits(&self) -> watch::Receiver<Vec<RateLimit>> {
+        self.session.rate_limits.clone()
     }
 
     /// Returns the authenticated user; `None` before the first session.

@@ -31,6 +31,7 @@ mod moving;
 mod opens;
 mod operations;
 mod pace;
+mod rate_limits;
 mod resume;
 mod retention;
 mod service;
@@ -61,6 +62,7 @@ pub use event::{
 use jitter::Jitter;
 use keepalive::KeepAlive;
 use operations::Operations;
+pub use rate_limits::{LIMITED_WAIT_MS_MAX, LimitedWait};
 pub use signal::{SIGNAL_DEADLINE_MS, Signal};
 use subscriptions::Subscriptions;
 
@@ -434,7 +436,7 @@ impl ClientMachine {
                 break;
             };
             match timer {
-                Timer::Deadline(op) => self.operation_deadline(op),
+                Timer::Deadline(op) => self.operation_deadline(now_ms, op),
                 Timer::Retry(op) => self.operations.retry_due(op),
                 Timer::Ask(key) => self.subscriptions.ask_again(&key),
                 Timer::Gap(key) => self.gap_due(now_ms, &key),

@@ -35,6 +35,7 @@ mod nodes;
 mod observed;
 mod offline;
 mod output;
+mod pacing;
 mod package;
 mod pages;
 mod phone;

@@ -198,7 +198,13 @@ impl Driver {
     fn fail(&mut self, reply: Reply, error: RequestError) {
         // A caller that is gone does not wait for its answer.
         match reply {
-            Reply::Send { reply, .. } => drop(reply.send(Err(error))),
+            Reply::Send { reply, .. } => {
+                if let Err(Err(error)) = reply.send(Err(error))
+                    && error.code == Some(Code::RateLimited)
+                {
+                    tracing::warn!(%error, "a message that no caller awaits was not sent");
+                }
+            }
             Reply::Ask(reply) | Reply::Internal(reply) => drop(reply.send(Err(error))),
             Reply::Subscribe { reply, .. } => drop(reply.send(Err(error))),
             Reply::Report { .. } | Reply::Nobody => {}
@@ -218,7 +224,8 @@ impl Driver {
         match &outcome {
             _ if reply.is_background() => {}
             Err(MachineError::Deadline { last, .. }) => {
-                self.given_up = last.as_ref().map(|last| last.message.clone());
+                let last = last.as_ref().filter(|last| !last.is_rate_limited());
+                self.given_up = last.map(|last| last.message.clone());
             }
             _ => self.given_up = None,
         }

@@ -82,6 +82,7 @@ impl Driver {
             return Ok(self.go_to(won));
         }
         self.asked_for = began.elapsed();
+        self.rate_limits.connection = None;
         // Later attempts ask for it once an edge is there: there may be no network for hours.
         self.token = Token::None;
         self.untrusted = match finish.untrusted == finish.asked {

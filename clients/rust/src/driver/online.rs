@@ -272,7 +272,10 @@ impl Driver {
                 None,
             ),
             DisconnectReason::Server(error) => {
-                self.retry_after = Duration::from_millis(u64::from(error.retry_after_ms));
+                self.retry_after = Duration::from_millis(error.wait_ms());
+                if error.is_rate_limited() {
+                    return self.connection_capped(&error.message, error.wait_ms());
+                }
                 Leave::Reconnect(format!("error from {}: {}", self.address, error.message))
             }
             other => Leave::Reconnect(other.to_string()),
@@ -310,6 +313,7 @@ impl Driver {
                 },
                 None,
             ),
+            Some(Code::RateLimited) => self.connection_capped(reason, 0),
             _ => Leave::Reconnect(closed.to_string()),
         }
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use throng_planted::planted;
 
+use super::rate_limits::Refusal;
 use super::retention::{self, Part};
 use super::subscriptions::{GapSync, Subscription, Wire};
 use super::{
@@ -263,6 +264,9 @@ impl ClientMachine {
         };
         if moved || !subscription.has_gap() {
             subscription.refused = None;
+            if subscription.wire == Wire::Active {
+                self.subscriptions.refused.remove(key);
+            }
         }
         if !subscription.has_gap() {
             subscription.gap_at_ms = None;
@@ -346,8 +350,15 @@ impl ClientMachine {
         if !subscription.wanted {
             return;
         }
+        if error.is_rate_limited() && subscription.wire == Wire::Active {
+            // The wait for a gap is part of the limit's.
+            let from_ms = now_ms + error.wait_ms().saturating_sub(GAP_WAIT_MS);
+            let refusal = Refusal { error, at_ms: now_ms };
+            self.subscriptions.refused.insert(key.clone(), refusal);
+            return self.watch_gap(from_ms, key, false);
+        }
         if error.class != Class::Fatal {
-            return self.watch_gap(now_ms + u64::from(error.retry_after_ms), key, false);
+            return self.watch_gap(now_ms + error.wait_ms(), key, false);
         }
         // Of the group, or of a private channel.
         let over = matches!(error.known_code(), Some(Code::NotMember | Code::ChannelUnknown));

@@ -212,7 +212,7 @@ pub struct SubscribedAt {
 /// Why a command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
-    /// The cluster refused it for good.
+    /// The cluster refused it for good, or a rate limit does not admit it before its deadline.
     #[error("{} ({})", .0.message, .0.code)]
     Refused(message::Error),
     /// The cluster refused it for good, but only when it was tried again: an earlier attempt whose
@@ -222,7 +222,7 @@ pub enum RequestError {
     /// No answer within the deadline. A send that was attempted may have been stored.
     #[error("no response within the deadline{}", if *.attempted { "; the request may have taken effect" } else { "" })]
     Deadline {
-        /// Whether it was ever sent.
+        /// Whether an attempt may have taken effect. One that a rate limit refused had none.
         attempted: bool,
         /// The last retryable refusal.
         last: Option<message::Error>,

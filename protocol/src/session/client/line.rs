@@ -109,14 +109,18 @@ impl Operations {
 
 impl ClientMachine {
     /// Why something is tried again, the oldest command first or else a subscription: how it was refused last. `None` while
-    /// nothing is tried again. For an application that shows what it waits for.
+    /// nothing is tried again. For an application that shows what it waits for. Rate limits are in [`Self::rate_limits`] instead.
     pub fn refusal(&self) -> Option<&message::Error> {
         self.refusal_of(|_| true)
     }
 
     /// The same of the operations that count, and of subscriptions.
     pub fn refusal_of(&self, counts: impl Fn(OpId) -> bool) -> Option<&message::Error> {
-        let subscription = || self.subscriptions.refused.values().next();
-        self.operations.refusal(counts).or_else(subscription)
+        let operations = self.operations.refusals().filter(|(op, _)| counts(*op));
+        let all = operations
+            .map(|(_, refusal)| refusal)
+            .chain(self.subscriptions.refused.values());
+        all.map(|refusal| &refusal.error)
+            .find(|error| !error.is_rate_limited())
     }
 }

@@ -34,7 +34,7 @@ impl ClientMachine {
 
 impl Task {
     /// The group and the channel that it needs to be there.
-    fn intent(&self) -> Option<Intent> {
+    pub(super) fn intent(&self) -> Option<Intent> {
         let (group, channel) = match self {
             Self::Ask(request) => request.place()?,
             Self::Subscribe((group, channel)) => (group, Some(channel)),

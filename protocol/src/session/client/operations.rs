@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::line::Line;
+use super::rate_limits::Refusal;
 use super::{
     Answer, ClientEvent, ClientMachine, CommandError, Draft, Key, OpId, Purpose, RequestError,
     SIGNAL_DEADLINE_MS, Timer, checks,
@@ -67,10 +68,10 @@ struct Operation {
     deadline_ms: u64,
     attempts: u32,
     /// An earlier attempt may have been carried out: nobody heard its answer, or it was refused for
-    /// the moment, which a node also says that does not know.
+    /// the moment, which a node also says that does not know. A refusal by a rate limit does not count.
     tried: bool,
     first_attempt_ms: Option<u64>,
-    last: Option<message::Error>,
+    last: Option<Refusal>,
 }
 
 #[derive(Debug, Default)]
@@ -100,18 +101,16 @@ impl Operations {
         self.all.get_mut(&op).map(|operation| &mut operation.task)
     }
 
-    /// Why the oldest command that is tried again was refused last.
-    pub(super) fn refusal(&self, counts: impl Fn(OpId) -> bool) -> Option<&message::Error> {
-        let oldest = self.refused.iter().find(|op| counts(**op))?;
-        self.all.get(oldest)?.last.as_ref()
+    /// The commands that are tried again, oldest first, each with its last refusal.
+    pub(super) fn refusals(&self) -> impl Iterator<Item = (OpId, &Refusal)> {
+        let last = |op: &OpId| Some((*op, self.all.get(op)?.last.as_ref()?));
+        self.refused.iter().filter_map(last)
     }
 
-    /// A command was refused for the moment.
-    pub(super) fn note_refusal(&mut self, op: OpId, error: message::Error) {
-        if let Some(operation) = self.all.get_mut(&op) {
-            operation.last = Some(error);
-            self.refused.insert(op);
-        }
+    /// The last refusal of the command that is first in the line of another.
+    fn refusal_ahead(&self, operation: &Operation) -> Option<&Refusal> {
+        let first = self.lines.get(operation.lines.first()?)?.front()?;
+        self.all.get(first)?.last.as_ref()
     }
 
     /// Whether nothing stands before it in its lines.
@@ -341,8 +340,8 @@ impl ClientMachine {
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return;
         };
-        let once = operation.task.is_signal();
-        if operation.state == State::Abandoned || error.class == Class::Fatal || once {
+        let is_last = operation.task.is_signal() || error.outlasts(now_ms, operation.deadline_ms);
+        if operation.state == State::Abandoned || error.class == Class::Fatal || is_last {
             // A conflict says itself that no attempt of this message was stored.
             let certain = !operation.tried || error.known_code() == Some(Code::IdempotencyConflict);
             let refused = if certain {
@@ -352,14 +351,11 @@ impl ClientMachine {
             };
             return self.answer(op, Err(refused));
         }
-        operation.tried = true;
-        operation.attempts += 1;
+        operation.tried |= !error.is_rate_limited();
         operation.state = State::Backoff;
-        let wait_ms = self
-            .jitter
-            .wait_ms(operation.attempts)
-            .max(u64::from(error.retry_after_ms));
-        self.operations.note_refusal(op, error);
+        let wait_ms = self.jitter.wait_after(&error, &mut operation.attempts);
+        operation.last = Some(Refusal { error, at_ms: now_ms });
+        self.operations.refused.insert(op);
         self.timers.insert((now_ms + wait_ms, Timer::Retry(op)));
     }
 
@@ -386,14 +382,25 @@ impl ClientMachine {
         }
     }
 
-    pub(super) fn operation_deadline(&mut self, op: OpId) {
+    /// A command's last refusal, or else the rate limit that has kept it from its first attempt.
+    fn deadline_cause(&self, op: OpId) -> Option<&Refusal> {
+        let operation = self.operations.all.get(&op)?;
+        let other = match &operation.task {
+            Task::Subscribe(key) => self.subscriptions.refused.get(key),
+            _ => self.operations.refusal_ahead(operation),
+        };
+        let limit = other.filter(|refusal| refusal.error.is_rate_limited());
+        operation.last.as_ref().or(limit)
+    }
+
+    pub(super) fn operation_deadline(&mut self, now_ms: u64, op: OpId) {
+        let last = self.deadline_cause(op).map(|refusal| refusal.error_at(now_ms));
         let Some(operation) = self.operations.all.get_mut(&op) else {
             return;
         };
-        let error = RequestError::Deadline {
-            attempted: operation.first_attempt_ms.is_some(),
-            last: operation.last.take(),
-        };
+        operation.last = None;
+        let attempted = operation.tried || operation.state == State::InFlight;
+        let error = RequestError::Deadline { attempted, last };
         if let Task::Subscribe(key) = &operation.task {
             let key = key.clone();
             self.answer(op, Err(error));

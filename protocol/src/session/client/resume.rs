@@ -55,7 +55,7 @@ impl ClientMachine {
             return;
         }
         if let Some(Purpose::Resume(left)) = self.in_flight.remove(&error.request).map(|f| f.purpose) {
-            let wait_ms = self.jitter.wait_ms(1).max(u64::from(error.retry_after_ms));
+            let wait_ms = self.jitter.wait_after(error, &mut 0);
             for key in left {
                 self.back_to_idle(&key);
                 self.timers.insert((now_ms + wait_ms, Timer::Ask(key)));

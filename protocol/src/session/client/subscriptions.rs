@@ -10,6 +10,7 @@ use throng_planted::planted;
 
 use super::absence::Absence;
 use super::operations::Task;
+use super::rate_limits::Refusal;
 use super::{
     Answer, ClientEvent, ClientMachine, CommandError, Key, OpId, Purpose, RequestError, SubscribeFrom,
     SubscribedAt, Timer,
@@ -143,8 +144,8 @@ pub(super) struct Subscriptions {
     pub(super) todo: BTreeSet<Key>,
     resumes: VecDeque<Vec<Key>>,
     pub(super) dirty: BTreeSet<Key>,
-    /// Why those that are asked for again were refused last.
-    pub(super) refused: BTreeMap<Key, message::Error>,
+    /// Why those that are asked for again were refused last, and the rate limits that delay gap repairs.
+    pub(super) refused: BTreeMap<Key, Refusal>,
 }
 
 impl Subscriptions {
@@ -535,11 +536,10 @@ impl ClientMachine {
         if error.class == Class::Fatal {
             return self.end_subscription(key, error);
         }
-        subscription.attempts += 1;
-        let wait_ms = self.jitter.wait_ms(subscription.attempts);
-        let at_ms = now_ms + wait_ms.max(u64::from(error.retry_after_ms));
-        self.timers.insert((at_ms, Timer::Ask(key.clone())));
-        self.subscriptions.refused.insert(key.clone(), error);
+        let wait_ms = self.jitter.wait_after(&error, &mut subscription.attempts);
+        self.timers.insert((now_ms + wait_ms, Timer::Ask(key.clone())));
+        let refusal = Refusal { error, at_ms: now_ms };
+        self.subscriptions.refused.insert(key.clone(), refusal);
     }
 
     /// The cluster refuses the subscription for good.

@@ -10,6 +10,7 @@ mod mentions;
 mod model;
 mod moving;
 mod opens;
+mod rate_limits;
 mod retention;
 mod rights;
 mod service;
