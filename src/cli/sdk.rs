@@ -167,6 +167,12 @@ impl Sdk {
                 "`edges` in cluster.json",
                 "correct it; `throng up` regenerates the file when it starts",
             ),
+            ConnectError::Unreachable { last, .. } if last.contains(Code::RateLimited.name()) => Failure::new(
+                "the user has too many connections",
+                edges,
+                "close one of them, or raise the cap (`throng ctl limits show`)",
+            )
+            .because(last),
             _ => Failure::new(
                 format!("cannot connect to any edge: {error}"),
                 edges,
@@ -225,6 +231,7 @@ pub fn refused(what: &str, place: &str, error: &throng_client::RequestError) -> 
     // A log says nothing of what somebody has decided.
     let next = match error.code {
         Some(Code::Forbidden | Code::NotMember | Code::GroupLimit) => "contact the app's administrator",
+        Some(Code::RateLimited) => "try again later, or raise the limit (`throng ctl limits show`)",
         _ => "check the edge's log",
     };
     Failure::new(

@@ -1,11 +1,11 @@
-//! Reports connection problems that persist, and their recovery.
+//! Reports connection problems that persist, their recovery, and waits for rate limits.
 
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use throng_client::{ChannelId, Client, ClientMessageId, GroupId, State, Trouble};
+use throng_client::{ChannelId, Client, ClientMessageId, GroupId, LimitKind, RateLimit, State, Trouble};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -26,6 +26,9 @@ const ASKED_EVERY: Duration = Duration::from_secs(5);
 pub(super) struct Waiting {
     trouble: watch::Receiver<Option<Trouble>>,
     state: watch::Receiver<State>,
+    rate_limits: watch::Receiver<Vec<RateLimit>>,
+    /// Whether the current wait for a rate limit was reported.
+    is_limit_reported: bool,
     edges: String,
     /// When it was last told, and all that was said of this trouble.
     told: Option<(Instant, BTreeSet<String>)>,
@@ -36,6 +39,8 @@ impl Waiting {
         Self {
             trouble: client.trouble(),
             state: client.state(),
+            rate_limits: client.rate_limits(),
+            is_limit_reported: false,
             edges: edges.join(", "),
             told: None,
         }
@@ -46,6 +51,7 @@ impl Waiting {
         loop {
             let now = self.trouble.borrow_and_update().clone();
             self.tell_end();
+            self.report_limit();
             let due = match (&now, &self.told) {
                 (None, _) => None,
                 (Some(trouble), None) => Some(Instant::from_std(trouble.since) + TOLD_AFTER),
@@ -64,7 +70,28 @@ impl Waiting {
                     // The client is closed, which others tell.
                     std::future::pending::<()>().await;
                 },
+                Ok(()) = self.rate_limits.changed() => {}
                 () = due => self.say(now.as_ref().map_or("", |trouble| &*trouble.why)),
+            }
+        }
+    }
+
+    /// Reports a noticeable wait for a rate limit, once. The connection cap is reported as a trouble.
+    fn report_limit(&mut self) {
+        let limits = self.rate_limits.borrow_and_update();
+        self.is_limit_reported &= !limits.is_empty();
+        let is_noticeable =
+            |limit: &&RateLimit| limit.kind != LimitKind::Connection && limit.remaining() >= TOLD_AFTER;
+        if let Some(limit) = limits.iter().find(is_noticeable)
+            && !std::mem::replace(&mut self.is_limit_reported, true)
+        {
+            let span = when::span(limit.remaining());
+            match limit.kind {
+                LimitKind::SlowMode => note(format_args!("waiting {span}: the channel is in slow mode")),
+                kind => note(format_args!(
+                    "waiting {span} for the {}'s {kind} limit",
+                    limit.scope
+                )),
             }
         }
     }

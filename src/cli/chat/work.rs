@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use throng_client::{
-    Anchor, Change, ChannelId, Class, Client, Direction, Draft, Epoch, Fenced, GroupId, GroupTotal, Mention,
-    Position, Quote, ReadUpTo, RequestError, Seq, Signal, UnreadChannel, UserId,
+    Anchor, Change, ChannelId, Class, Client, Code, Direction, Draft, Epoch, Fenced, GroupId, GroupTotal,
+    Mention, Position, Quote, ReadUpTo, RequestError, Seq, Signal, UnreadChannel, UserId,
 };
 
 use super::names::piece;
@@ -72,7 +72,7 @@ impl From<RequestError> for NotDone {
         Self {
             why: when::readable(&error.text),
             is_unsure: error.outcome_unknown,
-            is_outage: error.class == Class::Retryable,
+            is_outage: error.class == Class::Retryable && error.code != Some(Code::RateLimited),
         }
     }
 }

@@ -48,6 +48,7 @@ impl From<ApiError> for Refusal {
             Code::AlreadyExists => "This name is taken already.",
             Code::Forbidden => "You do not have permission to do this.",
             Code::GroupLimit => "This group has reached one of its limits.",
+            Code::RateLimited => "There are too many requests at the moment; try again later.",
             Code::NotSupported => "This needs a newer cluster version: run `throng ctl upgrade finish`.",
             // Not 401, which means that the page's own key is wrong.
             Code::TokenInvalid => {
