@@ -1,0 +1,38 @@
+// An esbuild plugin that shortens the names of private members. Every module gets the same few letters, which compress well.
+import { readFileSync } from 'node:fs';
+import { transform } from 'esbuild';
+
+const TRANSFORM = { loader: 'ts', target: 'es2022', tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } } };
+/** Roughly in the order of their frequency in the output. No class has a member with a one-letter name. */
+const LETTERS = 'etsinraohcldupmgfybwvkqxjzETSINRAOHCLDUPMGFYBWVKQXJZ';
+
+/** Compiles a source, and renames these properties. */
+async function renamed(source, names, rename, options) {
+  const mangleCache = Object.fromEntries(names.map((name, index) => [name, rename(name, index)]));
+  return (await transform(source, { ...TRANSFORM, ...options, mangleProps: new RegExp(`^(${names.join('|')})$`), mangleCache })).code;
+}
+
+/** The private members of a module, most frequent first, except names that it also uses for another property. */
+async function privateNames(source) {
+  const declared = (pattern) => [...source.matchAll(pattern)].map(([, name]) => name);
+  const members = declared(/^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:?! ]/gm);
+  const names = [...new Set(declared(/\bprivate (?:readonly |async |get )*(\w+)/g))];
+  // With several classes in a module, the name may be public in another one.
+  const hasOneClass = declared(/\bclass (\w+).*\{$/gm).length === 1;
+  const code = await renamed(source, names, (name) => `${name}$`);
+  const outsideClass = code.replace(/\bthis\.\w+\$|^ {2}(?:async |get )?\w+\$(?=\()/gm, '');
+  const isOnlyPrivate = (name) => !new RegExp(`\\b${name}\\$`).test(outsideClass) && (hasOneClass || !members.includes(name));
+  const uses = (name) => code.split(`.${name}$`).length;
+  return names.filter(isOnlyPrivate).sort((one, other) => uses(other) - uses(one));
+}
+
+export const manglePrivate = {
+  name: 'mangle-private',
+  setup(build) {
+    build.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+      const source = readFileSync(path, 'utf8');
+      const names = (await privateNames(source)).slice(0, LETTERS.length);
+      return { contents: await renamed(source, names, (_, index) => LETTERS[index], { sourcemap: 'inline', sourcefile: path }) };
+    });
+  },
+};
