@@ -5,7 +5,7 @@ import { arrayOf } from './arguments.ts';
 import { Channel } from './channel.ts';
 import { Chat } from './chat.ts';
 import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
-import { type ErrorCode, ThrongError } from './errors.ts';
+import { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
 import type { Follower } from './follow.ts';
 import { Follows } from './follows.ts';
 import * as groups from './groups.ts';
@@ -59,6 +59,7 @@ export type State =
 /** The events of {@link Client.on}, with their payloads. */
 export interface ClientEvents {
   state: State;
+  rateLimits: readonly RateLimit[];
   /** The channel list has changed. */
   list: ChannelList;
   signal: Signal & Signalled;
@@ -122,6 +123,11 @@ export class Client {
   /** The connection state. It keeps its identity until the `state` event. */
   get state(): State {
     return this.connection.state;
+  }
+
+  /** The rate limits that requests or the connection are waiting for, one for each wait. The array keeps its identity until the `rateLimits` event. */
+  get rateLimits(): readonly RateLimit[] {
+    return this.connection.rateLimits;
   }
 
   /** The edge's clock, Unix milliseconds. */
@@ -566,7 +572,8 @@ export class Client {
     return pipe;
   }
 
-  private async attempt<Name extends keyof Responses>(session: Session, name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
+  /** @internal */
+  async attempt<Name extends keyof Responses>(session: Session, name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
     const response = await session.ask(name, fields);
     if (name === 'Send' || name === 'Change') this.follows.expect((response as Ack).channel, Number((response as Ack).seq));
     return response;
@@ -604,6 +611,7 @@ export class Client {
       received: (message) => this.receive(message),
       lost: () => this.follows.lost(),
       changed: (state) => this.emit('state', state),
+      limited: (limits) => this.emit('rateLimits', limits),
     };
   }
 

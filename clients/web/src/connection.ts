@@ -5,7 +5,7 @@ import { ensure } from './arguments.ts';
 import type { Addresses } from './carriers.ts';
 import type { Options, State } from './client.ts';
 import { Edges } from './edges.ts';
-import { ThrongError } from './errors.ts';
+import { type RateLimit, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import { type Events, Session } from './session.ts';
 import type { Message } from './wire/frames.ts';
@@ -24,6 +24,7 @@ export interface Hooks {
   received(message: Message): void;
   lost(): void;
   changed(state: State): void;
+  limited(limits: readonly RateLimit[]): void;
 }
 
 /** The default deadline of a request. */
@@ -34,6 +35,8 @@ const PAUSE_MIN_MS = 50;
 const PAUSE_MAX_MS = 2_000;
 /** The backoff after refused tokens grows further: the back end has a problem that it will not solve at once. */
 const REFUSED_PAUSE_MAX_MS = 30_000;
+/** The longest wait between two attempts under a rate limit, so that a lifted limit is noticed. */
+const LIMITED_PAUSE_MAX_MS = 10_000;
 const LOOK_MS = 5_000;
 /** A visible page probes the edge after so long without a frame. */
 const QUIET_MS = 7_500;
@@ -47,9 +50,12 @@ export class Connection {
   session: Session | undefined;
   /** By how much the edge's clock is ahead of this one, in milliseconds. */
   ahead = 0;
+  rateLimits: readonly RateLimit[] = [];
   private readonly edges = new Edges();
   /** The session, while its edge does not reach the cluster. */
   private unserved: Session | undefined;
+  /** The connection cap, while it is the reason for `connecting`. */
+  private cap: RateLimit | undefined;
   /** Requests that wait for a session. */
   private readonly waiters = new Set<() => void>();
   /** Retries that wait for their backoff. */
@@ -100,16 +106,43 @@ export class Connection {
    * Repeats an attempt after temporary errors, with backoff and across connections, until a deadline.
    * After `signal` aborts no attempt is started, but one in flight is awaited, so that writes stay in order.
    */
-  async retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number, signal?: AbortSignal): Promise<T> {
+  retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number, signal?: AbortSignal): Promise<T> {
     const until = performance.now() + withinMs;
+    return this.paced(() => this.retryUnlessLimited(attempt, until, signal), until, signal);
+  }
+
+  /**
+   * Repeats an attempt that a rate limit refuses, after the wait that the edge asks for and without backoff. It fails as soon as that wait would pass
+   * `until`. An edge that answers from its cache asks for a short one, so the retry of a stored write reaches the leader, which acknowledges it.
+   */
+  async paced<T>(attempt: () => Promise<T>, until = Number.POSITIVE_INFINITY, signal?: AbortSignal): Promise<T> {
+    let limit: RateLimit | undefined;
+    try {
+      for (;;) {
+        try {
+          return await attempt();
+        } catch (error) {
+          const why = error as ThrongError;
+          if (!why.rateLimit || this.isClosed || performance.now() + (why.retryAfterMs ?? 0) > until) throw why;
+          limit = this.replaceLimit(limit, why.rateLimit);
+          await this.wait(this.sleepers, limitedPause(why), signal);
+        }
+      }
+    } finally {
+      this.replaceLimit(limit);
+    }
+  }
+
+  /** Like {@link retry}, but leaves rate limits to the caller. */
+  async retryUnlessLimited<T>(attempt: (session: Session) => Promise<T>, until: number, signal?: AbortSignal): Promise<T> {
     for (let tries = 0; ; tries += 1) {
       const session = await this.connected(until, signal);
       signal?.throwIfAborted();
       try {
         return await attempt(session);
       } catch (error) {
-        const why = error as ThrongError & { retryAfterMs?: number };
-        if (!why.isTemporary || this.isClosed) throw why;
+        const why = error as ThrongError;
+        if (!why.isTemporary || why.rateLimit || this.isClosed) throw why;
         if (performance.now() > until) throw new ThrongError('no_answer', `the cluster does not answer: ${why.message}`, true);
         if (why.code !== 'closed') await this.wait(this.sleepers, why.retryAfterMs || pause(tries + 1, PAUSE_MAX_MS), signal);
       }
@@ -143,19 +176,29 @@ export class Connection {
     }
   }
 
-  private nudge(): void {
+  /** Ends the wait of all retries. */
+  nudge(): void {
     for (const wake of this.sleepers) wake();
   }
 
-  private become(state: State): void {
+  private replaceLimit(old: RateLimit | undefined, limit?: RateLimit): RateLimit | undefined {
+    if (old || limit) {
+      this.rateLimits = this.rateLimits.filter((one) => one !== old).concat(limit ?? []);
+      this.hooks.limited(this.rateLimits);
+    }
+    return limit;
+  }
+
+  private become(state: State, cap?: RateLimit): void {
     this.state = state;
+    this.cap = this.replaceLimit(this.cap, cap);
     this.hooks.changed(state);
   }
 
   /** The reconnect loop, and the one place that decides its backoff. */
   private async run(): Promise<void> {
     for (let tries = 0; !this.isClosed; tries += 1) {
-      let most = PAUSE_MAX_MS;
+      let [least, most] = [0, PAUSE_MAX_MS];
       try {
         const { addresses } = this.options;
         const [token, where] = await Promise.all([this.fetchToken(), typeof addresses === 'function' ? addresses() : addresses]);
@@ -165,10 +208,11 @@ export class Connection {
         const why = error as ThrongError;
         const isRefused = /^token_/.test(why.code);
         if (why instanceof ThrongError && !why.isTemporary && !isRefused) return this.close(why);
+        if (why.rateLimit) least = limitedPause(why);
         if (isRefused) most = REFUSED_PAUSE_MAX_MS;
-        if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why instanceof ThrongError ? why.code : 'no_connection' });
+        if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why instanceof ThrongError ? why.code : 'no_connection' }, why.rateLimit);
       }
-      if (!this.isClosed) await this.wait(this.sleepers, pause(tries + 1, most));
+      if (!this.isClosed) await this.wait(this.sleepers, Math.max(least, pause(tries + 1, most)));
     }
   }
 
@@ -281,6 +325,8 @@ export class Connection {
     }
   }
 }
+
+const limitedPause = (why: ThrongError): number => Math.min(why.retryAfterMs || PAUSE_MAX_MS, LIMITED_PAUSE_MAX_MS);
 
 /** Exponential backoff with equal jitter. */
 function pause(tries: number, most: number): number {

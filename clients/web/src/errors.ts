@@ -32,6 +32,7 @@ const CODES = {
   expansion_full: 405,
   send_unknown: 406,
   group_limit: 407,
+  rate_limited: 408,
   unavailable: 500,
   store_failed: 501,
   draining: 502,
@@ -43,7 +44,7 @@ const CODES = {
  * The reason for an error: a code of the protocol (SPEC.md section 8), or one of this client. A later server may add others, which appear as
  * `code_NUMBER`.
  */
-export type ErrorCode = keyof typeof CODES | 'closed' | 'no_connection' | 'no_answer' | 'other_user' | (string & {});
+export type ErrorCode = keyof typeof CODES | 'closed' | 'no_connection' | 'no_answer' | 'other_user' | 'cancelled' | (string & {});
 
 /** The name of an error code (SPEC.md section 8). */
 export const codeName = (code: number): string => Object.entries(CODES).find(([, known]) => known === code)?.[0] ?? `code_${code}`;
@@ -51,9 +52,27 @@ export const codeName = (code: number): string => Object.entries(CODES).find(([,
 /** The number of an error code. */
 export const codeNumber = (name: string): number => (CODES as Record<string, number>)[name] ?? 0;
 
+/** A rate limit that delays requests ({@link Client.rateLimits}) or has refused one ({@link ThrongError.rateLimit}). */
+export interface RateLimit {
+  /** The traffic that shares the limit. */
+  scope: 'app' | 'group' | 'channel' | 'user' | (string & {});
+  /** The kind of request that it counts. */
+  kind: 'message' | 'change' | 'signal' | 'join' | 'mass_mention' | 'history_bytes' | 'slow_mode' | 'connection' | (string & {});
+  /** When it admits the next request, by this device's clock. Other users of a shared limit may take that turn. */
+  until: Date;
+  /** The group of the request; absent for the connection cap. */
+  group?: string | undefined;
+  /** Its channel, if it has one. */
+  channel?: string | undefined;
+}
+
 /** An error from the cluster or from this client. `message` is human-readable. */
 export class ThrongError extends Error {
   override readonly name = 'ThrongError';
+  /** With the code `rate_limited`: the limit. */
+  declare rateLimit?: RateLimit;
+  /** @internal The wait that the edge has asked for. */
+  declare retryAfterMs?: number;
 
   constructor(
     readonly code: ErrorCode,
@@ -65,7 +84,11 @@ export class ThrongError extends Error {
   }
 }
 
-/** Converts an error frame. */
-export function refusal(said: Pick<WireError, 'code' | 'class' | 'message'>): ThrongError {
-  return new ThrongError(codeName(said.code), said.message, said.class === 'Retryable' || said.class === 'Redirect');
+/** Converts an error frame, in response to a request with these fields. */
+export function refusal(said: WireError, { group, channel }: Pick<RateLimit, 'group' | 'channel'> = {}): ThrongError {
+  const error = new ThrongError(codeName(said.code), said.message, said.class === 'Retryable' || said.class === 'Redirect');
+  error.retryAfterMs = said.retry_after_ms;
+  if (error.code === 'rate_limited')
+    error.rateLimit = { scope: said.scope, kind: said.kind, until: new Date(Date.now() + said.limited_for_ms), group, channel };
+  return error;
 }

@@ -1,10 +1,11 @@
 // A subscription that survives reconnects and delivers each entry once and in order.
+import type { Connection } from './connection.ts';
 import { codeName, codeNumber, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import type { Position } from './model.ts';
 import { Receiver, type Told } from './receiving.ts';
 import { FRAME_TRANSFER_MS, type Session } from './session.ts';
-import type { Deliver, Ended, Page, Subscribed } from './wire/schema.ts';
+import type { Deliver, Ended, Fields, Messages, Page, Responses, Subscribed } from './wire/schema.ts';
 
 /** Callbacks of a subscription. */
 export interface Follower {
@@ -52,6 +53,7 @@ export class Follow {
 
   constructor(
     private readonly host: Host,
+    private readonly connection: Connection,
     readonly group: string,
     readonly channel: string,
     from: Position | undefined,
@@ -102,7 +104,12 @@ export class Follow {
   }
 
   private subscribe(session: Session, from: Position | undefined): Promise<Subscribed> {
-    return session.ask('Subscribe', { group: this.group, channel: this.channel, ...from });
+    return this.ask(session, 'Subscribe', { group: this.group, channel: this.channel, ...from });
+  }
+
+  /** Sends a request on one session, and again after a rate limit unless the subscription is over. */
+  private ask<Name extends 'Subscribe' | 'Sync'>(session: Session, name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
+    return this.connection.paced(() => (this.isOver ? Promise.reject(new ThrongError('closed', 'the subscription is over')) : session.ask(name, fields)));
   }
 
   /** Another subscription of this client has restarted the channel's deliveries. An `Ended` now names its request. */
@@ -194,7 +201,7 @@ export class Follow {
         this.receiver.page(page, performance.now());
         this.after();
       };
-      session.ask('Sync', place).then(take, () => take(undefined));
+      this.ask(session, 'Sync', place).then(take, () => take(undefined));
     } else if (this.receiver.hasGap && !this.isLooking) {
       this.isLooking = true;
       this.host.after(GAP_LOOK_MS, () => {

@@ -25,7 +25,7 @@ export class Follows {
 
   /** Subscribes to a channel. Returns a function that unsubscribes. */
   add(group: string, channel: string, from: Position | undefined, skips: number, follower: Follower): () => void {
-    const follow: Follow = new Follow(this.host, group, channel, from, skips, follower, (response) => {
+    const follow: Follow = new Follow(this.host, this.connection, group, channel, from, skips, follower, (response) => {
       for (const other of this.numbered(response.channel)) if (other !== follow) other.restarted(response);
     });
     this.all.add(follow);

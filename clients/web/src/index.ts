@@ -8,7 +8,7 @@ export type { Addresses, Edge } from './carriers.ts';
 export { Channel } from './channel.ts';
 export { Chat, type LoadOptions } from './chat.ts';
 export { Client, type ClientEvents, type Options, type State } from './client.ts';
-export { type ErrorCode, ThrongError } from './errors.ts';
+export { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
 export type { Follower } from './follow.ts';
 export type {
   CursorOptions,

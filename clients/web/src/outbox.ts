@@ -41,6 +41,8 @@ export class Outbox {
   all: Outgoing[] = [];
   /** Channels in which messages are sent, and whether to look for more once that is done. */
   private sending = new Map<string, boolean>();
+  /** Replaces the lock of a channel where there are no Web Locks. */
+  private readonly turns = new Queues<string>();
   private waiters = new Map<bigint, (fate: Fate) => void>();
   private tabs: BroadcastChannel | undefined;
   /** The messages of this tick, which are appended to the store together. */
@@ -152,6 +154,25 @@ export class Outbox {
     this.changed();
   }
 
+  /**
+   * Withdraws a pending message, such as one that waits for slow mode; its send ends with the code `cancelled`. Waits for an attempt in flight,
+   * and returns false if the message was stored first. An earlier attempt whose response was lost may still have stored it.
+   */
+  async cancel(key: bigint): Promise<boolean> {
+    const message = this.all.find((one) => one.key === key);
+    let isCancelled = false;
+    if (!message) return false;
+    await this.exclusively(placeOf(message), async () => {
+      isCancelled = (await this.store.outgoing()).some((one) => one.key === key);
+      if (!isCancelled) return;
+      await this.store.remove(key);
+      this.settle(key, { refused: 'the message was cancelled', code: 'cancelled', isTooOld: false });
+    });
+    // The limit may not apply to the next message.
+    this.client.connection.nudge();
+    return isCancelled;
+  }
+
   /** @internal Stops displaying pending messages that have been delivered to the timeline. */
   delivered(place: Place, ids: bigint[]): void {
     const left = this.all.filter((one) => !ids.includes(one.id ?? one.key) || placeOf(one) !== placeOf(place));
@@ -180,16 +201,8 @@ export class Outbox {
         // Who has no connection leaves it to others.
         await this.client.opened();
         this.sending.set(place, false);
-        await alone(this.name && `throng ${this.name} ${place}`, async () => {
-          const left = async (): Promise<Outgoing[]> => (await this.store.outgoing()).filter((one) => placeOf(one) === place && !one.refused);
-          for (let all = await left(); all.length > 0; all = await left()) {
-            for (const message of all) {
-              if (await this.one(message)) continue;
-              this.sending.set(place, true);
-              return;
-            }
-          }
-        });
+        // The lock is free during the wait for a rate limit, so that messages can be cancelled.
+        await this.client.connection.paced(() => this.exclusively(place, () => this.drain(place)));
       }
     } catch (error) {
       // The client is closed: a later one goes on.
@@ -199,7 +212,22 @@ export class Outbox {
     }
   }
 
-  /** Whether it is known what became of it. */
+  private exclusively(place: string, work: () => Promise<void>): Promise<void> {
+    return alone(this.name && `throng ${this.name} ${place}`, work, () => this.turns.run(place, work));
+  }
+
+  private async drain(place: string): Promise<void> {
+    const left = async (): Promise<Outgoing[]> => (await this.store.outgoing()).filter((one) => placeOf(one) === place && !one.refused);
+    for (let all = await left(); all.length > 0; all = await left()) {
+      for (const message of all) {
+        if (await this.one(message)) continue;
+        this.sending.set(place, true);
+        return;
+      }
+    }
+  }
+
+  /** Whether it is known what became of it. Throws the refusal of a rate limit. */
   private async one(message: Outgoing): Promise<boolean> {
     let fate: Fate;
     try {
@@ -209,27 +237,35 @@ export class Outbox {
         message.firstAttemptMs = this.client.now;
         await this.store.put(message);
       }
-      const ack = await this.client.request('Send', sendFields(message), ANSWER_WITHIN_MS);
+      const fields = sendFields(message);
+      const ack = await this.client.connection.retryUnlessLimited(
+        (session) => this.client.attempt(session, 'Send', fields),
+        performance.now() + ANSWER_WITHIN_MS,
+      );
       await this.store.remove(message.key);
       fate = { stored: { epoch: ack.epoch, seq: Number(ack.seq) }, repeat: ack.repeat };
     } catch (error) {
       const why = error as ThrongError;
-      if (why.code === 'closed') throw why;
+      if (why.code === 'closed' || why.rateLimit) throw why;
       if (why.isTemporary) return false;
       // The message may be impossible to encode.
       const code = why.code === 'frame_too_large' ? 'message_too_large' : (why.code ?? 'invalid_field');
       fate = { refused: why.message, code, isTooOld: why.code === 'retry_too_old' };
       await this.store.put({ ...message, ...fate });
     }
-    this.tabs?.postMessage({ key: message.key, fate });
-    this.met(message.key, fate);
+    this.settle(message.key, fate);
     return true;
+  }
+
+  private settle(key: bigint, fate: Fate): void {
+    this.tabs?.postMessage({ key, fate });
+    this.met(key, fate);
   }
 
   private met(key: bigint, fate: Fate): void {
     this.all = this.all.flatMap((one) => {
       if (one.key !== key) return [one];
-      if ('refused' in fate) return [{ ...one, ...fate }];
+      if ('refused' in fate) return fate.code === 'cancelled' ? [] : [{ ...one, ...fate }];
       // No delivery follows in a channel that is not open, or for an id that an earlier send has used.
       return this.client.channel(one.group, one.channel).isOpen && !(fate.repeat && one.id !== undefined) ? [one] : [];
     });

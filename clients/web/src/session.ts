@@ -55,6 +55,7 @@ interface Waiting {
   transferMs: number;
   /** Whether the connection has shown life since it was sent. */
   isInTransit: boolean;
+  fields: object;
   frame(request: bigint): Uint8Array;
   resolve(answer: unknown): void;
   reject(why: ThrongError): void;
@@ -140,7 +141,7 @@ export class Session {
       if (this.isOver || this.leaving) return reject(new ThrongError('closed', 'the connection was closed', true));
       if (!this.supports(name)) return reject(new ThrongError('not_supported', `${name} is not supported: the edge is older than this SDK; upgrade it`));
       const transferMs = LARGE_RESPONSES.test(name) ? FRAME_TRANSFER_MS : 0;
-      this.queue.push({ transferMs, isInTransit: false, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
+      this.queue.push({ transferMs, isInTransit: false, fields, frame: (request) => encodeFrame(name, { ...fields, request }), resolve, reject });
       this.fill();
     });
   }
@@ -270,7 +271,7 @@ export class Session {
     const waiting = this.waiting.get(request);
     if (!waiting) return name === 'Ended' || request === 0n ? this.events.heard(message) : undefined;
     this.waiting.delete(request);
-    if (name === 'Error') waiting.reject(Object.assign(refusal(fields), { retryAfterMs: fields.retry_after_ms }));
+    if (name === 'Error') waiting.reject(refusal(fields, waiting.fields));
     else waiting.resolve(fields);
     this.fill();
   }

@@ -1,6 +1,6 @@
 // The client in a React tree: its lifetime, its context, its state and its channel list.
 import { createContext, createElement, type ReactElement, type ReactNode, useContext, useEffect, useMemo, useState, useSyncExternalStore } from 'react';
-import type { Client, Listed, State } from '../index.ts';
+import type { Client, Listed, RateLimit, State } from '../index.ts';
 import { type Store, stopAll } from './store.ts';
 
 const Context = createContext<Client | undefined>(undefined);
@@ -49,6 +49,12 @@ export function useStore<T>(create: () => Store<T>, keys: readonly unknown[]): T
 export function useConnectionState(): State {
   const client = useClient();
   return useStore(() => ({ get: () => client.state, subscribe: (changed) => client.on('state', changed) }), [client]);
+}
+
+/** The rate limits that requests are waiting for. */
+export function useRateLimits(): readonly RateLimit[] {
+  const client = useClient();
+  return useStore(() => ({ get: () => client.rateLimits, subscribe: (changed) => client.on('rateLimits', changed) }), [client]);
 }
 
 /** The signed-in user; empty until the client has connected or restored its store. */

@@ -217,6 +217,9 @@ export interface Error {
   class: ErrorClass;
   message: string;
   retry_after_ms: number;
+  scope: string;
+  kind: string;
+  limited_for_ms: number;
 }
 
 export interface Place {
@@ -846,7 +849,7 @@ Page=19|request:l,channel:l,epoch:i,prev:l,head:l,entries:[@Entry,oldest:l
 Ping=20|nonce:l
 Pong=21|nonce:l,time_ms:l
 Drain=22|deadline_ms:i,reason:s,edges:[s
-Error=23|request:l,code:h,class:#ErrorClass,message:s,retry_after_ms:i
+Error=23|request:l,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i
 Place|group:s,channel:s,epoch:i,seq:l,ts:l
 Resume=24|request:l,places:[@Place
 Kick=25|request:l,group:s,user:s

@@ -11,6 +11,7 @@ import {
   type MentionsInput,
   type Position,
   type Profile,
+  type RateLimit,
   type SendOptions,
   type Stream,
   type Subscription,
@@ -196,6 +197,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   keep_draft: (r) => client.keepDraft(r.group, r.channel, r.text),
   draft: (r) => client.draft(r.group, r.channel),
   state: () => (client.state.is === 'connecting' ? 'waiting' : client.state.is),
+  rate_limits: () => client.rateLimits.map(limitOf),
   async members(r) {
     const { members, next, count } = await client.members(r.group, { channel: r.channel, cursor: r.cursor, limit: r.limit });
     return { members: members.map(memberOf), next: next ?? null, count };
@@ -212,9 +214,13 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
 };
 
 /** Prints the refusal of a call. Any other exception is a bug, and ends the driver. */
+function limitOf({ until, ...limit }: RateLimit): object {
+  return { ...limit, until_ms: until.getTime() };
+}
+
 function refused(error: unknown): void {
   if (!(error instanceof ThrongError)) throw error;
-  print({ error: { code: error.code, message: error.message } });
+  print({ error: { code: error.code, message: error.message, rate_limit: error.rateLimit && limitOf(error.rateLimit) } });
 }
 
 async function serve(): Promise<void> {
