@@ -303,3 +303,31 @@ for (const width of WIDTHS) {
     });
   });
 }
+
+test('a message counts slow mode down, can be cancelled, and goes out by itself', async (context) => {
+  const { ann, group } = await member(context, DESKTOP);
+  const setSlowMode = (seconds: number): Promise<unknown> => group.api('PATCH', 'channels/general/rate-limits', { slow_mode: { seconds } });
+  await setSlowMode(7_200);
+  // The limit takes a moment to reach the leader, and the first message under it is admitted.
+  let text = '';
+  for (let count = 1; !(await ann.page.$('.delay button')); count += 1) {
+    text = `message ${count}.`;
+    await ann.send(text);
+    await ann.sees('.message[data-seq] .content, .message:has(.delay button) .content', text);
+  }
+  await ann.sees('.delay [role=status]', 'Slow mode is on.');
+  await ann.sees('.delay [role=timer]', 'Sending in 1:59:');
+  const shown = await ann.page.$eval('[role=timer]', (timer) => timer.textContent);
+  await ann.until('a tick', (shown) => document.querySelector('[role=timer]')?.textContent !== shown, shown);
+  await ann.shoot('slow-mode');
+
+  await ann.press('Cancel', '.delay');
+  await boxHas(ann, text);
+  await gone(ann, '.message.waiting');
+  await fill(ann, 'reworded');
+  await ann.page.keyboard.press('Enter');
+  await ann.sees('.delay [role=status]', 'Slow mode is on.');
+  await setSlowMode(0);
+  await delivered(ann, group, 'reworded');
+  assert.ok((await stored(group)).every((message) => message.text !== text));
+});

@@ -1,10 +1,12 @@
 // The signed-in app: it owns the client, and lays out the sidebar and the current view.
 import { Client, indexedStore } from '@throng/client';
-import { ThrongProvider, useClient, useConnectionState, useNewClient } from '@throng/client/react';
+import { ThrongProvider, useClient, useConnectionState, useNewClient, useRateLimits } from '@throng/client/react';
 import { type ReactElement, type ReactNode, useEffect } from 'react';
 import { syncDrafts } from './composer/drafts.ts';
 import { resumeSending } from './composer/sending.ts';
 import { Conversation } from './conversation/Conversation.tsx';
+import { delaysSends } from './conversation/Delay.tsx';
+import { limitSentenceOf } from './errors.ts';
 import { Mentions } from './Mentions.tsx';
 import { ensureProfile } from './people/person.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
@@ -66,6 +68,8 @@ function Background(): null {
 
 function ConnectionStatus(): ReactElement {
   const state = useConnectionState();
+  // A pending message explains its own wait.
+  const limit = useRateLimits().find((one) => !delaysSends(one));
   useEffect(() => {
     Object.assign(document.body.dataset, { state: state.is, by: state.is === 'open' ? state.by : '' });
     if (state.why) console.info(`throng: ${state.why}`);
@@ -83,7 +87,15 @@ function ConnectionStatus(): ReactElement {
       {state.is !== 'closed' && state.why && (
         <p>
           <span className="spinner" />
-          Reconnecting… Messages are sent when the connection is back.
+          {state.is === 'connecting' && state.code === 'rate_limited'
+            ? 'You are connected in too many windows or on too many devices. Close one to continue here.'
+            : 'Reconnecting… Messages are sent when the connection is back.'}
+        </p>
+      )}
+      {state.is === 'open' && !state.why && limit && (
+        <p>
+          <span className="spinner" />
+          {limitSentenceOf(limit)} Waiting…
         </p>
       )}
     </div>

@@ -1,5 +1,6 @@
 // Turns failures into sentences for people. The messages of the SDK and the cluster are written for developers.
-import { type ErrorCode, ThrongError } from '@throng/client';
+import { type ErrorCode, type RateLimit, ThrongError } from '@throng/client';
+import { plural } from './format.ts';
 import { AppError } from './site.ts';
 
 const OFFLINE = 'The server cannot be reached. Check your connection and try again.';
@@ -22,6 +23,7 @@ const SENTENCES: Partial<Record<ErrorCode, string>> = {
   not_member: 'You are not a member of this group.',
   not_supported: 'The server is too old for this.',
   overloaded: BUSY,
+  rate_limited: BUSY,
   retry_too_old: 'This message was not confirmed in time.',
   target_gone: 'This message was deleted.',
   target_unknown: 'This message no longer exists.',
@@ -45,8 +47,27 @@ export const LOST_ACCESS: Partial<Record<ErrorCode, string>> = {
   not_member: 'You are no longer a member of this group.',
 };
 
+const LIMITS: Partial<Record<RateLimit['kind'], string>> = {
+  change: 'There are too many edits and reactions at the moment.',
+  history_bytes: 'Too many messages were loaded in a short time.',
+  join: 'Too many groups and channels were joined or created in a short time.',
+  mass_mention: 'Mentions of everyone are limited.',
+  slow_mode: 'Slow mode is on.',
+};
+
+export function limitSentenceOf({ scope, kind }: RateLimit): string {
+  return LIMITS[kind] ?? (scope === 'user' ? 'You are sending too fast.' : 'Many messages are being sent at the moment.');
+}
+
+function waitOf({ until }: RateLimit): string {
+  const seconds = Math.max(1, Math.ceil((until.getTime() - Date.now()) / 1_000));
+  if (seconds < 90) return plural(seconds, 'second');
+  return seconds < 90 * 60 ? plural(Math.ceil(seconds / 60), 'minute') : plural(Math.ceil(seconds / 3_600), 'hour');
+}
+
 export function describe(error: unknown): string {
   if (error instanceof AppError) return error.message;
+  if (error instanceof ThrongError && error.rateLimit) return `${limitSentenceOf(error.rateLimit)} Try again in ${waitOf(error.rateLimit)}.`;
   if (error instanceof ThrongError) return sentenceFor(error.code);
   console.error(error);
   return sentenceFor(undefined);

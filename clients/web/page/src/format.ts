@@ -26,6 +26,14 @@ export function dayOf(time: Date): string {
   return isSameDay(time, day) ? 'Yesterday' : longDate.format(time);
 }
 
+/** Such as `0:07` or `5:59:30`. */
+export function countdownOf(ms: number): string {
+  const seconds = Math.ceil(ms / 1_000);
+  const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor(seconds / 60) % 60];
+  const padded = (value: number): string => String(value).padStart(2, '0');
+  return `${hours > 0 ? `${hours}:${padded(minutes)}` : minutes}:${padded(seconds % 60)}`;
+}
+
 export const plural = (count: number, noun: string): string => `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
 
 export const byteLength = (text: string): number => new TextEncoder().encode(text).length;

@@ -57,7 +57,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
 
   const render = (row: Row): ReactNode => {
     if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
-    if (row.kind === 'pending') return <PendingMessage message={row.message} isContinued={row.isContinued} scope={scope} />;
+    if (row.kind === 'pending') return <PendingMessage message={row.message} isContinued={row.isContinued} isNext={row.isNext} scope={scope} />;
     const { entry, isContinued } = row;
     return <Message entry={entry} original={chat.channel.original(entry)} isContinued={isContinued} isTarget={entry.seq === linked} scope={scope} />;
   };

@@ -21,6 +21,7 @@ import { Link } from '../ui/Link.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { allActions, type MessageScope, mainActions } from './actions.ts';
+import { Delay } from './Delay.tsx';
 import { Reactions } from './Reactions.tsx';
 
 interface Props {
@@ -110,8 +111,16 @@ function Toolbar({ entry, scope }: { entry: Entry; scope: MessageScope }): React
   );
 }
 
+interface PendingProps {
+  message: Outgoing;
+  isContinued: boolean;
+  /** Whether it is the first that has not been refused. */
+  isNext: boolean;
+  scope: MessageScope;
+}
+
 /** A message that the cluster has not stored yet, or has refused. */
-export function PendingMessage({ message, isContinued, scope }: { message: Outgoing; isContinued: boolean; scope: MessageScope }): ReactElement {
+export function PendingMessage({ message, isContinued, isNext, scope }: PendingProps): ReactElement {
   const { outbox } = useClient();
   const { key, body, contentType, refused, code, quote } = message;
   const mentions = { users: message.mentions, all: message.groupMentions?.all ?? false };
@@ -119,6 +128,10 @@ export function PendingMessage({ message, isContinued, scope }: { message: Outgo
     restoreText(scope.place, text(body), quote);
     void outbox.discard(key);
     scope.focusComposer();
+  };
+  const cancel = async (): Promise<void> => {
+    scope.focusComposer();
+    if ((await outbox.cancel(key)) && isText(contentType)) restoreText(scope.place, text(body), quote);
   };
   return (
     <article
@@ -135,6 +148,7 @@ export function PendingMessage({ message, isContinued, scope }: { message: Outgo
       <div className="content">
         <Content body={body} text={isText(contentType) ? text(body) : ''} contentType={contentType} mentions={mentions} scope={scope} />
       </div>
+      {!refused && <Delay place={scope.place} isNext={isNext} onCancel={() => cancel().catch(showError)} />}
       {refused && (
         <div className="refusal" role="alert">
           Not sent. {REFUSED[code ?? ''] ?? sentenceFor(code)}

@@ -7,7 +7,8 @@ import { isSameDay } from '../format.ts';
 const RUN_MS = 5 * 60_000;
 
 export type MessageRow = { kind: 'message'; key: number; entry: Entry; isContinued: boolean };
-export type Row = MessageRow | { kind: 'day'; key: string; time: Date } | { kind: 'pending'; key: string; message: Outgoing; isContinued: boolean };
+export type Row =
+  MessageRow | { kind: 'day'; key: string; time: Date } | { kind: 'pending'; key: string; message: Outgoing; isContinued: boolean; isNext: boolean };
 
 /** A contiguous part of the log. Showing one at a time means that unloaded ranges lie only at its ends. */
 export interface Segment {
@@ -38,8 +39,15 @@ export function segmentAt({ messages, gaps, outgoing }: ChatSnapshot, seq: numbe
     rows.push({ kind: 'message', key: entry.seq, entry, isContinued });
     last = entry;
   }
+  const next = outgoing.find((message) => !message.refused);
   for (const [index, message] of after ? [] : outgoing.entries()) {
-    rows.push({ kind: 'pending', key: `pending ${message.key}`, message, isContinued: index > 0 || continues(userNumber, Date.now()) });
+    rows.push({
+      kind: 'pending',
+      key: `pending ${message.key}`,
+      message,
+      isContinued: index > 0 || continues(userNumber, Date.now()),
+      isNext: message === next,
+    });
   }
   return { rows, before, after };
 }
