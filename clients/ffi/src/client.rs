@@ -21,6 +21,7 @@ use crate::failure::{Failure, NoToken};
 use crate::fork::Process;
 use crate::inside::runtime;
 use crate::notices::{Notices, Source};
+use crate::rate_limits::{self, RateLimit};
 use crate::requests::{Answer, Request};
 use crate::state::{self, SessionState};
 use crate::types::Place;
@@ -243,6 +244,12 @@ impl Client {
     /// Returns the connection state as soon as it differs from `last`.
     pub async fn state(&self, last: Option<SessionState>) -> SessionState {
         state::after(&self.session.client, last.as_ref()).await
+    }
+
+    /// Returns the rate limits that requests are waiting for as soon as they differ from `last`, or nothing once the client
+    /// is closed.
+    pub async fn rate_limits(&self, last: Option<Vec<RateLimit>>) -> Option<Vec<RateLimit>> {
+        rate_limits::after(&self.session.client, last).await
     }
 
     /// Suspends the client when the app moves to the background: notifies the edge and then sends nothing.

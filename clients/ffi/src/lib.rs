@@ -17,6 +17,7 @@ mod inside;
 mod log;
 mod members;
 mod notices;
+mod rate_limits;
 mod records;
 mod requests;
 mod state;
@@ -39,6 +40,7 @@ pub use log::{
 };
 pub use members::{Heading, Member, MemberPage, Profile};
 pub use notices::Notices;
+pub use rate_limits::{RateLimit, rate_limit_of};
 pub use records::{ChannelUnread, Fence, GroupChannel, GroupUnread, Mention, MentionPage, Rights};
 pub use requests::{Answer, Request};
 pub use state::SessionState;

@@ -114,6 +114,11 @@ def encode(value: Any) -> Any:
             return {name: getattr(value, name) for name in same} | own | {"last_text": value.last and value.last.text}
         case throng.Profile():
             return {"display_name": value.display_name, "avatar_url": value.avatar_url, "data": value.data}
+        case throng.RateLimit():
+            until_ms = (value.until - time(0)) // timedelta(milliseconds=1)
+            return {name: getattr(value, name) for name in ("scope", "kind", "group", "channel")} | {
+                "until_ms": until_ms
+            }
         case throng.State():
             return value.status.value
     assert is_dataclass(value) and not isinstance(value, type), value
@@ -159,6 +164,9 @@ class Driver:
         result = await method(**given)
         is_change = isinstance(result, throng.Ack) and op != "send"
         return None if is_change or isinstance(result, throng.Fence) else result
+
+    async def rate_limits(self) -> list[throng.RateLimit]:
+        return await anext(self.client.rate_limits())
 
     async def send_cancelled(self, **message: Any) -> None:
         sending = asyncio.create_task(self.client.send(**message))
@@ -210,7 +218,7 @@ class Driver:
 
 
 def emit_error(error: Error) -> None:
-    emit(error={"code": error.code, "message": str(error)})
+    emit(error={"code": error.code, "message": str(error), "rate_limit": error.rate_limit})
 
 
 async def main(cluster: dict[str, Any], user: str, token: str) -> None:

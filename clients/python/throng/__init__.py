@@ -26,6 +26,7 @@ from ._messages import (
     Row,
     Signal,
 )
+from ._rate_limits import RateLimit
 from ._session import State, Status, Token, Unsent
 from ._streams import Chat, Entries, Stream
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
@@ -62,6 +63,7 @@ __all__ = [
     "Profile",
     "ProfileChange",
     "Quote",
+    "RateLimit",
     "Reaction",
     "Rights",
     "Row",

@@ -25,6 +25,7 @@ from ._errors import Error, translated
 from ._fork import is_owned, owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
+from ._rate_limits import RateLimit, rate_limit
 from ._session import State, Status, Token, TokenSource, Unsent
 from ._streams import Chat, Entries, Stream
 from ._time import to_millis
@@ -154,6 +155,12 @@ class Client:
             yield (state := _session.state(last))
             if state.status is Status.CLOSED:
                 return
+
+    async def rate_limits(self) -> AsyncIterator[list[RateLimit]]:
+        """Yields the rate limits that requests are waiting for, and their changes. Ends when the client closes."""
+        last = None
+        while (last := await self._started().rate_limits(last)) is not None:
+            yield [rate_limit(limit) for limit in last]
 
     def unsent(self) -> list[Unsent]:
         """Returns the unacknowledged messages of an earlier run, which the client resends from the `store`.

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from . import _native
+from ._rate_limits import RateLimit, rate_limit
 
 
 class Error(Exception):
@@ -21,6 +22,12 @@ class Error(Exception):
         """Whether a retry may succeed."""
         self.outcome_unknown = outcome_unknown
         """Whether the operation may have taken effect despite the error."""
+
+    @property
+    def rate_limit(self) -> RateLimit | None:
+        """With the code `rate_limited`: the limit that refused the operation."""
+        limit = _native.rate_limit_of(str(self)) if self.code == "rate_limited" else None
+        return None if limit is None else rate_limit(limit)
 
 
 @contextmanager

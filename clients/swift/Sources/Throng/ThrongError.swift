@@ -13,6 +13,11 @@ public struct ThrongError: LocalizedError, Sendable {
     /// Whether the operation may have taken effect despite the error.
     public let outcomeUnknown: Bool
 
+    /// With the code `rate_limited`: the limit that refused the operation.
+    public var rateLimit: RateLimit? {
+        code == "rate_limited" ? rateLimitOf(detail: message).map(RateLimit.init) : nil
+    }
+
     /// The same as ``message``.
     public var errorDescription: String? { message }
 }

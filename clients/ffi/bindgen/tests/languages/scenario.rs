@@ -7,6 +7,7 @@ mod lists;
 mod messages;
 mod peer;
 mod people;
+mod rate_limits;
 
 use std::collections::BTreeSet;
 use std::env;
@@ -154,6 +155,7 @@ fn all_sdks_use_every_feature_and_see_each_other() {
         people::list_members(&cast);
         people::set_profiles(&cast);
         people::set_titles(&cast);
+        rate_limits::wait(&cast);
         for peer in &cast.peers {
             let unused: Vec<String> = methods().difference(&peer.used()).cloned().collect();
             assert!(unused.is_empty(), "{} never used {unused:?}", peer.user);

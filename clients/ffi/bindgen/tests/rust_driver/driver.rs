@@ -72,5 +72,7 @@ fn failure(error: &anyhow::Error) -> Value {
     } else {
         "local"
     };
-    json!({"error": {"code": code, "message": format!("{error:#}")}})
+    let limit = error.downcast_ref().and_then(RequestError::rate_limit);
+    let limit = limit.as_ref().map(json::rate_limit);
+    json!({"error": {"code": code, "message": format!("{error:#}"), "rate_limit": limit}})
 }

@@ -202,3 +202,17 @@ pub fn entry(epoch: Epoch, entry: &Entry) -> Value {
         "reactions": reactions::counts(&entry.expansion),
     })
 }
+
+pub fn rate_limit(limit: &throng_client::RateLimit) -> Value {
+    let until = limit
+        .until
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap_or_default();
+    json!({
+        "scope": limit.scope.name(),
+        "kind": limit.kind.name(),
+        "until_ms": until.as_millis(),
+        "group": limit.group.as_ref().map(|group| group.as_str()),
+        "channel": limit.channel.as_ref().map(|channel| channel.as_str()),
+    })
+}

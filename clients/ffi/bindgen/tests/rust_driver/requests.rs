@@ -36,6 +36,12 @@ async fn of_user(client: &Client, request: Arguments<'_>) -> Result<Value> {
             State::Connecting { .. } => json!("waiting"),
             State::Closed(_) => json!("closed"),
         },
+        "rate_limits" => client
+            .rate_limits()
+            .borrow()
+            .iter()
+            .map(json::rate_limit)
+            .collect(),
         "groups" => json::names(&client.all_groups().await?),
         "unread_groups" => {
             let total = |of: &GroupTotal| json!({"group": of.group.as_str(), "unread": of.unread, "mentions": of.mentions});

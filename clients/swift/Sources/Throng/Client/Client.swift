@@ -46,6 +46,9 @@ public final class Client: Sendable {
     /// The session state and its changes. Ends after `closed`.
     public var state: States { States(native: native) }
 
+    /// The rate limits that requests are waiting for, and their changes, such as for a slow mode countdown.
+    public var rateLimits: RateLimits { RateLimits(native: native) }
+
     /// Waits until the session is open. Throws if it is closed permanently.
     public func opened() async throws {
         try await cancellable { [native] in try await native.opened() }

@@ -57,7 +57,16 @@ func emit(_ line: Object) {
 }
 
 func failure(_ error: any Error) -> Object {
-    ["error": ["code": (error as? ThrongError)?.code, "message": error.localizedDescription] as Object]
+    let known = error as? ThrongError
+    let limit = known?.rateLimit.map { json($0) }
+    return ["error": ["code": known?.code, "message": error.localizedDescription, "rate_limit": limit] as Object]
+}
+
+func json(_ limit: RateLimit) -> Object {
+    [
+        "scope": limit.scope, "kind": limit.kind, "until_ms": UInt64(limit.until.timeIntervalSince1970 * 1000),
+        "group": limit.group, "channel": limit.channel,
+    ]
 }
 
 func json(_ place: Place) -> Object { ["epoch": place.epoch, "seq": place.seq] }

@@ -93,6 +93,22 @@ impl Peer {
         );
     }
 
+    /// Repeats a call until it fails, and returns the error.
+    #[track_caller]
+    pub fn until_refused(&self, op: &str, args: &Value) -> Value {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            if let Some(error) = self.request(op, args).get("error") {
+                return error.clone();
+            }
+            assert!(
+                Instant::now() < deadline,
+                "{}: {op} {args} is never refused",
+                self.user
+            );
+        }
+    }
+
     /// Repeats a read until its result holds, for effects that no event announces.
     #[track_caller]
     pub fn poll(&self, op: &str, args: &Value, holds: impl Fn(&Value) -> bool) {

@@ -71,6 +71,17 @@ class Client(
             } while (last !is SessionState.Closed)
         }
 
+    /** The rate limits that requests are waiting for, and their changes, such as for a slow mode countdown. Completes when the client closes. */
+    val rateLimits: Flow<List<RateLimit>> =
+        flow {
+            var last: List<throng.ffi.RateLimit>? = null
+            while (true) {
+                val now = awaited { native.rateLimits(last) } ?: break
+                last = now
+                emit(now.map { it.translated() })
+            }
+        }
+
     /** Waits until the session is open. Fails if it is closed permanently. */
     suspend fun opened(): Unit = awaited { native.opened() }
 

@@ -3,6 +3,7 @@ package throng
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.withContext
 import throng.ffi.Failure
+import throng.ffi.rateLimitOf
 
 /** A failed operation. The message is for people; programs branch on [code]. */
 class ThrongException internal constructor(
@@ -16,7 +17,10 @@ class ThrongException internal constructor(
     val isTemporary: Boolean = false,
     /** Whether the operation may have taken effect despite the error. */
     val outcomeUnknown: Boolean = false,
-) : Exception(message)
+) : Exception(message) {
+    /** With the code `rate_limited`: the limit that refused the operation. */
+    val rateLimit: RateLimit? get() = if (code == "rate_limited") rateLimitOf(message.orEmpty())?.translated() else null
+}
 
 /** Throws a failure of the native library as a [ThrongException]. */
 internal inline fun <T> translated(call: () -> T): T =

@@ -42,6 +42,7 @@ import throng.Page
 import throng.Place
 import throng.Profile
 import throng.Quote
+import throng.RateLimit
 import throng.Rights
 import throng.Row
 import throng.State
@@ -121,6 +122,7 @@ private class Driver(
                 "channel_list" -> follow(client.channelList()) { report("event" to "list", "rows" to it) }
                 "mark_all_read" -> client.markAllRead()
                 "state" -> client.state.first()
+                "rate_limits" -> client.rateLimits.first()
                 "members" -> client.members(group, optional("channel"), optional("cursor"), limit)
                 "member_count" -> client.memberCount(group)
                 "find_members" -> client.findMembers(group, list("users"))
@@ -272,7 +274,8 @@ private fun encode(value: Any?): JsonElement =
 
 private fun Any.plain(): Any =
     when (this) {
-        is ThrongException -> mapOf("code" to code, "message" to message)
+        is ThrongException -> mapOf("code" to code, "message" to message, "rate_limit" to rateLimit)
+        is RateLimit -> mapOf("scope" to scope, "kind" to kind, "until_ms" to until.toEpochMilli(), "group" to group, "channel" to channel)
         is Place -> mapOf("epoch" to epoch, "seq" to seq)
         is Ack -> mapOf("position" to place, "repeat" to isRepeat)
         is Page -> entries
