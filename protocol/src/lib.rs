@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod code;
 pub mod compact;
 pub mod encoding;
+pub mod fair;
 pub mod frame;
 pub mod ids;
 pub mod limits;

@@ -33,6 +33,8 @@ pub mod cluster;
 mod congestion;
 #[cfg(feature = "server")]
 pub mod dev_ca;
+#[cfg(feature = "server")]
+mod fair_gate;
 pub mod framing;
 #[cfg(feature = "server")]
 mod in_use;
@@ -79,6 +81,8 @@ pub use cluster::{
     AcceptError, ClusterConnectError, ClusterConnection, ClusterEndpoint, ClusterHandshake, ClusterTls,
     PathStats,
 };
+#[cfg(feature = "server")]
+pub use fair_gate::{FairGate, Permit};
 pub use framing::{FrameReadError, FrameReader, FrameWriter, Step};
 #[cfg(feature = "server")]
 pub use in_use::{Certificate, CertificatesInUse, Lifetime};
