@@ -41,6 +41,8 @@ pub(crate) struct Counters {
     pub snapshots_installed: Counter,
     /// Requests refused, by code.
     pub refusals: Family<Labels, Counter>,
+    /// Requests shed by a fair queue, by queue.
+    pub shed: Family<Labels, Counter>,
     /// Requests of app back ends, by result: `ok` or an error code.
     pub back_end_requests: Family<Labels, Counter>,
     /// Channels followed over feed lanes.

@@ -2,20 +2,41 @@
 
 use std::time::Duration;
 
-/// KiB of uncommitted proposals per shard; also their number, since each counts as at least one. 16 MiB hold 128 bodies of the
-/// maximum size, or one second of 256-byte messages at 16,000 messages/s. Beyond it proposals are refused with `overloaded`.
-pub const PROPOSAL_KIB_IN_FLIGHT_MAX: u32 = 16 * 1024;
+use throng_protocol::fair::Bounds;
+use throng_transport::rpc::RPC_IN_FLIGHT_MAX;
 
-/// The share of that budget that low-priority messages may not use, so that a flood of them leaves room for others.
-pub const PROPOSAL_KIB_RESERVED: u32 = PROPOSAL_KIB_IN_FLIGHT_MAX / 2;
+/// A proposal costs one unit of the commit queue, and one more for each multiple of this size.
+pub const COMMIT_UNIT_BYTES: usize = 4 * 1024;
 
-/// Uncommitted low-priority messages per shard, of any size: an eighth of a lane's requests, so that likes cannot fill the lane.
-/// At a commit latency of 5 ms this allows 25,000 messages/s.
-pub const LOW_PROPOSALS_IN_FLIGHT_MAX: usize = REQUESTS_IN_FLIGHT_PER_LANE / 8;
+/// A shard's commit queue. The log is FIFO, so every proposal in it delays a quiet app; the capacity is the smallest batch that
+/// amortizes an append well. The backlog is half a second at 16,000 messages/s, and at most 32 MiB.
+pub const COMMIT_QUEUE: Bounds = Bounds {
+    capacity: 256,
+    reserve: 128,
+    backlog: 8_192,
+};
 
-/// Requests of one lane that are worked on at once; the lane is read no further until one is done,
-/// so the bound reaches the sender as backpressure. Above what one edge's clients pipeline.
-pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = 1_024;
+/// Distant replicas and slow disks need more in flight: this capacity for each millisecond of an idle shard's commit latency. It
+/// sustains 16,000 messages/s while one half is replicated and the other waits for the next append.
+pub const COMMIT_CAPACITY_PER_MS: usize = 32;
+
+/// The upper bound of that capacity: two appends of 512 entries, beyond which replication gets no faster.
+pub const COMMIT_CAPACITY_MAX: usize = 1_024;
+
+/// A shard's queue of history reads, one unit each. The capacity is a few milliseconds of CPU time, and the backlog is the full
+/// lanes of four edges.
+pub const READ_QUEUE: Bounds = Bounds {
+    capacity: 32,
+    reserve: 32,
+    backlog: 4 * REQUESTS_IN_FLIGHT_PER_LANE,
+};
+
+/// The longest wait in either queue. The refusal must reach an edge before it abandons the attempt, after 900 ms, and repeats it.
+pub const QUEUE_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// Requests of one lane that are handled concurrently: all that a peer may have in flight, so that they wait in the fair queues and
+/// not in the stream. Beyond it the lane is not read, which is backpressure.
+pub const REQUESTS_IN_FLIGHT_PER_LANE: usize = RPC_IN_FLIGHT_MAX;
 
 /// Raft requests of one lane that are worked on at once: one per shard and some.
 pub const RAFT_REQUESTS_IN_FLIGHT_PER_LANE: usize = 256;

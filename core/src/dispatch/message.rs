@@ -6,6 +6,7 @@ use bytes::Bytes;
 use throng_planted::planted;
 use throng_protocol::cluster::{Answer, Append, Grant, Mentions, Refusal, Reply};
 use throng_protocol::code::Code;
+use throng_protocol::fair::Flow;
 use throng_protocol::ids::{AppId, ChannelNumber, Seq, ShardId, UserNumber};
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::placement::{PlacementKey, Plane};
@@ -182,6 +183,9 @@ pub(super) async fn read<T>(
         Some(grant) => Some(claims(ctx, grant, ctx.cluster.now_ms())?),
         None => None,
     };
+    let owner = || replica.read(|view| query::channel(view, channel)).ok().flatten();
+    let flow = || owner().map(|info| Flow::group(&info.app, &info.group));
+    let _turn = replica.queues().read_turn(flow).await?;
     replica.read(|view| {
         if query::channel(view, channel)?.is_none() {
             return Ok(Err(channel_unknown(channel)));

@@ -179,6 +179,11 @@ impl Metrics {
             m.counters.proposals.clone(),
         );
         r.register(
+            "throng_core_shed_requests",
+            "Requests that a fair queue refused under overload, by queue: commit or history",
+            m.counters.shed.clone(),
+        );
+        r.register(
             "throng_core_appended_messages",
             "Messages appended as leader",
             m.counters.appended.clone(),

@@ -17,7 +17,7 @@ use throng_protocol::cluster::GroupMembers;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::wire::Stand;
 use throng_raft_store::{CommandBytes, LogSize, LogStore, Member, ShardTiming, StateMachine, TypeConfig};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -29,8 +29,7 @@ use super::ticks::Ticks;
 use super::watchdog::{Position, Watchdog};
 use super::{Raft, Transport};
 use crate::limits::{
-    LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, LOW_PROPOSALS_IN_FLIGHT_MAX,
-    PROPOSAL_KIB_IN_FLIGHT_MAX, PROPOSAL_KIB_RESERVED, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
+    LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
 };
 
 /// Why a command was not carried out, or not known to be.
@@ -52,9 +51,6 @@ pub(crate) enum ProposeError {
     /// No quorum in time; it may still be carried out.
     #[error("no quorum in time")]
     Timeout,
-    /// Too much is in flight; nothing was done.
-    #[error("too many proposals are pending on this shard")]
-    Overloaded,
 }
 
 /// Who leads a shard, as one replica sees it.
@@ -98,9 +94,6 @@ pub(crate) struct ShardHandle {
     watchdog: Arc<Watchdog>,
     leadership: watch::Receiver<Leadership>,
     proposals: Arc<GroupCommit>,
-    in_flight: Arc<Semaphore>,
-    /// The same by number, for those of low priority.
-    low_in_flight: Arc<Semaphore>,
     ticks: Arc<Ticks>,
     liveness: Arc<Liveness>,
     /// When a proposal without a lease last triggered a heartbeat.
@@ -160,8 +153,6 @@ impl ShardHandle {
             watchdog: Arc::new(Watchdog::new(timing)),
             leadership,
             proposals: Arc::default(),
-            in_flight: Arc::new(Semaphore::new(PROPOSAL_KIB_IN_FLIGHT_MAX as usize)),
-            low_in_flight: Arc::new(Semaphore::new(LOW_PROPOSALS_IN_FLIGHT_MAX)),
             ticks: Arc::new(Ticks::new()),
             liveness: Arc::new(Liveness::new(timing)),
             expedited: Arc::default(),
@@ -462,25 +453,9 @@ impl ShardHandle {
         })
     }
 
-    /// Commits and applies a command; answers what the state machine replied. One of low priority is refused while
-    /// much waits, so that others find room.
-    pub async fn propose(&self, command: Bytes, low: bool) -> Result<Bytes, ProposeError> {
+    /// Commits and applies a command, and returns the state machine's reply. The caller bounds the proposals in flight.
+    pub async fn propose(&self, command: Bytes) -> Result<Bytes, ProposeError> {
         self.must_lead()?;
-        let kib = u32::try_from(command.len() / 1024 + 1).unwrap_or(u32::MAX);
-        let reserved = if low { PROPOSAL_KIB_RESERVED } else { 0 };
-        if self.in_flight.available_permits() < kib.saturating_add(reserved) as usize {
-            return Err(ProposeError::Overloaded);
-        }
-        let _place = match low {
-            true => Some(
-                self.low_in_flight
-                    .try_acquire()
-                    .map_err(|_| ProposeError::Overloaded)?,
-            ),
-            false => None,
-        };
-        let permit = self.in_flight.try_acquire_many(kib);
-        let _permit = permit.map_err(|_| ProposeError::Overloaded)?;
         let raft = &self.group().map_err(ProposeError::Stopped)?.raft;
         // Passed on at once: every variable that held it would make the futures of messages larger.
         let proposed = timeout(PROPOSE_TIMEOUT, async {

@@ -6,14 +6,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use throng_protocol::cluster::{Refusal, ShardStatus};
 use throng_protocol::code::Code;
+use throng_protocol::fair::Flow;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{Plane, ShardInfo};
 use throng_raft_store::{DigestOutcome, StateReader};
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
+use tokio::time::Instant;
 
 use super::observer::Observed;
+use super::queues::{Queues, flow_of};
 use crate::counters::Counters;
 use crate::raft::{Position, ProposeError, ShardHandle};
 use crate::refusal::refused;
@@ -48,8 +51,7 @@ pub(crate) struct ReplicaGauges {
 /// A command in its log encoding.
 pub(crate) struct Encoded {
     bytes: Bytes,
-    /// Whether it gives way to others.
-    is_low: bool,
+    flow: Option<Flow>,
 }
 
 /// One shard's replica.
@@ -59,6 +61,7 @@ pub(crate) struct Replica {
     handle: ShardHandle,
     reader: StateReader,
     observed: Observed,
+    queues: Queues,
     counters: Counters,
     leasing: Mutex<()>,
     /// Whether the shard is known to have the newest level.
@@ -80,6 +83,7 @@ impl Replica {
         counters: Counters,
     ) -> Self {
         Self {
+            queues: Queues::new(info.id, counters.clone()),
             info,
             handle,
             reader,
@@ -112,6 +116,11 @@ impl Replica {
     /// The Raft group.
     pub fn handle(&self) -> &ShardHandle {
         &self.handle
+    }
+
+    /// The fair queues.
+    pub fn queues(&self) -> &Queues {
+        &self.queues
     }
 
     /// What wakes and follows the sender of this shard's outboxes.
@@ -167,15 +176,20 @@ impl Replica {
         }
         Ok(Encoded {
             bytes: command.encode(level),
-            is_low: command.is_low(),
+            flow: flow_of(command),
         })
     }
 
     /// Commits and applies a command that was encoded for this replica.
     pub async fn commit(&self, command: Encoded) -> Result<Reply, Refusal> {
         self.counters.proposals.inc();
-        let reply = self.handle.propose(command.bytes, command.is_low).await;
+        let turn = self.queues.commit_turn(command.bytes.len(), command.flow).await?;
+        let started = turn.is_first().then(Instant::now);
+        let reply = self.handle.propose(command.bytes).await;
         let reply = reply.map_err(|error| self.refusal(error))?;
+        if let Some(started) = started {
+            self.queues.on_idle_commit(started.elapsed());
+        }
         match Reply::decode(&reply) {
             Ok(Reply::Refused { code, text }) => Err(refused(code, text)),
             Ok(Reply::GrantStale) => Err(Refusal::GrantStale),
@@ -393,10 +407,6 @@ impl Replica {
             ProposeError::Timeout => refused(
                 Code::Unavailable,
                 format!("shard {} has no quorum at the moment", self.shard()),
-            ),
-            ProposeError::Overloaded => refused(
-                Code::Overloaded,
-                format!("too many requests are pending on shard {}", self.shard()),
             ),
         }
     }

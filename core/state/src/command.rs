@@ -91,17 +91,6 @@ impl Command {
     pub fn level_of(bytes: &[u8]) -> Level {
         Self::split(bytes).map_or(Level::NEWEST, |(level, _)| level)
     }
-
-    /// Whether it is refused before others when too much waits.
-    pub fn is_low(&self) -> bool {
-        match self {
-            Self::Message(MessageCommand::Append(message)) => message
-                .qualities
-                .as_deref()
-                .is_some_and(|qualities| qualities.said.low),
-            _ => false,
-        }
-    }
 }
 
 /// A key that seals grants, shared by all core nodes through the meta shard.

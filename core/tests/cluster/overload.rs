@@ -1,4 +1,4 @@
-//! Who is refused when too much waits for a shard.
+//! Load shedding in a shard's commit queue.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -9,12 +9,8 @@ use throng_protocol::model::KeptQualities;
 
 use crate::support::{TestCluster, append, metric, until_async};
 
-/// Largest messages that take more than half of the 16 MiB that may wait for a shard, and by far not all of it. A few more than
-/// needed, since other shards of the node propose as well, and are counted.
+/// Messages of the maximum size: twice the 4 MiB that a shard commits at once at most, so that many of them wait.
 const FLOOD: u64 = 70;
-
-/// Twelve more than may wait.
-const LIKES: u64 = 140;
 
 fn with(request: Request, change: impl Fn(&mut throng_protocol::cluster::Append)) -> Request {
     match request {
@@ -52,6 +48,14 @@ async fn messages_of_low_priority_are_refused_while_others_find_room() {
     let ann = edge.create_group("town", "ann").await;
     let hall = edge.create_channel("town", "hall", ann).await;
     let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let bob = edge.create_group("village", "bob").await;
+    let mut inn = edge.create_channel("village", "inn", bob).await;
+    while inn.shard != hall.shard {
+        inn = edge
+            .create_channel("village", &format!("after-{}", inn.number), bob)
+            .await;
+    }
+    let quiet = edge.grant("village", "bob", bob).await.unwrap();
     // With room it is a message like any other.
     edge.ask(&low(&hall, &grant, 1)).await.unwrap();
 
@@ -71,24 +75,29 @@ async fn messages_of_low_priority_are_refused_while_others_find_room() {
         }
     });
     until_async("the flood waits", async || proposals().await >= before + FLOOD).await;
-    let code = |answer| match answer {
-        Some(Err(Refusal::Code { code, .. })) => code,
+    let probes = [
+        low(&hall, &grant, 2),
+        append(&hall, &grant, 3, "help"),
+        low(&inn, &quiet, 4),
+        append(&inn, &quiet, 5, "hello"),
+    ];
+    let refusal = |answer| match answer {
+        Some(Err(Refusal::Code { code, text })) => (code, text.contains("low-priority")),
         other => panic!("{other:?}"),
     };
-    let refused = edge.ask_node(leader, &low(&hall, &grant, 2)).await;
-    assert_eq!(code(refused), Code::Overloaded);
-    // It waits like the rest, until it is clear that there is no quorum.
-    let other = edge.ask_node(leader, &append(&hall, &grant, 3, "help")).await;
-    assert_eq!(code(other), Code::Unavailable);
-    for answer in flood.await.unwrap() {
-        assert_eq!(code(answer), Code::Unavailable);
-    }
+    let answers = join_all(probes.iter().map(|probe| edge.ask_node(leader, probe))).await;
+    let refusals: Vec<_> = answers.into_iter().map(refusal).collect();
+    assert_eq!(refusals[0], (Code::Overloaded, true));
+    assert!(!refusals[1].1, "a normal message joins its group's backlog");
+    // The other group's messages are proposed, and fail only for lack of a quorum.
+    assert_eq!(refusals[2..], [(Code::Unavailable, false); 2]);
 
-    // Small ones fill nothing, and are bounded by their number.
-    let likes: Vec<Request> = (0..LIKES).map(|n| low(&hall, &grant, 1_000 + n)).collect();
-    let answers = join_all(likes.iter().map(|like| edge.ask_node(leader, like))).await;
-    let refused = answers
-        .into_iter()
-        .filter(|answer| code(answer.clone()) == Code::Overloaded);
-    assert_eq!(refused.count(), 12);
+    let flood = flood.await.unwrap().into_iter().map(refusal);
+    let shed = flood
+        .chain(refusals)
+        .filter(|(code, _)| *code == Code::Overloaded);
+    let shed = shed.count() as u64;
+    assert!(shed > 2, "the backlog is refused after its wait");
+    let series = r#"throng_core_shed_requests_total{queue="commit"}"#;
+    assert_eq!(metric(observed, series).await, shed);
 }
