@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use throng_protocol::cluster::PRESENCE_BEAT;
+use throng_protocol::cluster::{PAGE_READERS_MAX, PRESENCE_BEAT};
+use throng_protocol::fair::Bounds;
 use throng_protocol::rate::Rate;
+use throng_transport::rpc::RPC_IN_FLIGHT_MAX;
 
 use crate::upstream::ByDistance;
 
@@ -19,6 +21,24 @@ pub(crate) const ATTEMPT: ByDistance = ByDistance {
     round_trips: 4,
     most: Duration::from_millis(1_200),
 };
+
+/// The queue for the lane to one core node. Capacity and reserve leave a sixteenth of the lane's calls to the edge's own requests.
+/// Waiting requests hold only memory that their sessions already account for.
+pub(crate) const LANE_QUEUE: Bounds = Bounds {
+    capacity: RPC_IN_FLIGHT_MAX / 8 * 7,
+    reserve: RPC_IN_FLIGHT_MAX / 16,
+    backlog: 65_536,
+};
+
+/// A request costs one unit of that queue, and one more for each multiple of this size. A full lane then fits its stream's 8 MiB
+/// flow control window.
+pub(crate) const LANE_UNIT_BYTES: usize = 2 * 1024;
+
+/// The assumed size of an entry in a page that has not been read yet.
+pub(crate) const LANE_ENTRY_BYTES: usize = 256;
+
+/// The longest wait in that queue: it leaves time for a whole [`ATTEMPT`] within [`REQUEST_BUDGET`].
+pub(crate) const LANE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// How long a kick or mute may take at an edge: the core waits for all shards of the group before it
 /// answers, and says after two seconds which are missing.
@@ -166,11 +186,23 @@ pub(crate) const CHANNEL_NAMES_MAX: usize = 50_000;
 pub(crate) const TURN_BYTES: usize = 64 * 1024;
 
 /// Pages read at once from core nodes for subscribers that are behind, all sessions together: catch-up must not
-/// crowd sends out.
-pub(crate) const CATCH_UP_READS_MAX: usize = 64;
+/// crowd sends out. A session reads one page at a time, so the backlog holds the clients of a full edge.
+pub(crate) const CATCH_UP_QUEUE: Bounds = Bounds {
+    capacity: 64,
+    reserve: 16,
+    backlog: 100_000,
+};
+
+/// The longest wait in that queue. No client request depends on it, and the subscriber then queues again.
+pub(crate) const CATCH_UP_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Pieces of logs read at once from core nodes to be kept. A piece is up to 1 MiB, and the answers to sends wait while it crosses the link.
-pub(crate) const PAGE_KEEPING_READS_MAX: usize = 16;
+/// A fill that is shed becomes an ordinary read on a core node.
+pub(crate) const PAGE_FILL_QUEUE: Bounds = Bounds {
+    capacity: 16,
+    reserve: 4,
+    backlog: 4_096,
+};
 
 /// How long after a question about pages to one shard the next one follows. Each costs the core a round among its nodes, whoever goes along, and
 /// nobody who reads notices the wait.
@@ -181,6 +213,13 @@ pub(crate) const PAGE_QUESTIONS_AT_ONCE: usize = 32;
 
 /// Readers that wait for one shard to be asked about their pages, one for each client of a full edge. Each takes 200 bytes, and a question that nobody else has 1 KiB.
 pub(crate) const PAGE_READERS_WAITING_MAX: usize = 100_000;
+
+/// The queue of those readers. Capacity and reserve are as many as the concurrent requests can carry.
+pub(crate) const PAGE_READERS_QUEUE: Bounds = Bounds {
+    capacity: (PAGE_QUESTIONS_AT_ONCE - 1) * PAGE_READERS_MAX,
+    reserve: PAGE_READERS_MAX,
+    backlog: PAGE_READERS_WAITING_MAX,
+};
 
 /// Places in logs of which is known that somebody has asked for them: a second reader is worth keeping a page for.
 pub(crate) const PAGES_NOTED_MAX: usize = 100_000;

@@ -14,9 +14,11 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use throng_protocol::cluster::{BUILD, NEWEST_VERSION};
 use throng_protocol::code::Code;
+use throng_protocol::fair::Shed;
 use throng_protocol::ids::{EdgeId, Region};
 use throng_transport::{HandedCounts, HandshakeCounts, Lifetime};
 
+use crate::refused::Refused;
 use crate::upstream::Way;
 use certificates::Certificates;
 use core_nodes::CoreNodes;
@@ -96,6 +98,8 @@ pub(crate) struct Metrics {
     pub redirects: Counter,
     /// Attempts at core nodes without an answer.
     pub upstream_failures: Counter,
+    /// Requests shed by a fair queue, by queue.
+    shed: Family<[(&'static str, &'static str); 1], Counter>,
     pub list_requests: Counter,
     certificates: Certificates,
     core_nodes: CoreNodes,
@@ -108,6 +112,15 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
+    /// Counts a request that a fair queue has shed, and returns its refusal.
+    pub fn shed(&self, queue: &'static str, reason: Shed) -> Refused {
+        self.shed.get_or_create(&[("queue", queue)]).inc();
+        Refused::new(
+            Code::Overloaded,
+            format!("too many requests are pending on this edge: {reason}"),
+        )
+    }
+
     /// Says what edge this is.
     pub fn identify(&self, edge: EdgeId, region: Option<&Region>) {
         let labels = [
@@ -280,6 +293,11 @@ impl Metrics {
             "upstream_failures",
             "Request attempts that a core node did not answer",
             m.upstream_failures.clone(),
+        );
+        r.register(
+            "shed_requests",
+            "Requests that a fair queue refused under overload, by queue: lane, catch_up, cache_fill or revalidation",
+            m.shed.clone(),
         );
         r.register(
             "list_requests",

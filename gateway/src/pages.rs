@@ -19,17 +19,18 @@ use throng_pages::{Cut, Kept, Unit, Worth};
 use throng_protocol::block::Block;
 use throng_protocol::cluster::{Anchor, ChannelInfo, Direction, Entry, Page, PagePlace, Stretch};
 use throng_protocol::code::Code;
+use throng_protocol::fair::Flow;
 use throng_protocol::ids::{ChannelNumber, Epoch, Seq, UserNumber};
 use throng_protocol::model::EntryKind;
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout, timeout_at};
+use throng_transport::FairGate;
+use tokio::time::{Instant, timeout_at};
 
 pub use store::PageStore;
 
 use crate::cache::{Cache, Coalesce};
 use crate::limits::{
-    CATCH_UP_READS_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_LAST, PAGE_CORE_READ, PAGE_ENDS_MAX,
-    PAGE_KEEPING_READS_MAX, PAGE_RESTLESS_LAST, PAGE_ROUNDS_MAX, PAGE_TURN, PAGES_NOTED_MAX,
+    CATCH_UP_QUEUE, CATCH_UP_WAIT_MAX, CHAINED_CHANGES_MAX, OLDER_CORE_LAST, PAGE_CORE_READ, PAGE_ENDS_MAX,
+    PAGE_FILL_QUEUE, PAGE_RESTLESS_LAST, PAGE_ROUNDS_MAX, PAGE_TURN, PAGES_NOTED_MAX,
 };
 use crate::metrics::Metrics;
 use crate::refused::Refused;
@@ -54,9 +55,9 @@ pub(crate) struct Pages {
     /// The last change of a block that took something back, as feeds have brought it.
     taken_back: Cache<(ChannelNumber, Epoch, Block), Seq>,
     /// Bounds what is read from core nodes at once for those who catch up,
-    catch_up: Semaphore,
+    catch_up: FairGate,
     /// and what is read to be kept.
-    reads: Semaphore,
+    reads: FairGate,
     /// When a core node last did not know the questions.
     older_core: Mutex<Option<Instant>>,
     metrics: Metrics,
@@ -92,8 +93,8 @@ impl Pages {
             restless: Cache::new(PAGES_NOTED_MAX),
             ends: Cache::new(PAGE_ENDS_MAX),
             taken_back: Cache::new(PAGES_NOTED_MAX),
-            catch_up: Semaphore::new(CATCH_UP_READS_MAX),
-            reads: Semaphore::new(PAGE_KEEPING_READS_MAX),
+            catch_up: FairGate::new(CATCH_UP_QUEUE),
+            reads: FairGate::new(PAGE_FILL_QUEUE),
             older_core: Mutex::default(),
             metrics,
         }
@@ -130,8 +131,12 @@ impl Pages {
         }
         let (_turn, by) = match ask.grant {
             Some(_) => (None, by),
-            // Never closed. The time to answer begins when it is one's turn.
-            None => (Some(self.catch_up.acquire().await), Deadline::start()),
+            None => {
+                let turn = self.catch_up.enter(1, CATCH_UP_WAIT_MAX, || flow_of(info)).await;
+                let turn = turn.map_err(|reason| self.metrics.shed("catch_up", reason))?;
+                // The deadline starts after the wait.
+                (Some(turn), Deadline::start())
+            }
         };
         let page = self.upstream.page(info, ask, by).await?;
         self.ends.insert(info.number, (page.epoch, page.head));
@@ -202,7 +207,7 @@ impl Pages {
                 return Ok(None);
             }
             let grant = ask.grant.as_ref();
-            let place = self.questions.place(info.shard, &asked, grant, by).await?;
+            let place = self.questions.place(info, &asked, grant, by).await?;
             self.ends.insert(info.number, (place.epoch, place.head));
             let page = self.make(store, info, ask.direction, &place, reader, round > 0);
             match timeout_at(until, page).await {
@@ -306,8 +311,8 @@ impl Pages {
         place: &PagePlace,
     ) -> Result<Arc<Kept>, Refused> {
         // Who waits for long is better served by a core node.
-        let turn = timeout(PAGE_TURN, self.reads.acquire()).await;
-        let _turn = turn.map_err(|_| Refused::unavailable("too many concurrent history cache fills"))?;
+        let turn = self.reads.enter(1, PAGE_TURN, || flow_of(info)).await;
+        let _turn = turn.map_err(|reason| self.metrics.shed("cache_fill", reason))?;
         if let Some(shorter) = shorter {
             let rest = self.stretch(info, unit.epoch, shorter.rest(unit)).await?;
             if let Some(longer) = shorter.with(rest, unit) {
@@ -418,6 +423,11 @@ impl Pages {
             }
         }
     }
+}
+
+/// The queue of a channel's reads.
+fn flow_of(info: &ChannelInfo) -> Option<Flow> {
+    Some(Flow::group(&info.app, &info.group))
 }
 
 /// The place of a page, as it is noted; `None` for one at a time stamp.

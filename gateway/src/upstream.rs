@@ -10,6 +10,7 @@ mod leaders;
 mod map;
 mod places;
 mod pulse;
+mod queues;
 mod reach;
 mod silence;
 mod time;
@@ -34,13 +35,14 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Duration, Instant, sleep, timeout_at};
 
 use crate::config::CoreAddress;
-use crate::limits::{ATTEMPT, ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, LATE, REQUEST_BUDGET};
+use crate::limits::{ATTEMPT, ELECTION_WAIT, FENCE_BUDGET, FENCE_WORK, LANE_WAIT_MAX, LATE, REQUEST_BUDGET};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
 use crate::upstream::identity::Binding;
 use crate::upstream::leaders::Leaders;
 use crate::upstream::places::{Places, Source};
 use crate::upstream::pulse::Pulses;
+use crate::upstream::queues::{LaneQueues, cost_of, flow_of};
 use crate::upstream::reach::Reach;
 
 pub(crate) use crate::upstream::distance::ByDistance;
@@ -83,6 +85,10 @@ impl Deadline {
         self.at
     }
 
+    pub fn remaining(self) -> Duration {
+        self.at.saturating_duration_since(Instant::now())
+    }
+
     pub fn passed(self) -> bool {
         Instant::now() >= self.at
     }
@@ -104,6 +110,7 @@ pub(crate) struct Upstream {
     doubt: Notify,
     leaders: Leaders,
     pulses: Pulses,
+    queues: LaneQueues,
     reach: Reach,
     turn: AtomicUsize,
     core_ahead_ms: AtomicI64,
@@ -145,7 +152,7 @@ impl PageAsk {
 
 /// Why one attempt at one node has no reply.
 enum Miss {
-    /// The node answered that it will not.
+    /// The node refused the request, or the queue for its lane shed it.
     Refused(Refusal),
     /// The node is of an older release and was not asked.
     Older,
@@ -177,6 +184,7 @@ impl Upstream {
             doubt: Notify::new(),
             leaders: Leaders::default(),
             pulses: Pulses::default(),
+            queues: LaneQueues::default(),
             reach: Reach::default(),
             turn: AtomicUsize::new(0),
             core_ahead_ms: AtomicI64::new(0),
@@ -362,7 +370,8 @@ impl Upstream {
         by.wait(jittered(ELECTION_WAIT)).await;
     }
 
-    /// Asks a node for as long as one may take at its distance, and notes if it gives no answer.
+    /// Waits for the request's turn on the node's lane, calls the node, and notes a missing reply. The attempt's timeout starts after
+    /// the wait, which is no evidence about the node.
     async fn attempt(
         &self,
         shard: Option<ShardId>,
@@ -370,6 +379,13 @@ impl Upstream {
         request: &Request,
         by: Deadline,
     ) -> Result<Reply, Miss> {
+        let queue = self.queues.of(node);
+        let wait_max = by.remaining().min(LANE_WAIT_MAX);
+        let turn = queue.enter(cost_of(request), wait_max, || flow_of(request));
+        let _turn = turn.await.map_err(|reason| {
+            let Refused { code, text, .. } = self.metrics.shed("lane", reason);
+            Miss::Refused(Refusal::Code { code, text })
+        })?;
         let (asked, round_trip) = (Instant::now(), self.round_trip(node));
         let until = by.at().min(asked + by.work + ATTEMPT.of(round_trip));
         let result = self.ask_within(node, request, until, LATE.of(round_trip)).await;

@@ -7,16 +7,20 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use throng_protocol::block::Block;
 use throng_protocol::cluster::{
-    Anchor, Direction, Grant, PAGE_READERS_MAX, PageAnswer, PagePlace, PageQuestion, Refusal, Reply,
-    ShardRequest,
+    Anchor, ChannelInfo, Direction, Grant, PAGE_READERS_MAX, PageAnswer, PagePlace, PageQuestion, Refusal,
+    Reply, ShardRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
+use throng_transport::FairGate;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::limits::{ELECTION_WAIT, PAGE_QUESTIONS_APART, PAGE_QUESTIONS_AT_ONCE, PAGE_READERS_WAITING_MAX};
+use super::flow_of;
+use crate::limits::{
+    ELECTION_WAIT, PAGE_QUESTIONS_APART, PAGE_QUESTIONS_AT_ONCE, PAGE_READERS_QUEUE, PAGE_READERS_WAITING_MAX,
+};
 use crate::metrics::Metrics;
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream, final_refusal, jittered};
@@ -65,6 +69,8 @@ struct Queue {
     asked: Option<Instant>,
     /// Bounds the questions under way: a shard without a leader is to hold no other up.
     turns: Arc<Semaphore>,
+    /// Bounds the readers; further ones wait in turn.
+    gate: Arc<FairGate>,
 }
 
 impl Default for Queue {
@@ -76,6 +82,7 @@ impl Default for Queue {
             is_gathering: false,
             asked: None,
             turns: Arc::new(Semaphore::new(PAGE_QUESTIONS_AT_ONCE)),
+            gate: Arc::new(FairGate::new(PAGE_READERS_QUEUE)),
         }
     }
 }
@@ -135,11 +142,15 @@ impl Questions {
     /// Where a page lies now, for a reader who may have it.
     pub async fn place(
         self: &Arc<Self>,
-        shard: ShardId,
+        info: &ChannelInfo,
         asked: &Asked,
         grant: Option<&Grant>,
         by: Deadline,
     ) -> Result<Arc<PagePlace>, Refused> {
+        let shard = info.shard;
+        let gate = Arc::clone(&self.shards.lock().entry(shard).or_default().gate);
+        let turn = gate.enter(1, by.remaining(), || flow_of(info)).await;
+        let _turn = turn.map_err(|reason| self.metrics.shed("revalidation", reason))?;
         loop {
             let (place, refusal) = self.ask(shard, asked.clone(), grant.cloned(), by).await?;
             let Some(refusal) = refusal else {

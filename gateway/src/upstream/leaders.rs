@@ -181,7 +181,7 @@ impl Upstream {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::sync::Arc;
 
     use throng_protocol::cluster::PeerId;
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
     use crate::metrics::Metrics;
 
-    fn upstream() -> Upstream {
+    pub fn upstream() -> Upstream {
         let folder = tempfile::tempdir().unwrap();
         let files = DevCa::open(folder.path()).unwrap();
         let files = files.node(PeerId::Edge(EdgeId(1)), "test").unwrap();

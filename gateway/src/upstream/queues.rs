@@ -1,0 +1,248 @@
+//! Fair queuing for the request lane to each core node.
+//!
+//! A lane is a FIFO stream. Requests therefore wait here, where apps take turns, and the lane carries no more of them than the
+//! node reads at once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_protocol::cluster::{
+    By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, ProfileRequest, Request, ShardRequest,
+    UserRequest,
+};
+use throng_protocol::fair::{Flow, Priority};
+use throng_protocol::ids::NodeId;
+use throng_protocol::limits::PAGE_BYTES_TARGET;
+use throng_transport::FairGate;
+
+use crate::limits::{LANE_ENTRY_BYTES, LANE_QUEUE, LANE_UNIT_BYTES};
+
+/// One gate per core node.
+#[derive(Debug, Default)]
+pub(super) struct LaneQueues(Mutex<BTreeMap<NodeId, Arc<FairGate>>>);
+
+impl LaneQueues {
+    pub fn of(&self, node: NodeId) -> Arc<FairGate> {
+        let new = || Arc::new(FairGate::new(LANE_QUEUE));
+        Arc::clone(self.0.lock().entry(node).or_insert_with(new))
+    }
+}
+
+/// The cost of a request, by the bytes that it or its expected reply put on the lane.
+pub(super) fn cost_of(request: &Request) -> usize {
+    let page = |entries: usize| entries.saturating_mul(LANE_ENTRY_BYTES).min(PAGE_BYTES_TARGET);
+    let bytes = match request {
+        Request::Shard { request, .. } => match request {
+            ShardRequest::Append(append) => append.body.len(),
+            ShardRequest::Change(change) => match &change.change.said {
+                Change::Modify { body, .. } => body.len(),
+                _ => 0,
+            },
+            _ => 0,
+        },
+        Request::Channel { request, .. } => match request {
+            ChannelRequest::Page { limit, .. } => page(*limit as usize),
+            ChannelRequest::Messages { seqs, .. } => page(seqs.len()),
+            ChannelRequest::Stretch { .. } => PAGE_BYTES_TARGET,
+            _ => 0,
+        },
+        _ => 0,
+    };
+    1 + bytes / LANE_UNIT_BYTES
+}
+
+/// The queue of a request. `None` for the edge's own requests, which never wait: polls, feed repair, batches that serve several
+/// apps, and history reads that have had their turn in [`crate::pages`].
+pub(super) fn flow_of(request: &Request) -> Option<Flow> {
+    match request {
+        Request::Group {
+            app,
+            group,
+            request: GroupRequest::Leave { .. },
+        }
+        | Request::Fence {
+            app,
+            group,
+            request: FenceRequest::Kick { .. } | FenceRequest::Mute { .. },
+        } => Some(Flow::group(app, group).with(Priority::Moderation)),
+        Request::Group { app, group, .. }
+        | Request::Fence { app, group, .. }
+        | Request::Profile(
+            ProfileRequest::Group { app, group, .. } | ProfileRequest::SetHeading { app, group, .. },
+        ) => Some(Flow::group(app, group)),
+        Request::Profile(ProfileRequest::Users { app, .. } | ProfileRequest::SetUser { app, .. }) => {
+            Some(Flow::app(app))
+        }
+        Request::Shard { request, .. } => shard_flow(request),
+        Request::Channel { request, .. } => match request {
+            ChannelRequest::Page { grant, .. }
+            | ChannelRequest::Expansion { grant, .. }
+            | ChannelRequest::Messages { grant, .. } => grant_flow(grant.as_ref()?),
+            ChannelRequest::Changes { grant, .. }
+            | ChannelRequest::Sent { grant, .. }
+            | ChannelRequest::Versions { grant, .. } => grant_flow(grant),
+            ChannelRequest::Stretch { .. } => None,
+        },
+        Request::User(request) => match request {
+            UserRequest::Number { app, .. }
+            | UserRequest::KnownNumber { app, .. }
+            | UserRequest::Online { app, .. }
+            | UserRequest::Arrive { app, .. }
+            | UserRequest::Reads { app, .. }
+            | UserRequest::ReadAll { app, .. } => Some(Flow::app(app)),
+            UserRequest::Hide { grant, .. }
+            | UserRequest::Hidden { grant, .. }
+            | UserRequest::Keep { grant, .. }
+            | UserRequest::Draft { grant, .. } => grant_flow(grant),
+        },
+        Request::Meta(_)
+        | Request::Node(_)
+        | Request::Erasure(_)
+        | Request::Profile(_)
+        | Request::Limits(_) => None,
+    }
+}
+
+fn shard_flow(request: &ShardRequest) -> Option<Flow> {
+    let sender_flow = |by: &By| match by {
+        By::Member(grant) => grant_flow(grant),
+        By::App { app, group } => Some(Flow::group(app, group)),
+    };
+    match request {
+        ShardRequest::Append(append) => {
+            let is_low = append.qualities.as_ref().is_some_and(|kept| kept.said.low);
+            Some(sender_flow(&append.by)?.low_if(is_low))
+        }
+        ShardRequest::Change(change) => sender_flow(&change.by),
+        ShardRequest::Signal(signal) => Some(sender_flow(&signal.by)?.low_if(signal.content.low)),
+        ShardRequest::Mentions { grant, .. } => grant_flow(grant),
+        ShardRequest::Unread { groups } => grant_flow(&groups.first()?.grant),
+        ShardRequest::Memberships { app, .. }
+        | ShardRequest::Groups { app, .. }
+        | ShardRequest::Deletion { app, .. } => Some(Flow::app(app)),
+        ShardRequest::Read { .. }
+        | ShardRequest::News { .. }
+        | ShardRequest::GroupNews { .. }
+        | ShardRequest::Listed { .. }
+        | ShardRequest::Pages { .. } => None,
+    }
+}
+
+/// Grants come from core nodes, never from clients, so their claims need no verification here.
+fn grant_flow(grant: &Grant) -> Option<Flow> {
+    let claims = grant.read().ok()?;
+    Some(Flow::group(&claims.app, &claims.group))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use throng_protocol::cluster::{Anchor, Append, Direction, MetaRequest, Qualities};
+    use throng_protocol::code::Code;
+    use throng_protocol::ids::{
+        AppId, ChannelNumber, ClientMessageId, GroupId, Seq, ShardId, UserId, UserNumber,
+    };
+    use throng_protocol::model::{GrantClaims, KeptQualities, Level, Permissions};
+    use tokio::time::Duration;
+
+    use super::*;
+    use crate::upstream::Deadline;
+    use crate::upstream::leaders::tests::upstream;
+
+    const SHARD: ShardId = ShardId(101);
+
+    fn names() -> (AppId, GroupId) {
+        (AppId::new("app").unwrap(), GroupId::new("town").unwrap())
+    }
+
+    fn grant() -> Grant {
+        let (app, group) = names();
+        let claims = GrantClaims {
+            app,
+            group,
+            user: UserId::new("ann").unwrap(),
+            number: UserNumber(1),
+            version: 1,
+            since: 1,
+            issued_ms: 0,
+            muted_until: 0,
+            fenced: 0,
+            permissions: Permissions::ALL,
+            roles: Vec::new(),
+            user_groups: Vec::new(),
+            limits: None,
+        };
+        Grant {
+            key_id: 1,
+            claims: Grant::write(&claims, Level::NEWEST),
+            seal: [0; 32],
+        }
+    }
+
+    fn send(bytes: usize, low: bool) -> Request {
+        let qualities = Qualities {
+            low,
+            ..Qualities::default()
+        };
+        ShardRequest::Append(Append {
+            channel: ChannelNumber(1),
+            by: By::Member(grant()),
+            client_message_id: ClientMessageId(1),
+            first_attempt_ms: 0,
+            body: Bytes::from(vec![7; bytes]),
+            qualities: KeptQualities::from(qualities).boxed(),
+            expansion: Vec::new(),
+        })
+        .to(SHARD)
+    }
+
+    fn page(limit: u32, grant: Option<Grant>) -> Request {
+        ChannelRequest::Page {
+            anchor: Anchor::Seq(Seq(1)),
+            direction: Direction::After,
+            limit,
+            grant,
+            fences: false,
+        }
+        .of(SHARD, ChannelNumber(1))
+    }
+
+    #[test]
+    fn requests_are_charged_to_their_group_by_size() {
+        let (app, group) = names();
+        let flow = |priority| Some(Flow::group(&app, &group).with(priority));
+        let leave = GroupRequest::Leave {
+            number: UserNumber(1),
+        }
+        .of(&app, &group);
+        for (request, flow, cost) in [
+            (send(256, false), flow(Priority::Normal), 1),
+            (send(64 * 1024, true), flow(Priority::Low), 33),
+            (page(100, Some(grant())), flow(Priority::Normal), 13),
+            (leave, flow(Priority::Moderation), 1),
+            (page(1, None), None, 1),
+            (MetaRequest::Map.into(), None, 1),
+        ] {
+            assert_eq!((flow_of(&request), cost_of(&request)), (flow, cost));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_for_a_full_lane_ends_as_overloaded_and_does_not_count_against_the_node() {
+        let (upstream, node, request) = (upstream(), NodeId(1), send(1, false));
+        upstream.learn(Some(SHARD), node);
+        let gate = upstream.queues.of(node);
+        let fill = |cost| gate.enter(cost, Duration::ZERO, || flow_of(&request));
+        let _full = (
+            fill(LANE_QUEUE.capacity).await.unwrap(),
+            fill(LANE_QUEUE.reserve).await.unwrap(),
+        );
+        let refused = upstream
+            .call(Some(SHARD), &[node], &request, Deadline::start())
+            .await;
+        assert_eq!(refused.unwrap_err().code, Code::Overloaded);
+        assert_eq!(upstream.leader(SHARD), Some(node));
+        assert_eq!(upstream.metrics.upstream_failures.get(), 0);
+    }
+}
