@@ -91,11 +91,20 @@ async fn profiles_need_version_3_and_the_consent_of_the_app_and_notify_their_rea
     );
     let refusal = ctl(&cluster, &["api", "GET", "/v1/settings"]);
     assert_eq!(refusal["error"]["name"], "not_supported", "{refusal}");
+    rate_limits_are_refused_and_deletions_do_without(&cluster);
     blocking(|| binary.finish_upgrade(&cluster)).expect("finished");
 
     user_profiles(&cluster, &ann, &bob).await;
     titles(&cluster, &ann, &bob).await;
     erasure(&cluster, &bob).await;
+}
+
+/// Shares this cluster, because it needs version 2 too.
+fn rate_limits_are_refused_and_deletions_do_without(cluster: &Path) {
+    let refusal = ctl(cluster, &["api", "GET", "/v1/rate-limits"]);
+    assert_eq!(refusal["error"]["name"], "not_supported", "{refusal}");
+    api(cluster, "PUT", "groups/fleeting", &json!({"creator": "ann"}));
+    api(cluster, "DELETE", "groups/fleeting", &json!({}));
 }
 
 async fn user_profiles(cluster: &Path, ann: &Client, bob: &Client) {

@@ -47,6 +47,12 @@ async fn stored(world: &World) -> usize {
     }
 }
 
+async fn assert_unknown(world: &World, path: &str, code: u64) {
+    assert_eq!(world.refused("GET", path, Value::Null).await, (404, code));
+    let limit = json!({"signal": {"rate": 1}});
+    assert_eq!(world.refused("PATCH", path, limit).await, (404, code));
+}
+
 fn shown(rate: u32, source: &str) -> Value {
     json!({"rate": rate, "per_seconds": 1, "burst": rate, "count_only": false, "source": source})
 }
@@ -160,16 +166,6 @@ async fn an_invalid_limit_is_refused_with_the_reason_and_changes_nothing() {
     ] {
         rejects(path, body, reason).await;
     }
-    for (path, code) in [
-        ("/v1/groups/nowhere/rate-limits", 300),
-        ("/v1/groups/town/channels/attic/rate-limits", 301),
-    ] {
-        assert_eq!(world.refused("GET", path, Value::Null).await, (404, code));
-        assert_eq!(
-            world.refused("PATCH", path, message(Value::Null)).await,
-            (404, code)
-        );
-    }
     assert_eq!(stored(&world).await, 0);
     world.node.stop().await;
 }
@@ -182,6 +178,7 @@ async fn a_deletion_removes_the_limits_even_as_a_retry() {
     world.done("PATCH", TOWN, limit.clone()).await;
     world.done("PATCH", HALL, limit.clone()).await;
     delete("/v1/groups/town/channels/hall").await;
+    assert_unknown(&world, HALL, 301).await;
     assert_eq!(stored(&world).await, 1);
     world
         .done("PUT", "/v1/groups/town/channels/hall", Value::Null)
@@ -197,6 +194,7 @@ async fn a_deletion_removes_the_limits_even_as_a_retry() {
         panic!("no rules");
     };
     delete("/v1/groups/town").await;
+    assert_unknown(&world, TOWN, 300).await;
     assert_eq!(stored(&world).await, 0);
 
     // The state after a first attempt that failed between the deletion and the removal.
