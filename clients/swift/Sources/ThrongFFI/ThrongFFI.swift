@@ -1258,6 +1258,12 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func profileChanges()  -> Notices
     
     /**
+     * Returns the rate limits that requests are waiting for as soon as they differ from `last`, or nothing once the client
+     * is closed.
+     */
+    func rateLimits(last: [RateLimit]?) async  -> [RateLimit]?
+    
+    /**
      * Sends a request and waits for the response. Cancelling the wait does not cancel the request.
      */
     func request(request: Request) async throws  -> Answer
@@ -1553,6 +1559,28 @@ open func profileChanges() -> Notices  {
             self.uniffiCloneHandle(),$0
     )
 })
+}
+    
+    /**
+     * Returns the rate limits that requests are waiting for as soon as they differ from `last`, or nothing once the client
+     * is closed.
+     */
+open func rateLimits(last: [RateLimit]?)async  -> [RateLimit]?  {
+    return
+        try!  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_client_rate_limits(
+                    self.uniffiCloneHandle(),
+                    FfiConverterOptionSequenceTypeRateLimit.lower(last)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_rust_buffer,
+            completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
+            freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterOptionSequenceTypeRateLimit.lift,
+            errorHandler: nil
+            
+        )
 }
     
     /**
@@ -5693,6 +5721,105 @@ public func FfiConverterTypeQuote_lower(_ value: Quote) -> RustBuffer {
 
 
 /**
+ * A rate limit that delays requests, or has refused one.
+ */
+public struct RateLimit: Equatable, Hashable {
+    /**
+     * The name of its scope, such as `channel`.
+     */
+    public let scope: String
+    /**
+     * The name of its kind, such as `slow_mode`.
+     */
+    public let kind: String
+    /**
+     * When it admits the next request, in Unix milliseconds by this device's clock.
+     */
+    public let untilMs: UInt64
+    /**
+     * The group of the waiting requests.
+     */
+    public let group: String?
+    /**
+     * Their channel.
+     */
+    public let channel: String?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The name of its scope, such as `channel`.
+         */scope: String, 
+        /**
+         * The name of its kind, such as `slow_mode`.
+         */kind: String, 
+        /**
+         * When it admits the next request, in Unix milliseconds by this device's clock.
+         */untilMs: UInt64, 
+        /**
+         * The group of the waiting requests.
+         */group: String?, 
+        /**
+         * Their channel.
+         */channel: String?) {
+        self.scope = scope
+        self.kind = kind
+        self.untilMs = untilMs
+        self.group = group
+        self.channel = channel
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension RateLimit: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRateLimit: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RateLimit {
+        return
+            try RateLimit(
+                scope: FfiConverterString.read(from: &buf), 
+                kind: FfiConverterString.read(from: &buf), 
+                untilMs: FfiConverterUInt64.read(from: &buf), 
+                group: FfiConverterOptionString.read(from: &buf), 
+                channel: FfiConverterOptionString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: RateLimit, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.scope, into: &buf)
+        FfiConverterString.write(value.kind, into: &buf)
+        FfiConverterUInt64.write(value.untilMs, into: &buf)
+        FfiConverterOptionString.write(value.group, into: &buf)
+        FfiConverterOptionString.write(value.channel, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRateLimit_lift(_ buf: RustBuffer) throws -> RateLimit {
+    return try FfiConverterTypeRateLimit.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRateLimit_lower(_ value: RateLimit) -> RustBuffer {
+    return FfiConverterTypeRateLimit.lower(value)
+}
+
+
+/**
  * One reaction to a message, according to the message's keys.
  */
 public struct Reaction: Equatable, Hashable {
@@ -9135,6 +9262,30 @@ fileprivate struct FfiConverterOptionTypeQuote: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeRateLimit: FfiConverterRustBuffer {
+    typealias SwiftType = RateLimit?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeRateLimit.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeRateLimit.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeReceived: FfiConverterRustBuffer {
     typealias SwiftType = Received?
 
@@ -9199,6 +9350,30 @@ fileprivate struct FfiConverterOptionTypeSessionState: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypeSessionState.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionSequenceTypeRateLimit: FfiConverterRustBuffer {
+    typealias SwiftType = [RateLimit]?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterSequenceTypeRateLimit.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterSequenceTypeRateLimit.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -9582,6 +9757,31 @@ fileprivate struct FfiConverterSequenceTypeProfile: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeRateLimit: FfiConverterRustBuffer {
+    typealias SwiftType = [RateLimit]
+
+    public static func write(_ value: [RateLimit], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeRateLimit.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [RateLimit] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [RateLimit]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeRateLimit.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeReaction: FfiConverterRustBuffer {
     typealias SwiftType = [Reaction]
 
@@ -9762,6 +9962,16 @@ public func pauseForFork() -> Paused  {
     )
 })
 }
+/**
+ * Returns the limit of a failure with the code `rate_limited`, given its `detail`.
+ */
+public func rateLimitOf(detail: String) -> RateLimit?  {
+    return try!  FfiConverterOptionTypeRateLimit.lift(try! rustCall() {
+    uniffi_throng_ffi_fn_func_rate_limit_of(
+        FfiConverterString.lower(detail),$0
+    )
+})
+}
 
 private enum InitializationResult {
     case ok
@@ -9779,6 +9989,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.contractVersionMismatch
     }
     if (uniffi_throng_ffi_checksum_func_pause_for_fork() != 28971) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_func_rate_limit_of() != 26251) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_call_answer() != 29201) {
@@ -9854,6 +10067,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_profile_changes() != 52699) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_client_rate_limits() != 32196) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_request() != 42593) {

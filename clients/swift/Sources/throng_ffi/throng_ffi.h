@@ -434,6 +434,11 @@ uint64_t uniffi_throng_ffi_fn_method_client_opened(uint64_t ptr
 uint64_t uniffi_throng_ffi_fn_method_client_profile_changes(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_RATE_LIMITS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_RATE_LIMITS
+uint64_t uniffi_throng_ffi_fn_method_client_rate_limits(uint64_t ptr, RustBuffer last
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_REQUEST
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_REQUEST
 uint64_t uniffi_throng_ffi_fn_method_client_request(uint64_t ptr, RustBuffer request
@@ -633,6 +638,11 @@ uint64_t uniffi_throng_ffi_fn_method_unsent_stored(uint64_t ptr
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_PAUSE_FOR_FORK
 uint64_t uniffi_throng_ffi_fn_func_pause_for_fork(RustCallStatus *_Nonnull out_status
     
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_RATE_LIMIT_OF
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_FUNC_RATE_LIMIT_OF
+RustBuffer uniffi_throng_ffi_fn_func_rate_limit_of(RustBuffer detail, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_FFI_THRONG_FFI_RUSTBUFFER_ALLOC
@@ -901,6 +911,12 @@ uint16_t uniffi_throng_ffi_checksum_func_pause_for_fork(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_RATE_LIMIT_OF
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_FUNC_RATE_LIMIT_OF
+uint16_t uniffi_throng_ffi_checksum_func_rate_limit_of(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CALL_ANSWER
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CALL_ANSWER
 uint16_t uniffi_throng_ffi_checksum_method_call_answer(void
@@ -1048,6 +1064,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_opened(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_PROFILE_CHANGES
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_PROFILE_CHANGES
 uint16_t uniffi_throng_ffi_checksum_method_client_profile_changes(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_RATE_LIMITS
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_RATE_LIMITS
+uint16_t uniffi_throng_ffi_checksum_method_client_rate_limits(void
     
 );
 #endif
