@@ -22,6 +22,7 @@ mod moves;
 mod nodes;
 mod overload;
 mod presence;
+mod rate_limits;
 mod readiness;
 mod recover;
 mod replicas;

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod basics;
+mod call_limit;
 mod deletion;
 mod document;
 mod http;

@@ -1,0 +1,79 @@
+//! Responses to calls that exceed a rate limit.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+use tower::ServiceExt as _;
+
+use crate::support::World;
+
+/// Repeats a call until a rate limit refuses it, and returns the error.
+async fn until_limited(world: &World, method: &str, path: &str, body: Value) -> Value {
+    let repeating = async {
+        loop {
+            match world.ask(method, path, body.clone()).await {
+                (StatusCode::TOO_MANY_REQUESTS, answer) => return answer["error"].clone(),
+                (status, answer) => assert_eq!(status, StatusCode::OK, "{answer}"),
+            }
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(Duration::from_secs(30), repeating).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
+    let world = World::start().await;
+    world.town().await;
+    let (limits, hourly) = (
+        "/v1/groups/town/rate-limits",
+        json!({"rate": 1, "per_seconds": 3_600}),
+    );
+    world.done("PATCH", limits, json!({"signal": hourly})).await;
+    // This signal goes to all message shards. Charged by each, it would never be admitted.
+    let signals = "/v1/groups/town/signals";
+    let error = until_limited(&world, "POST", signals, json!({})).await;
+    assert_eq!(
+        [&error["name"], &error["scope"], &error["kind"]],
+        ["rate_limited", "group", "signal"]
+    );
+
+    let three = json!({"rate": 1, "per_seconds": 3_600, "burst": 3});
+    world
+        .done("PATCH", limits, json!({"api_call": hourly, "signal": three}))
+        .await;
+    let error = until_limited(&world, "GET", "/v1/groups/town", Value::Null).await;
+    assert_eq!([&error["scope"], &error["kind"]], ["group", "api_call"]);
+    let request = Request::get("/v1/groups/town/members/bob")
+        .header("authorization", format!("Bearer {}", world.keys[0].reveal()));
+    let response = world.router.clone().oneshot(request.body(Body::empty()).unwrap());
+    let (head, body) = response.await.unwrap().into_parts();
+    let body: Value = serde_json::from_slice(&axum::body::to_bytes(body, usize::MAX).await.unwrap()).unwrap();
+    let wait_ms = body["error"]["retry_after_ms"].as_u64().unwrap();
+    assert!((3_000_000..3_601_000).contains(&wait_ms), "{body}");
+    assert_eq!(head.headers["retry-after"], wait_ms.div_ceil(1_000).to_string());
+
+    world.done("GET", "/v1/groups", Value::Null).await;
+    let mute = "/v1/groups/town/members/bob/mute";
+    world.done("PUT", mute, json!({"seconds": 60})).await;
+    world.done("DELETE", mute, Value::Null).await;
+    world
+        .done("DELETE", "/v1/groups/town/members/bob", Value::Null)
+        .await;
+    world.done("PATCH", limits, json!({"api_call": null})).await;
+    let lifted = async {
+        while world.ask("GET", "/v1/groups/town", Value::Null).await.0 != StatusCode::OK {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(Duration::from_secs(30), lifted).await.unwrap();
+
+    // One token of three is used. Each signal goes to both message shards and costs one more.
+    for _ in 0..2 {
+        world.done("POST", signals, json!({})).await;
+    }
+    assert_eq!(world.refused("POST", signals, json!({})).await, (429, 408));
+}
