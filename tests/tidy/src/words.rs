@@ -7,7 +7,7 @@ use crate::{Finding, Tree};
 const WORDS: &str = "protocol/src/model";
 
 /// The parts of their crate that they may name.
-const KNOWN: &[&str] = &["code", "ids", "limits", "model"];
+const KNOWN: &[&str] = &["code", "ids", "limits", "model", "sort"];
 
 /// Words that can be written by themselves, or name a wire.
 #[must_use]
