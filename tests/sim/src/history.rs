@@ -13,6 +13,7 @@ use throng_protocol::ids::{ClientMessageId, Epoch, Position, Seq, ShardId, Ts};
 
 use crate::changes::{Changing, Shown};
 use crate::places::Placing;
+use crate::rate_limits::Fixed;
 
 macro_rules! index {
     ($(#[$doc:meta])* $name:ident, $letter:literal) => {
@@ -621,6 +622,8 @@ pub enum What {
         /// Over which connection of the client.
         connection: u32,
     },
+    /// A rate limit is durable on all core nodes, and stays until the end.
+    RateLimited(Fixed),
 }
 
 /// An event.

@@ -59,6 +59,7 @@ mod story;
 mod targets;
 mod ts_reads;
 mod unread;
+mod within_limits;
 
 /// A promise.
 #[derive(Clone, Copy)]
@@ -158,6 +159,7 @@ pub const ALL: &[Invariant] = &[
     targets::INVARIANT,
     ts_reads::INVARIANT,
     unread::INVARIANT,
+    within_limits::INVARIANT,
 ];
 
 /// The promises a run broke, each with its first violation.

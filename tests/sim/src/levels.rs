@@ -11,17 +11,19 @@ use tokio::time::sleep;
 
 use crate::clients::BackEnd;
 use crate::net::{HostId, Network, Us};
+use crate::rate_limits;
 use crate::rng::stream;
 
 /// Before it is asked for again: somebody was away, or the leader is another one now.
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// When the level begins to rise in the run of a seed, after it has begun: in one of four at once, in one never. So every
-/// invariant holds of both levels, and of shards that are not of one.
+/// invariant holds of both levels, and of shards that are not of one. Rate limits need the newest level, so their seeds rise at once.
 #[must_use]
 pub fn due(seed: u64, lasts: Us) -> Option<Us> {
     let mut random = stream(seed, "levels");
     match random.random_range(0..4) {
+        _ if rate_limits::apply_to(seed) => Some(0),
         0 => None,
         1 => Some(0),
         _ => Some(random.random_range(0..lasts)),

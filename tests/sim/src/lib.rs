@@ -32,6 +32,7 @@ pub mod places;
 pub mod planted;
 pub mod qualities;
 pub mod quotes;
+pub mod rate_limits;
 pub mod recorder;
 pub mod remains;
 pub mod rng;

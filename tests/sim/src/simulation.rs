@@ -18,6 +18,7 @@ use crate::faults::Faults;
 use crate::history::{Host as Where, Phase, What};
 use crate::host::Host;
 use crate::net::{Conditions, Network, Us};
+use crate::rate_limits::{self, Rollout};
 use crate::recorder::Recorder;
 use crate::run::Run;
 use crate::{levels, scan, setup, stale, world};
@@ -56,6 +57,8 @@ pub struct Simulation {
     raised: Arc<AtomicBool>,
     has_risen: bool,
     exchange: Option<Exchange>,
+    /// The rate limits, until all nodes have them.
+    rollout: Option<Rollout>,
     everyday: Conditions,
     recording: bool,
     leaders: BTreeMap<(ShardId, u64), u8>,
@@ -90,6 +93,7 @@ impl Simulation {
             raised: Arc::default(),
             has_risen: false,
             exchange: None,
+            rollout: None,
             recorder: Recorder::new(seed),
             cores,
             edges,
@@ -133,6 +137,7 @@ impl Simulation {
             if rise.is_some_and(|at| at <= self.now) {
                 rise = None;
                 self.raise_level();
+                self.set_rate_limits(until);
             }
             self.window();
         }
@@ -195,6 +200,15 @@ impl Simulation {
         self.setup.spawn(asked);
     }
 
+    /// Starts the operator of the rate limits, if the seed has them, beside the one that raises the level.
+    fn set_rate_limits(&mut self, until: Us) {
+        if rate_limits::apply_to(self.seed) {
+            let (rollout, operator) = Rollout::new(self.seed, self.net.clone(), self.setup.id, until);
+            self.setup.spawn(operator);
+            self.rollout = Some(rollout);
+        }
+    }
+
     /// Lets all hosts run through a window.
     fn window(&mut self) {
         let start = self.now;
@@ -209,6 +223,11 @@ impl Simulation {
             self.record(Where::World, What::Raised);
         }
         self.go_on_with_exchange();
+        if let Some(rollout) = self.rollout.take_if(|rollout| rollout.is_complete(&self.cores)) {
+            for limit in rollout.fixed {
+                self.record(Where::World, What::RateLimited(limit));
+            }
+        }
         for client in self.recorder.take_restarts() {
             let place = usize::from(client.0);
             self.devices[place].crash(&self.recorder, self.now);
@@ -280,6 +299,11 @@ impl Simulation {
         unready
             .next()
             .or(exchanged)
+            .or_else(|| {
+                self.rollout
+                    .as_ref()
+                    .map(|_| "a core node lacks the rate limits".to_owned())
+            })
             .or_else(|| edges.next())
             .or_else(|| self.recorder.settled().err())
             .or_else(|| self.lagging())

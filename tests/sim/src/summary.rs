@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use throng_protocol::code::Code;
 
 use crate::history::{Answer, Ask, Host, What};
 use crate::run::Run;
@@ -53,6 +54,8 @@ pub struct Counts {
     pub rises: u64,
     /// Core nodes that were taken out of their cluster, and others added in their place.
     pub exchanges: u64,
+    /// Requests that a rate limit held up until their deadline, or refused at once.
+    pub rate_limited: u64,
 }
 
 impl Counts {
@@ -69,6 +72,9 @@ impl Counts {
                     counts.repeats += u64::from(*repeat);
                 }
                 What::Answered(_, Answer::Fenced { .. }) => counts.fences += 1,
+                What::Answered(_, Answer::Refused { code, .. }) => {
+                    counts.rate_limited += u64::from(*code == Code::RateLimited.number());
+                }
                 What::Delivered { .. } => counts.delivered += 1,
                 What::Crash if !matches!(event.host, Host::Client(_)) => counts.crashes += 1,
                 What::Partition { .. } => counts.partitions += 1,
@@ -99,12 +105,12 @@ impl Counts {
         }
     }
 
-    fn all(&self) -> [u64; 16] {
+    fn all(&self) -> [u64; 17] {
         let mut copy = *self;
         copy.all_mut().map(|count| *count)
     }
 
-    fn all_mut(&mut self) -> [&mut u64; 16] {
+    fn all_mut(&mut self) -> [&mut u64; 17] {
         [
             &mut self.operations,
             &mut self.acked,
@@ -122,6 +128,7 @@ impl Counts {
             &mut self.far_edges,
             &mut self.rises,
             &mut self.exchanges,
+            &mut self.rate_limited,
         ]
     }
 
@@ -149,6 +156,9 @@ impl Counts {
         }
         if self.rises == 0 {
             missing.push("no seed had a level that rose".to_owned());
+        }
+        if self.rate_limited == 0 {
+            missing.push("no seed had a request refused by a rate limit".to_owned());
         }
         missing
     }
@@ -185,7 +195,7 @@ impl fmt::Display for Counts {
             f,
             "operations {}, acks {} ({} repeats), deliveries {}, crashes {}, partitions {}, leader changes {}, \
              snapshots {}, purges {}, fences {} ({} with sends in flight), clock jumps {}, disk faults {}, \
-             far edges {}, rises of the level {}, exchanged nodes {}",
+             far edges {}, rises of the level {}, exchanged nodes {}, rate-limited requests {}",
             self.operations,
             self.acked,
             self.repeats,
@@ -202,6 +212,7 @@ impl fmt::Display for Counts {
             self.far_edges,
             self.rises,
             self.exchanges,
+            self.rate_limited,
         )
     }
 }
@@ -280,11 +291,12 @@ mod tests {
             fences_in_flight: 1,
             far_edges: 1,
             rises: 1,
+            rate_limited: 1,
             ..Counts::default()
         };
         assert!(enough.too_little(2).is_empty());
         assert_eq!(enough.too_little(3).len(), 4);
-        for place in [1, 4, 5, 6, 7, 10, 13, 14] {
+        for place in [1, 4, 5, 6, 7, 10, 13, 14, 16] {
             let mut less = enough;
             *less.all_mut()[place] -= 1;
             assert_eq!(less.too_little(2).len(), 1, "{place}");

@@ -105,6 +105,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "that time passes at the rate of a host's clock is what is tested; the time is simulated",
     ),
     (
+        "tests/sim/src/rate_limits.rs",
+        "paces the changes of rate limits; the time is simulated",
+    ),
+    (
         "tests/sim/src/setup.rs",
         "waits in simulated time before what was refused is asked for again",
     ),
