@@ -13,6 +13,7 @@ mod top;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use throng_planted::planted;
 use throng_protocol::cluster::{Refusal, Usage};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber};
@@ -214,7 +215,7 @@ impl Ticket<'_> {
     /// Refunds the charges that the outcome does not justify.
     pub fn settle(mut self, outcome: Outcome) {
         let is_refunded = |charge: &mut Charge| match outcome {
-            Outcome::Done | Outcome::Unknown => false,
+            Outcome::Done | Outcome::Unknown => planted!("limit_not_charged"),
             Outcome::Failed => !is_personal(charge),
             Outcome::Void => true,
         };

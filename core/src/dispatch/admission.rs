@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use throng_planted::planted;
 use throng_protocol::cluster::{Change, Permissions, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::ClientMessageId;
@@ -86,6 +87,7 @@ async fn admit_and_commit(
     // Before the state is read: an earlier attempt is then either applied or recorded as unresolved.
     let mut attempt = ctx.attempts.begin(&demand, id).await?;
     let is_free = match replica.read(|view| query::forecast(view, write))? {
+        Forecast::Stored(_) if planted!("limit_before_dedupe") => false,
         Forecast::Stored(reply) => {
             attempt.is_paid = false;
             return match reply {

@@ -1,4 +1,4 @@
-//! Seeds of the simulation, in processes of their own as `throng-sim` runs them.
+//! Seeds and scenarios of the simulation, in processes of their own as `throng-sim` runs them.
 
 use std::process::{Command, Output};
 
@@ -35,8 +35,29 @@ fn a_seed_has_the_same_trace_in_every_process_and_another_seed_has_another() {
     assert_ne!(trace("5", &[]), first);
 }
 
+fn passes(scenario: &str) {
+    let output = sim(&["--scenario", scenario]);
+    assert!(output.status.success(), "{}", text(&output));
+}
+
+#[test]
+fn a_flood_of_one_app_neither_starves_another_nor_gets_it_refused() {
+    passes("noisy_neighbour");
+}
+
+#[test]
+fn limits_that_span_nodes_stay_within_their_error_bound() {
+    passes("error_bound");
+}
+
+#[test]
+fn a_retry_gets_its_ack_under_a_slow_mode_of_six_hours() {
+    passes("slow_mode");
+}
+
 #[test]
 fn arguments_that_make_no_sense_are_a_usage_error() {
     assert_eq!(sim(&["--seeds", "many"]).status.code(), Some(2));
+    assert_eq!(sim(&["--scenario", "unknown"]).status.code(), Some(2));
     assert_eq!(sim(&["--one", "1", "--seeds", "2"]).status.code(), Some(2));
 }
