@@ -437,6 +437,10 @@ impl ChannelFanout {
         let (Some(open), Some(subscriber)) = (&self.open, self.crews.get_mut(seat)) else {
             return Take::Nothing;
         };
+        if !subscriber.attached {
+            // The session may still have the channel queued for the subscription that this one replaced.
+            return Take::Nothing;
+        }
         if subscriber.is_over() {
             return Take::Ended(frames::ended(self.channel, open.epoch, subscriber));
         }
@@ -471,6 +475,14 @@ impl ChannelFanout {
         let (open, subscriber) = (self.open.as_ref()?, self.crews.get(seat)?);
         let behind = subscriber.cursor < open.ring.base() && !subscriber.is_over();
         behind.then_some((open.epoch, subscriber.cursor))
+    }
+
+    /// Bytes that the ring holds for a session, up to an entry.
+    pub fn unsent_bytes(&self, seat: Seat, until: Seq) -> usize {
+        let (Some(open), Some(subscriber)) = (&self.open, self.crews.get(seat)) else {
+            return 0;
+        };
+        open.ring.bytes_between(subscriber.cursor, until)
     }
 
     /// A page after `from` that ends at `to` is about to be written to the session instead of frames

@@ -226,6 +226,13 @@ impl Ring {
         Some((frames, last))
     }
 
+    /// Bytes of the frames in (`after`, `until`].
+    pub fn bytes_between(&self, after: Seq, until: Seq) -> usize {
+        let start = self.slots.partition_point(|slot| slot.seq <= after);
+        let slots = self.slots.range(start..).take_while(|slot| slot.seq <= until);
+        slots.map(Slot::bytes).sum()
+    }
+
     /// The last entry with this time stamp or an earlier one, if the ring alone tells which it is.
     pub fn locate(&self, ts: Ts) -> Option<(Seq, Ts)> {
         let behind = self.slots.partition_point(|slot| slot.ts <= ts);

@@ -453,6 +453,7 @@ fn nothing_is_said_of_a_session_before_it_is_attached() {
     begin(&mut fanout);
     assert_eq!(round(&mut fanout, S1.worker), [], "placed anew, it is told first");
     assert_eq!(batch(&mut fanout, 3..=3), vec![]);
+    assert_eq!(fanout.get(S1, usize::MAX), Take::Nothing);
     fanout.attach(S1, &mut effects);
     assert_eq!(batch(&mut fanout, 4..=4), vec![news(S1)]);
     fanout.unsubscribe(0, S1);
