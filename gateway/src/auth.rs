@@ -55,7 +55,7 @@ impl Auth {
     pub async fn keep_keys(&self) {
         loop {
             let began = Instant::now();
-            let apps = self.keyring.lock().in_use(began);
+            let apps = self.apps_in_use();
             let pages: Vec<Vec<AppId>> = apps.chunks(APPS_PAGE_MAX).map(<[AppId]>::to_vec).collect();
             let poll = |apps: Vec<AppId>| async move {
                 if let Err(error) = self.poll(apps).await {
@@ -67,6 +67,11 @@ impl Auth {
                 .await;
             sleep_until(began + APP_KEYS_POLL).await;
         }
+    }
+
+    /// The apps that have sessions or had a client lately.
+    pub fn apps_in_use(&self) -> Vec<AppId> {
+        self.keyring.lock().in_use(Instant::now())
     }
 
     async fn poll(&self, apps: Vec<AppId>) -> Result<(), Refused> {

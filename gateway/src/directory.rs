@@ -196,6 +196,18 @@ impl Directory {
         }
     }
 
+    /// A member's grant, if one is cached.
+    pub fn held_grant(&self, who: &Identity, group: &GroupId) -> Option<Grant> {
+        let held = self.grants.get(&(who.app.clone(), group.clone(), who.number))?;
+        (held.until > Instant::now()).then_some(held.grant)
+    }
+
+    /// Whether a channel is cached as public.
+    pub fn is_public(&self, app: &AppId, group: &GroupId, channel: &ChannelId) -> bool {
+        let known = self.channels.get(&(app.clone(), group.clone(), channel.clone()));
+        known.is_some_and(|known| !known.private)
+    }
+
     /// A grant made now.
     pub async fn fresh_grant(
         &self,

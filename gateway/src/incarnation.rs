@@ -136,6 +136,9 @@ impl Follower {
             state(),
             |shared| async move { shared.auth.keep_keys().await },
         );
+        spawn(&stop, state(), |shared| async move {
+            shared.rate_limits.keep_policies(&shared.auth).await
+        });
         spawn(&stop, state(), |shared| async move { shared.lists.run().await });
         spawn(
             &stop,

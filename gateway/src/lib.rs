@@ -34,6 +34,7 @@ mod observe;
 mod pages;
 mod presence;
 mod profiles;
+mod rate_limits;
 mod reads;
 mod refused;
 mod reload;

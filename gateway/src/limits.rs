@@ -428,3 +428,40 @@ pub(crate) const PROFILE_WRITES_RATE: Rate = Rate {
     per_second: 2,
     burst: 100,
 };
+
+/// The poll interval of rate limit policies. A change must apply within 2 s, which leaves time for a slow round trip.
+pub(crate) const POLICY_POLL: Duration = Duration::from_millis(500);
+
+/// The same while the meta shard's leader runs an older release, and so has no limits.
+pub(crate) const POLICY_POLL_OLDER_CORE: Duration = Duration::from_secs(5);
+
+/// Policy polls between two scans that drop full token buckets.
+pub(crate) const SWEEP_POLLS: u64 = 10;
+
+/// Token buckets of history limits: about 15 MB. Only buckets that are not full take memory.
+pub(crate) const HISTORY_BUCKETS_MAX: usize = 100_000;
+
+/// Concurrent reads that a full bucket admits, however small its burst is.
+pub(crate) const HISTORY_READS_PER_BURST_MIN: u32 = 8;
+
+/// Cached refusals: about 10 MB. Each is used for at most a second.
+pub(crate) const REFUSALS_CACHED_MAX: usize = 32 * 1_024;
+
+/// A session's retries that bypass the refusal cache. The burst covers the unanswered sends of a client that reconnects, and the
+/// rate is what a flood gains by posing as retries.
+pub(crate) const RETRIES_RATE: Rate = Rate {
+    per_second: 2,
+    burst: 16,
+};
+
+/// The age of its first attempt from which a send or change counts as a retry: more than the way from a distant client takes.
+pub(crate) const RETRY_AGE_MIN_MS: u64 = 500;
+
+/// Requests per session that are remembered as refused by a leader; an SDK has one send in flight per channel.
+pub(crate) const UNSTORED_MAX: usize = 16;
+
+/// How long they are remembered. A delayed attempt from another connection may still be stored, so this must end.
+pub(crate) const UNSTORED_TTL_MS: u64 = 5_000;
+
+/// The wait for a connection over its user's cap. Nobody knows when another one closes, and each retry costs a handshake.
+pub(crate) const CONNECTION_RETRY_MS: u32 = 5_000;

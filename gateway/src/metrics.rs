@@ -3,6 +3,7 @@
 mod certificates;
 mod core_nodes;
 mod pages;
+mod rate_limits;
 mod times;
 
 use std::sync::atomic::Ordering;
@@ -23,7 +24,10 @@ use crate::upstream::Way;
 use certificates::Certificates;
 use core_nodes::CoreNodes;
 use pages::PageCounts;
+use rate_limits::RateLimitCounts;
 use times::Durations;
+
+pub(crate) use rate_limits::LimitOutcome;
 
 type Labels = Vec<(String, String)>;
 
@@ -82,6 +86,7 @@ pub(crate) struct Metrics {
     pub catch_up_bytes: Counter,
     /// Pages of logs, whoever reads them.
     pub pages: PageCounts,
+    pub rate_limits: RateLimitCounts,
     /// Entries encoded into deliveries.
     pub encodes: Counter,
     /// Channels followed.
@@ -381,6 +386,7 @@ impl Metrics {
             m.catch_up_bytes.clone(),
         );
         m.pages.register(r);
+        m.rate_limits.register(r);
         r.register("encodes", "Entries encoded into deliveries", m.encodes.clone());
         r.register("channels", "Channels followed", m.channels.clone());
         r.register(

@@ -2,6 +2,8 @@
 
 use throng_protocol::cluster::Reply;
 use throng_protocol::code::Code;
+use throng_protocol::message::{self, RequestId};
+use throng_protocol::rate_limit::Limited;
 
 /// Why a request is not carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -15,6 +17,10 @@ pub(crate) struct Refused {
     pub no_access: bool,
     /// The core nodes that could carry it out are of an older release and were not asked.
     pub older: bool,
+    /// The rate limit that refused it.
+    pub limited: Option<Box<Limited>>,
+    /// The edge answers from a cached refusal, and no leader has seen the request.
+    cached: bool,
 }
 
 impl Refused {
@@ -25,7 +31,39 @@ impl Refused {
             stale: false,
             no_access: false,
             older: false,
+            limited: None,
+            cached: false,
         }
+    }
+
+    /// A rate limit is exceeded.
+    pub fn rate_limited(limited: Limited) -> Self {
+        let refused = Self::new(Code::RateLimited, limited.to_string());
+        Self {
+            limited: Some(Box::new(limited)),
+            ..refused
+        }
+    }
+
+    /// A rate limit was exceeded a moment ago.
+    pub fn cached(limited: Limited) -> Self {
+        Self {
+            cached: true,
+            ..Self::rate_limited(limited)
+        }
+    }
+
+    /// The frame for the client.
+    pub fn into_error(self, request: RequestId) -> message::Error {
+        let mut error = message::Error::new(request, self.code, self.text);
+        if let Some(limited) = self.limited {
+            error.limit = Some(limited.exceeded());
+            error.retry_after_ms = match self.cached {
+                true => limited.cached_retry_after_ms(rand::random()),
+                false => limited.retry_after_ms(rand::random()),
+            };
+        }
+        error
     }
 
     /// The grant given along is older than a fence of its user.

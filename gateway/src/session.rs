@@ -4,7 +4,9 @@
 //! of them. Deliveries to all sessions are written in rounds. A slow reader gets a dedicated task, so it
 //! delays only itself.
 
+mod admission;
 mod arriving;
+mod attaching;
 mod budget;
 mod changes;
 mod channels;

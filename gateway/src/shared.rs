@@ -23,6 +23,7 @@ use crate::metrics::Metrics;
 use crate::pages::{PageStore, Pages};
 use crate::presence::Presence;
 use crate::profiles::ProfileWatches;
+use crate::rate_limits::RateLimits;
 use crate::reads::Reads;
 use crate::service;
 use crate::settings::GatewaySettings;
@@ -84,6 +85,7 @@ pub(crate) struct Shared {
     pub upstream: Arc<Upstream>,
     pub directory: Arc<Directory>,
     pub auth: Auth,
+    pub rate_limits: RateLimits,
     pub channels: Arc<Channels>,
     pub pages: Arc<Pages>,
     pub reads: Arc<Reads>,
@@ -133,6 +135,7 @@ impl Shared {
             clock,
             directory,
             auth: Auth::new(Arc::clone(&upstream)),
+            rate_limits: RateLimits::new(clock, Arc::clone(&upstream), metrics.clone()),
             reads: Arc::new(Reads::new(Arc::clone(&upstream))),
             lists: Arc::new(Lists::new(Arc::clone(&upstream))),
             presence: Presence::new(clock, Arc::clone(&upstream), place),

@@ -499,6 +499,7 @@ pub(crate) fn final_refusal(refusal: Refusal, maybe_done: bool) -> Refused {
         Refusal::Code { text, .. } if maybe_done => Refused::unavailable(text),
         Refusal::Code { code, text } => Refused::new(code, text),
         _ if maybe_done => Refused::unavailable("an earlier attempt may have been executed"),
+        Refusal::RateLimited(limited) => Refused::rate_limited(*limited),
         Refusal::NoAccess => Refused::no_access(),
         _ => Refused::stale(),
     }

@@ -298,6 +298,11 @@ impl Channel {
         self.inner.lock().fanout.behind(seat)
     }
 
+    /// Bytes that the ring holds for a session, up to an entry.
+    pub fn unsent_bytes(&self, seat: Seat, until: Seq) -> usize {
+        self.inner.lock().fanout.unsent_bytes(seat, until)
+    }
+
     /// Moves a session's cursor over a page that was read after `from`. What the page leaves out at its beginning is gone
     /// by retention.
     pub fn advance(&self, seat: Seat, from: Seq, page: &Page) -> Advance {

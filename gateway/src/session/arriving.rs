@@ -3,37 +3,59 @@
 
 use crate::auth::KeyWatch;
 use crate::directory::{Identity, Opens};
+use crate::rate_limits::ConnectionSlot;
 use crate::refused::Refused;
 use crate::shared::Shared;
 use crate::token::Verified;
 use crate::upstream::Deadline;
 
-/// Verifies a token, and finds out who its user is. Also returns the token's expiry and the watch on its key.
+/// A client whose session may open.
+pub(super) struct Arrived {
+    pub who: Identity,
+    pub token_expires_ms: u64,
+    pub key: KeyWatch,
+    pub slot: ConnectionSlot,
+}
+
+/// Verifies a token, resolves its user and applies the cap on connections.
 pub(super) async fn arrive(
     shared: &Shared,
     token: &str,
     opens: Opens,
     now_ms: u64,
-) -> Result<Box<(u64, Identity, KeyWatch)>, Refused> {
+) -> Result<Box<Arrived>, Refused> {
     let by = Deadline::start();
-    // Where the keys have to be asked for, the user is looked up meanwhile.
+    // Where the keys have to be asked for, the user and the rate limits are read meanwhile.
     let early = async {
         Ok::<_, Refused>(match shared.auth.claimed_without_keys(token) {
-            Some((app, user)) => shared.directory.look_up_early(&app, &user, &opens, by).await,
-            None => None,
+            Some((app, user)) => {
+                let number = shared.directory.look_up_early(&app, &user, &opens, by);
+                let (number, limits) = tokio::join!(number, shared.rate_limits.of_app(&app, by));
+                (number, limits.ok())
+            }
+            None => (None, None),
         })
     };
     let verified = shared.auth.verify(token, now_ms, by);
-    let ((verified, key), early) = tokio::try_join!(verified, early)?;
+    // Holding the limits keeps them cached until the app is known to be in use.
+    let ((verified, key), (early, _limits)) = tokio::try_join!(verified, early)?;
     shared.revoked_tokens.check(token, by).await?;
     let Verified {
         app,
         user,
         expires_ms,
     } = verified;
-    let number = match early {
-        Some(number) => number,
-        None => shared.directory.arrive(&app, &user, opens, by).await?,
+    let number = async {
+        match early {
+            Some(number) => Ok(number),
+            None => shared.directory.arrive(&app, &user, opens, by).await,
+        }
     };
-    Ok(Box::new((expires_ms, Identity { app, user, number }, key)))
+    let (number, limits) = tokio::try_join!(number, shared.rate_limits.of_app(&app, by))?;
+    Ok(Box::new(Arrived {
+        slot: limits.connect(number)?,
+        who: Identity { app, user, number },
+        token_expires_ms: expires_ms,
+        key,
+    }))
 }

@@ -19,15 +19,15 @@ use throng_transport::{FrameReadError, FrameReader, FrameWriter, Link, Step};
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
-use super::arriving;
+use super::arriving::{self, Arrived};
+use super::attaching::Attaching;
 use super::budget::Budget;
 use super::member::Member;
 use super::requests::{Answer, Requests};
 use super::work::{Outcome, Part, Work};
 use crate::auth::KeyWatch;
-use crate::channels::{Channel, Receiver};
 use crate::clock::Clock;
-use crate::directory::{Identity, Opens};
+use crate::directory::Opens;
 use crate::floods::FloodGuard;
 use crate::limits::{CONTROL_PRIORITY, FAREWELL, TURN_STEPS_MAX};
 use crate::lists::{Told, Watch};
@@ -69,7 +69,7 @@ pub(crate) async fn run(shared: Arc<Shared>, worker: Arc<Worker>, link: Arc<dyn 
         requests: None,
         key: None,
         unwritten: Vec::new(),
-        attach: Vec::new(),
+        attaching: Attaching::default(),
         appears: false,
         worker,
         clock,
@@ -118,7 +118,7 @@ struct Connection {
     /// Frames of which some may be written in part: nothing else is written before them.
     unwritten: Vec<Bytes>,
     /// Channels whose deliveries begin when what is to be written is written.
-    attach: Vec<Arc<Channel>>,
+    attaching: Attaching,
     /// The user is online when what is to be written is written: nothing is for a client before its welcome.
     appears: bool,
     worker: Arc<Worker>,
@@ -153,7 +153,7 @@ impl Connection {
         self.events()?;
         self.flush().await?;
         let due = self.session.poll_timeout().map(|(at, _)| self.clock.instant(at));
-        let wake = [due, self.tell_service, self.tell_drain]
+        let wake = [due, self.tell_service, self.tell_drain, self.attaching.retry_at()]
             .into_iter()
             .flatten()
             .min();
@@ -219,6 +219,7 @@ impl Connection {
     }
 
     fn wake(&mut self) {
+        self.attaching.wake();
         if self.tell_service.is_some_and(|at| at <= Instant::now()) {
             self.tell_service();
         }
@@ -328,10 +329,7 @@ impl Connection {
             if std::mem::take(&mut self.appears) {
                 member.appear();
             }
-            for channel in self.attach.drain(..) {
-                let outbox: Arc<dyn Receiver> = member.outbox.clone();
-                channel.attach(member.seat, outbox);
-            }
+            self.attaching.start(member);
         }
         Ok(())
     }
@@ -378,12 +376,10 @@ impl Connection {
 
     fn outcome(&mut self, outcome: Outcome) {
         match outcome {
-            Outcome::Authenticated(Ok(verified)) => {
-                let (expires_ms, who, key) = *verified;
-                self.key = Some(key);
-                self.open(expires_ms, who);
+            Outcome::Authenticated(Ok(arrived)) => self.open(*arrived),
+            Outcome::Authenticated(Err(refused)) => {
+                self.session.refuse_with(refused.code, refused.into_error(0))
             }
-            Outcome::Authenticated(Err(Refused { code, text, .. })) => self.session.refuse(code, text),
             Outcome::Answered {
                 request,
                 part,
@@ -393,19 +389,19 @@ impl Connection {
                     Ok(Answer { message, attach }) => {
                         self.session.respond(&message);
                         if let Some(channel) = attach {
-                            self.attach.push(channel);
+                            self.attaching.push(channel);
                         }
                     }
-                    Err(Refused { code, text, .. }) => self.refuse(request, code, text),
+                    Err(refused) => self.refuse(request, refused),
                 }
                 self.after(request, part);
             }
         }
     }
 
-    fn refuse(&mut self, request: u64, code: Code, text: String) {
-        self.shared.metrics.refused(code);
-        self.session.error(request, code, text, 0);
+    fn refuse(&mut self, request: u64, refused: Refused) {
+        self.shared.metrics.refused(refused.code);
+        self.session.reject(refused.into_error(request));
     }
 
     /// Refuses a signal above its rate.
@@ -430,7 +426,14 @@ impl Connection {
         }
     }
 
-    fn open(&mut self, token_expires_ms: u64, who: Identity) {
+    fn open(&mut self, arrived: Arrived) {
+        let Arrived {
+            who,
+            token_expires_ms,
+            key,
+            slot,
+        } = arrived;
+        self.key = Some(key);
         let now_ms = self.clock.now_ms();
         let session = self.shared.next_session();
         let number = |limit: usize| u32::try_from(limit).unwrap_or(u32::MAX);
@@ -456,6 +459,7 @@ impl Connection {
                 Arc::clone(&self.link),
                 session,
                 who,
+                slot,
             ),
             clock: self.clock,
         });

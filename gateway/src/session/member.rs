@@ -5,14 +5,18 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::Seat;
-use throng_protocol::ids::{ChannelNumber, Position, SessionId};
+use throng_protocol::ids::{ChannelNumber, Position, Seq, SessionId};
 use throng_protocol::limits::SUBSCRIPTIONS_MAX;
+use throng_protocol::rate_limit::Limited;
 use throng_transport::Link;
 
+use super::admission::Retries;
 use super::outbox::Outbox;
 use crate::channels::Channel;
 use crate::directory::Identity;
 use crate::lists::Watch;
+use crate::metrics::LimitOutcome;
+use crate::rate_limits::{Allowance, AppLimits, ConnectionSlot};
 use crate::shared::Shared;
 use crate::workers::Worker;
 
@@ -35,8 +39,28 @@ pub(super) struct Member {
     pub outbox: Arc<Outbox>,
     /// What the client is to hear of the list.
     pub watch: Arc<Watch>,
-    shared: Arc<Shared>,
-    subscriptions: Mutex<HashMap<ChannelNumber, Arc<Channel>>>,
+    pub retries: Mutex<Retries>,
+    pub shared: Arc<Shared>,
+    slot: ConnectionSlot,
+    subscriptions: Mutex<HashMap<ChannelNumber, Subscription>>,
+}
+
+#[derive(Debug)]
+struct Subscription {
+    channel: Arc<Channel>,
+    /// The last entry that counts as history; 0 if the subscription started at the head. Later entries are live, even for a slow
+    /// reader that gets them in pages.
+    history_until: Seq,
+}
+
+impl Subscription {
+    fn new(channel: &Arc<Channel>, history_until: Seq) -> Self {
+        let channel = Arc::clone(channel);
+        Self {
+            channel,
+            history_until,
+        }
+    }
 }
 
 impl Member {
@@ -46,6 +70,7 @@ impl Member {
         link: Arc<dyn Link>,
         session: SessionId,
         who: Identity,
+        slot: ConnectionSlot,
     ) -> Arc<Self> {
         let seat = Seat {
             worker: worker.number,
@@ -56,9 +81,36 @@ impl Member {
             who,
             outbox: Outbox::new(Arc::clone(&shared), worker, link, seat, me.clone()),
             watch: shared.lists.watch(),
+            retries: Mutex::default(),
             shared,
+            slot,
             subscriptions: Mutex::default(),
         })
+    }
+
+    /// The rate limits of the user's app.
+    pub fn limits(&self) -> &Arc<AppLimits> {
+        &self.slot.limits
+    }
+
+    /// The last entry of a subscription that counts as history; 0 if there is none.
+    pub fn history_until(&self, channel: &Channel) -> Seq {
+        let subscriptions = self.subscriptions.lock();
+        let held = subscriptions.get(&channel.info().number);
+        held.map_or(Seq(0), |held| held.history_until)
+    }
+
+    /// Admits the delivery of a subscription's entries after `from`; `None` if no limit applies to them.
+    pub fn admit_catch_up(&self, channel: &Channel, from: Seq) -> Result<Option<Allowance>, Limited> {
+        let (limits, info) = (self.limits(), channel.info());
+        if !limits.limits_history() || from >= self.history_until(channel) {
+            return Ok(None);
+        }
+        let admitted = limits.admit_history(self.who.number, &info.group, Some(info.number));
+        let admitted = admitted.inspect_err(|limited| {
+            limits.count(limited.kind, limited.subject.scope(), LimitOutcome::Delayed)
+        });
+        admitted.map(Some)
     }
 
     /// From now on, and as long as it lives, the session hears signals to its user.
@@ -76,16 +128,16 @@ impl Member {
         if subscriptions.len() >= SUBSCRIPTIONS_MAX {
             return Reserved::Full;
         }
-        subscriptions.insert(number, Arc::clone(channel));
+        subscriptions.insert(number, Subscription::new(channel, Seq(0)));
         Reserved::New
     }
 
     /// Holds a subscription that has begun, unless it is over already.
-    pub fn hold(&self, channel: &Arc<Channel>) {
+    pub fn hold(&self, channel: &Arc<Channel>, history_until: Seq) {
         let mut subscriptions = self.subscriptions.lock();
         let number = channel.info().number;
         if channel.is_subscribed(self.seat) {
-            subscriptions.insert(number, Arc::clone(channel));
+            subscriptions.insert(number, Subscription::new(channel, history_until));
         } else {
             subscriptions.remove(&number);
         }
@@ -101,13 +153,17 @@ impl Member {
 
     /// Ends a subscription; `false` if there was none.
     pub fn unsubscribe(&self, channel: ChannelNumber) -> bool {
-        let channel = self.subscriptions.lock().remove(&channel);
-        channel.is_some_and(|channel| channel.unsubscribe(self.seat))
+        let held = self.subscriptions.lock().remove(&channel);
+        held.is_some_and(|held| held.channel.unsubscribe(self.seat))
     }
 
     /// Records an ack; one for a channel that is not subscribed says nothing.
     pub fn acked(&self, channel: ChannelNumber, position: Position) {
-        let channel = self.subscriptions.lock().get(&channel).cloned();
+        let channel = self
+            .subscriptions
+            .lock()
+            .get(&channel)
+            .map(|held| Arc::clone(&held.channel));
         if let Some(channel) = channel {
             channel.acked(self.seat, position);
         }
@@ -119,8 +175,8 @@ impl Drop for Member {
         self.shared.presence.leave(&self.who, &self.outbox);
         self.shared.lists.leave(self.seat.session, &self.watch);
         self.shared.profiles.leave(self.seat.session);
-        for (_, channel) in self.subscriptions.get_mut().drain() {
-            channel.unsubscribe(self.seat);
+        for (_, held) in self.subscriptions.get_mut().drain() {
+            held.channel.unsubscribe(self.seat);
         }
     }
 }

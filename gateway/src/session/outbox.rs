@@ -297,6 +297,14 @@ impl Outbox {
         let Some((epoch, from)) = channel.behind(self.seat) else {
             return Ok(None);
         };
+        let Some(admitted) = self
+            .member
+            .upgrade()
+            .map(|member| member.admit_catch_up(channel, from))
+        else {
+            return Ok(None);
+        };
+        let allowance = admitted.map_err(Refused::rate_limited)?;
         let info = channel.info();
         let ask = PageAsk::behind(from, PAGE_ENTRIES_MAX);
         let page = self.shared.pages.page(info, ask, None, Deadline::start()).await?;
@@ -320,6 +328,9 @@ impl Outbox {
                     return Ok(None);
                 };
                 let frames = page::deliveries(info.number, from, &page, member.who.number);
+                if let Some(allowance) = allowance {
+                    allowance.debit(total(&frames));
+                }
                 // Nothing is left of what the session lacked: the ring goes on, or says that it is over.
                 Ok((!frames.is_empty()).then_some(frames))
             }

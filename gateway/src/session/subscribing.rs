@@ -127,7 +127,7 @@ impl Requests {
             };
             match channel.subscribe(ask) {
                 Ok(begun) => {
-                    self.member.hold(&channel);
+                    self.member.hold(&channel, history_until(&begun));
                     let message = subscribed(id, place, &info, begun, located).into();
                     let attach = Some(channel);
                     return Ok(Answer { message, attach });
@@ -254,6 +254,14 @@ impl Requests {
             }),
             ahead: seq == page.head && at < ts,
         })
+    }
+}
+
+/// The last entry that a subscription replays; 0 if it starts at the head.
+fn history_until(begun: &Subscription) -> Seq {
+    match begun.start {
+        Start::Resumed | Start::FullRetention if begun.position.seq < begun.head => begun.head,
+        _ => Seq(0),
     }
 }
 

@@ -14,8 +14,8 @@ use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::message::{Place, RequestId};
 use throng_protocol::session::server::ServerRequest;
 
+use super::arriving::Arrived;
 use super::requests::{Answer, Requests};
-use crate::directory::Identity;
 use crate::limits::{RESUME_CONCURRENCY, SENDS_WAITING_BYTES_MAX};
 use crate::refused::Refused;
 
@@ -23,8 +23,8 @@ type SendKey = (GroupId, ChannelId);
 
 /// What has come of something in flight.
 pub(super) enum Outcome {
-    /// A token was verified, with the end of its life, or refused.
-    Authenticated(Result<Box<(u64, Identity, crate::auth::KeyWatch)>, Refused>),
+    /// A client was admitted or refused.
+    Authenticated(Result<Box<Arrived>, Refused>),
     /// A request, or one place of a resume, is done.
     Answered {
         request: RequestId,
@@ -143,16 +143,19 @@ impl Work {
     }
 
     fn whole(&mut self, requests: &Requests, request: ServerRequest, part: Part) {
-        let requests = requests.clone();
         let id = request.request();
         let answered = move |result| Outcome::Answered {
             request: id,
             part,
             result: Box::new(result),
         };
+        let admitted = match requests.admit(&request) {
+            Ok(admitted) => admitted,
+            Err(refused) => return self.run(Box::pin(std::future::ready(answered(Err(refused))))),
+        };
         // What was read last is reported by a client that is about to close, and does not wait for the answer.
         let outlives_client = matches!(request, ServerRequest::MarkRead(_));
-        let work = request.carry_out_by(requests);
+        let work = request.carry_out_by(requests.clone());
         self.running.push(match outlives_client {
             true => {
                 let task = tokio::spawn(work);
@@ -161,7 +164,13 @@ impl Work {
                     answered(task.await.unwrap_or_else(stopping))
                 })
             }
-            false => Box::pin(async move { answered(work.await) }),
+            false => Box::pin(async move {
+                let result = work.await;
+                answered(match admitted {
+                    Some(admitted) => admitted.settle(result),
+                    None => result,
+                })
+            }),
         });
     }
 

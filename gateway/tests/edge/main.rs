@@ -22,6 +22,7 @@ mod metrics;
 mod online;
 mod operations;
 mod presence;
+mod rate_limits;
 mod refusals;
 mod renewal;
 mod retention;

@@ -28,6 +28,7 @@ pub struct Group {
     pub muted: HashMap<UserNumber, u64>,
     /// Private channels, and who gets in.
     pub private: HashMap<ChannelNumber, HashSet<UserNumber>>,
+    pub moderator: Option<UserNumber>,
     pub deleted: HashSet<ChannelNumber>,
 }
 
@@ -73,7 +74,10 @@ impl Group {
             issued_ms: 0,
             muted_until: self.muted.get(&number).copied().unwrap_or_default(),
             fenced,
-            permissions: Permissions::EVERYONE,
+            permissions: match self.moderator == Some(number) {
+                true => Permissions::ALL,
+                false => Permissions::EVERYONE,
+            },
         }
     }
 

@@ -39,6 +39,8 @@ use crate::rights::{Group, Placed};
 mod answers;
 #[path = "stand_in/pages.rs"]
 mod pages;
+#[path = "stand_in/policy.rs"]
+mod policy;
 
 pub const CLUSTER: &str = "test";
 pub const SECRET: &[u8] = b"a secret of at least thirty-two bytes";
@@ -143,6 +145,7 @@ pub struct State {
     pub hidden: Mutex<BTreeMap<(String, ChannelNumber), BTreeSet<Seq>>>,
     /// Answers that are held back.
     pub rounds: Rounds,
+    pub limits: policy::Limits,
 }
 
 /// The session shard.
@@ -205,6 +208,7 @@ impl State {
             presence: Presence::default(),
             hidden: Mutex::default(),
             rounds: Rounds::default(),
+            limits: policy::Limits::default(),
         }
     }
 
@@ -662,6 +666,12 @@ impl State {
             return self.fence(user, FenceKind::Mute);
         }
         self.group.lock().next_version()
+    }
+
+    /// Gives a user all permissions, from the next grant on.
+    pub fn make_moderator(&self, user: &str) {
+        let number = self.number_of(&UserId::new(user).unwrap());
+        self.group.lock().moderator = Some(number);
     }
 
     /// Makes a user a member again.

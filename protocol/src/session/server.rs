@@ -152,7 +152,7 @@ impl ServerSession {
             Err(error) if self.in_flight.contains_key(&error.request()) => {
                 self.close_repeated(error.request())
             }
-            Err(error) => self.transmit_error(error.request(), error.code(), error.to_string(), 0),
+            Err(error) => self.transmit_error(error.request(), error.code(), error.to_string()),
         }
     }
 
@@ -231,8 +231,13 @@ impl ServerSession {
     /// The token is refused, or cannot be verified now. Ends the connection whatever the code: a
     /// session that is not open has nothing to go on with.
     pub fn refuse(&mut self, code: Code, text: impl Into<String>) {
+        self.refuse_with(code, message::Error::new(0, code, text));
+    }
+
+    /// [`Self::refuse`] with a complete frame, which can name a rate limit and a wait.
+    pub fn refuse_with(&mut self, code: Code, error: message::Error) {
         if self.phase == Phase::Authenticating {
-            self.close(code, text);
+            self.close_with(code, error);
         }
     }
 
@@ -252,10 +257,18 @@ impl ServerSession {
     /// Refuses a request and frees its slot, or one place of a resume. A code that closes ends the
     /// connection.
     pub fn error(&mut self, request: RequestId, code: Code, text: impl Into<String>, retry_after_ms: u32) {
-        if code.closes() {
-            self.close(code, text);
+        let mut error = message::Error::new(request, code, text);
+        error.retry_after_ms = retry_after_ms;
+        self.reject(error);
+    }
+
+    /// [`Self::error`] with a complete frame, which can name a rate limit.
+    pub fn reject(&mut self, error: message::Error) {
+        if let Some(code) = error.known_code().filter(|code| code.closes()) {
+            self.close(code, error.message);
             return;
         }
+        let request = error.request;
         match self.in_flight.get(&request) {
             None => return,
             Some(InFlight::One) => {
@@ -263,7 +276,7 @@ impl ServerSession {
             }
             Some(InFlight::UntilDone) => {}
         }
-        self.transmit_error(request, code, text, retry_after_ms);
+        self.transmit(&error.into());
     }
 
     /// Asks the client to leave within `deadline_ms` milliseconds; afterwards the connection is
@@ -324,11 +337,15 @@ impl ServerSession {
 
     /// Ends the connection for an error that is not about one request.
     pub fn close(&mut self, code: Code, text: impl Into<String>) {
+        self.close_with(code, message::Error::new(0, code, text));
+    }
+
+    fn close_with(&mut self, code: Code, error: message::Error) {
         if self.phase == Phase::Closed {
             return;
         }
-        let reason = text.into();
-        self.transmit_error(0, code, reason.clone(), 0);
+        let reason = error.message.clone();
+        self.transmit(&error.into());
         self.phase = Phase::Closed;
         self.in_flight.clear();
         self.events.push_back(ServerEvent::Close { code, reason });
@@ -428,7 +445,7 @@ impl ServerSession {
         }
         if self.in_flight.len() >= REQUESTS_IN_FLIGHT_MAX {
             let text = format!("{REQUESTS_IN_FLIGHT_MAX} requests are already in flight");
-            self.transmit_error(id, Code::TooManyRequests, text, 0);
+            self.transmit_error(id, Code::TooManyRequests, text);
             return;
         }
         let answers = match request {
@@ -438,7 +455,7 @@ impl ServerSession {
         let resumes = self.in_flight.values().filter(|of| **of == InFlight::UntilDone);
         if answers == InFlight::UntilDone && resumes.count() >= RESUMES_IN_FLIGHT_MAX {
             let text = format!("{RESUMES_IN_FLIGHT_MAX} Resume requests are already in flight");
-            self.transmit_error(id, Code::TooManyRequests, text, 0);
+            self.transmit_error(id, Code::TooManyRequests, text);
             return;
         }
         self.in_flight.insert(id, answers);
@@ -450,16 +467,8 @@ impl ServerSession {
         self.close(Code::OutOfOrder, format!("request {id} is already in flight"));
     }
 
-    fn transmit_error(
-        &mut self,
-        request: RequestId,
-        code: Code,
-        text: impl Into<String>,
-        retry_after_ms: u32,
-    ) {
-        let mut error = message::Error::new(request, code, text);
-        error.retry_after_ms = retry_after_ms;
-        self.transmit(&error.into());
+    fn transmit_error(&mut self, request: RequestId, code: Code, text: String) {
+        self.transmit(&message::Error::new(request, code, text).into());
     }
 
     fn transmit(&mut self, message: &Message) {

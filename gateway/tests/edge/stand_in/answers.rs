@@ -20,6 +20,7 @@ impl State {
         if self.no_leader.load(Ordering::SeqCst) && !any {
             return Err(Refusal::NotLeader { leader: None });
         }
+        self.limits.check(&request)?;
         match request {
             Request::Meta(request) => self.of_meta(request),
             Request::Group { app, group, request } => self.of_group((&app, &group), request),
@@ -30,7 +31,8 @@ impl State {
             Request::Node(NodeRequest::Upgrade(_)) => Ok(Reply::Upgrade(UpgradeReply::Level(2))),
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
-            Request::Node(_) | Request::Profile(_) | Request::Limits(_) => Ok(Reply::Done),
+            Request::Limits(request) => self.limits.answer(request),
+            Request::Node(_) | Request::Profile(_) => Ok(Reply::Done),
         }
     }
 

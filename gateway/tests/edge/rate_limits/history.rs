@@ -1,0 +1,199 @@
+//! The limit on bytes of history.
+
+use bytes::Bytes;
+use throng_protocol::ids::{Position, Seq};
+use throng_protocol::message::{
+    Anchor, Changes, Direction, History, Message, ReadExpansion, ReadMentions, ReadMessages, Sync,
+};
+use throng_protocol::rate_limit::{Kind, Limit, Scope};
+use throng_protocol::session::STREAM_BULK;
+use tokio::time::Instant;
+
+use super::{counted, is_limited, limited, rule};
+use crate::client::{Client, PATIENCE};
+use crate::stand_in::{EPOCH, Edge, channel, group};
+
+const KIND: Kind = Kind::HistoryBytes;
+const BODY_BYTES: u32 = 10_000;
+
+/// A limit that does not refill during a test.
+fn budget(bytes: u32) -> Limit {
+    Limit {
+        per_seconds: 86_400,
+        ..Limit::per_second(1, bytes)
+    }
+}
+
+/// An edge with a limit from its start, and ten messages in each of the channels 1 and 2.
+async fn edge_with(scope: Scope, limit: Limit) -> Edge {
+    let edge = Edge::start().await;
+    edge.core.limits.set(vec![rule(scope, KIND, limit)]);
+    for key in 0..20 {
+        edge.core
+            .append(1 + key % 2, key, Bytes::from(vec![0; BODY_BYTES as usize]));
+    }
+    edge
+}
+
+async fn request_page(client: &mut Client, number: u64, entries: u32) {
+    let history = History::at(
+        group(),
+        channel(number),
+        Anchor::Seq(Seq(0)),
+        Direction::After,
+        entries,
+    );
+    let request = client.next_request();
+    client.say(History { request, ..history }).await;
+}
+
+async fn read(client: &mut Client, number: u64, entries: u32) -> Message {
+    request_page(client, number, entries).await;
+    client.hear().await
+}
+
+async fn delayed(edge: &Edge) {
+    let deadline = Instant::now() + PATIENCE;
+    while counted(edge, "delayed", Scope::User, KIND).await == 0 {
+        assert!(Instant::now() < deadline, "the catch-up is not delayed");
+    }
+}
+
+#[tokio::test]
+async fn concurrent_reads_exceed_a_limit_by_at_most_one_page() {
+    for scope in KIND.scopes().iter().copied() {
+        let edge = edge_with(scope, budget(25 * BODY_BYTES)).await;
+        let mut clients = [Client::open(&edge, "ann").await, Client::open(&edge, "ann").await];
+        for client in &mut clients {
+            for _ in 0..32 {
+                request_page(client, 1, 10).await;
+            }
+        }
+        let mut pages = 0;
+        for client in &mut clients {
+            for _ in 0..32 {
+                match client.hear().await {
+                    Message::Page(_) => pages += 1,
+                    other => drop(limited(other, scope, KIND)),
+                }
+            }
+        }
+        assert!(
+            (1..=3).contains(&pages),
+            "{pages} pages of ten bodies for {scope}"
+        );
+        let mut bob = Client::open(&edge, "bob").await;
+        if matches!(scope, Scope::User | Scope::Channel) {
+            assert!(matches!(read(&mut bob, 2, 1).await, Message::Page(_)));
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_kind_of_read_is_refused_until_the_limit_only_counts() {
+    let limit = budget(BODY_BYTES);
+    let edge = edge_with(Scope::User, limit).await;
+    let mut ann = Client::open(&edge, "ann").await;
+    assert!(matches!(read(&mut ann, 1, 2).await, Message::Page(_)));
+    let (request, from) = (
+        99,
+        Position {
+            epoch: EPOCH,
+            seq: Seq(1),
+        },
+    );
+    let reads: [Message; 5] = [
+        Sync {
+            request,
+            ..Sync::after(group(), channel(1), from, 1)
+        }
+        .into(),
+        Changes {
+            request,
+            group: group(),
+            channel: channel(1),
+            from,
+            to: Seq(2),
+            since: Seq(1),
+        }
+        .into(),
+        ReadMessages {
+            request,
+            group: group(),
+            channel: channel(1),
+            epoch: EPOCH,
+            seqs: vec![Seq(1)],
+        }
+        .into(),
+        ReadExpansion {
+            request,
+            group: group(),
+            channel: channel(1),
+            target: from,
+            after: String::new(),
+        }
+        .into(),
+        ReadMentions {
+            request,
+            group: group(),
+            since: String::new(),
+            newer: false,
+            limit: 1,
+        }
+        .into(),
+    ];
+    for read in reads {
+        ann.say(read).await;
+        limited(ann.hear().await, Scope::User, KIND);
+    }
+    assert_eq!(counted(&edge, "refused", Scope::User, KIND).await, 5);
+
+    let count_only = Limit {
+        count_only: true,
+        ..limit
+    };
+    edge.core.limits.set(vec![rule(Scope::User, KIND, count_only)]);
+    edge.core.limits.applied().await;
+    for _ in 0..3 {
+        assert!(!is_limited(&read(&mut ann, 1, 2).await));
+    }
+    assert!(counted(&edge, "excess", Scope::User, KIND).await >= 2);
+}
+
+#[tokio::test]
+async fn a_replay_of_the_ring_is_charged_and_delayed_but_live_delivery_is_not() {
+    let edge = edge_with(Scope::User, budget(BODY_BYTES)).await;
+    let mut ann = Client::open(&edge, "ann").await;
+    for number in [3, 4] {
+        ann.subscribe(number, None).await;
+    }
+    for key in 1..=3 {
+        edge.core
+            .append(3, key, Bytes::from(vec![0; BODY_BYTES as usize]));
+    }
+    ann.take(3, 0, 3).await;
+    ann.subscribe(3, Some(0)).await;
+    ann.take(3, 0, 3).await;
+    ann.subscribe(3, Some(0)).await;
+    delayed(&edge).await;
+    ann.expect_silence(&edge, 4).await;
+
+    edge.core.limits.set(Vec::new());
+    ann.take(3, 0, 3).await;
+}
+
+#[tokio::test]
+async fn a_catch_up_from_pages_is_slowed_and_completes() {
+    let edge = edge_with(Scope::User, budget(1_000)).await;
+    for key in 1..=400 {
+        edge.core.append(3, key, Bytes::from_static(b"x"));
+    }
+    let mut ann = Client::open(&edge, "ann").await;
+    ann.subscribe(3, Some(0)).await;
+    assert!(ann.take(3, 0, 300).await.iter().all(|kind| *kind == STREAM_BULK));
+    delayed(&edge).await;
+    ann.expect_silence(&edge, 4).await;
+
+    edge.core.limits.set(Vec::new());
+    ann.take(3, 300, 400).await;
+}
