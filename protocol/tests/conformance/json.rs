@@ -314,6 +314,9 @@ fn rest(message: &Message) -> Option<Value> {
         Message::Error(m) => json!({
             "request": long(m.request), "code": m.code, "message": m.message,
             "retry_after_ms": m.retry_after_ms,
+            "scope": m.limit.map_or("", |limit| limit.scope.name()),
+            "kind": m.limit.map_or("", |limit| limit.kind.name()),
+            "limited_for_ms": m.limit.map_or(0, |limit| limit.limited_for_ms),
             "class": match m.class {
                 Class::Retryable => "Retryable",
                 Class::Redirect => "Redirect",

@@ -14,6 +14,7 @@ use throng_protocol::message::{
     Leave, Mentions, Message, Mute, Page, Ping, Place, Pong, Qualities, QuerySend, Quote, ReadExpansion,
     ReadMessages, Resume, Send, Start, Subscribe, Subscribed, Sync, Unsubscribe, Welcome,
 };
+use throng_protocol::rate_limit::{Exceeded, Kind, Scope};
 
 /// A named message.
 pub type Sample = (&'static str, Message);
@@ -782,8 +783,12 @@ fn rest() -> Vec<Sample> {
     };
     let waiting = Error {
         retry_after_ms: 1_500,
-        limit: None,
         ..Error::new(7, Code::Overloaded, "try again")
+    };
+    let limited = Error {
+        retry_after_ms: 900,
+        limit: Some(Exceeded::new(Scope::Channel, Kind::SlowMode, 28_500)),
+        ..Error::new(8, Code::RateLimited, "slow mode allows one message every 30 s")
     };
     let future = Error {
         request: 3,
@@ -827,5 +832,6 @@ fn rest() -> Vec<Sample> {
         ),
         ("error_with_a_wait", waiting.into()),
         ("error_of_an_unknown_code", future.into()),
+        ("error_of_a_rate_limit", limited.into()),
     ]
 }
