@@ -5,6 +5,7 @@
 
 mod history;
 mod refusals;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,13 +16,14 @@ use throng_protocol::cluster::{APPS_PAGE_MAX, EdgeRules, LimitsReply, LimitsRequ
 use throng_protocol::code::Class;
 use throng_protocol::ids::{AppId, UserNumber};
 use throng_protocol::placement::META_SHARD;
-use throng_protocol::rate_limit::{Kind, Limited, Limiter, Policy, Scope, Subject};
+use throng_protocol::rate_limit::{Kind, Limited, Limiter, Policy, Subject};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::auth::Auth;
 use crate::cache::Cache;
 use crate::clock::Clock;
+use crate::directory::Identity;
 use crate::limits::{
     CONNECTION_RETRY_MS, HISTORY_BUCKETS_MAX, POLICY_POLL, POLICY_POLL_OLDER_CORE, REFUSALS_CACHED_MAX,
     SWEEP_POLLS,
@@ -32,6 +34,7 @@ use crate::upstream::{Deadline, Upstream};
 
 pub(crate) use history::{Allowance, Reservation};
 pub(crate) use refusals::Attempt;
+pub(crate) use usage::Origin;
 
 /// The limits of all apps in use.
 #[derive(Debug)]
@@ -49,6 +52,7 @@ struct Tables {
     clock: Clock,
     buckets: Mutex<Limiter>,
     refusals: Cache<refusals::Key, refusals::Cached>,
+    unreported: Mutex<usage::Unreported>,
     metrics: Metrics,
 }
 
@@ -82,6 +86,7 @@ impl RateLimits {
             clock,
             buckets: Mutex::new(Limiter::new(HISTORY_BUCKETS_MAX)),
             refusals: Cache::new(REFUSALS_CACHED_MAX),
+            unreported: Mutex::default(),
             metrics,
         };
         Self {
@@ -107,7 +112,7 @@ impl RateLimits {
         Ok(limits)
     }
 
-    /// Polls the policies until dropped. While the meta shard is unreachable, the last ones stay in force.
+    /// Polls the policies and reports refusals until dropped. While the meta shard is unreachable, the last ones stay in force.
     pub async fn keep_policies(&self, auth: &Auth) {
         for round in 0_u64.. {
             let (began, mut interval) = (Instant::now(), POLICY_POLL);
@@ -119,6 +124,7 @@ impl RateLimits {
                 }
                 break;
             }
+            self.report().await;
             if round.is_multiple_of(SWEEP_POLLS) {
                 let mut buckets = self.tables.buckets.lock();
                 buckets.sweep(self.tables.clock.now_ms());
@@ -170,15 +176,17 @@ impl AppLimits {
     }
 
     /// Admits a new connection of a user, unless the user is at the cap. Open connections are never closed for it.
-    pub fn connect(self: Arc<Self>, user: UserNumber) -> Result<ConnectionSlot, Refused> {
+    pub fn connect(self: Arc<Self>, who: &Identity) -> Result<ConnectionSlot, Refused> {
+        let (user, group, channel) = (who.number, None, None);
+        let origin = Origin { who, group, channel };
         let (subject, kind) = (Subject::User(user), Kind::Connection);
         let cap = self.policy().limit(&subject, kind);
         let mut connections = self.connections.lock();
         let open = connections.get(&user).copied().unwrap_or(0);
         match cap.filter(|cap| open >= cap.rate) {
-            Some(cap) if cap.count_only => self.count(kind, Scope::User, LimitOutcome::Excess),
+            Some(cap) if cap.count_only => self.count(origin, &subject, kind, LimitOutcome::Excess),
             Some(limit) => {
-                self.count(kind, Scope::User, LimitOutcome::Refused);
+                self.count(origin, &subject, kind, LimitOutcome::Refused);
                 return Err(Refused::rate_limited(Limited {
                     subject,
                     kind,
@@ -192,14 +200,6 @@ impl AppLimits {
         connections.insert(user, open + 1);
         drop(connections);
         Ok(ConnectionSlot { limits: self, user })
-    }
-
-    /// Counts a request that exceeded a limit.
-    pub fn count(&self, kind: Kind, scope: Scope, outcome: LimitOutcome) {
-        self.tables
-            .metrics
-            .rate_limits
-            .exceeded(&self.app, kind, scope, outcome);
     }
 
     /// Monotonic milliseconds.

@@ -87,8 +87,8 @@ pub use profile::{
     UserProfile, UserProfileUpdate, user_mark,
 };
 pub use rate_limits::{
-    ChannelNames, EDGE_RULES_PER_APP_MAX, EdgeRules, LimitsReply, LimitsRequest, NamedRule, RULES_PAGE_MAX,
-    RULES_PER_APP_MAX, RuleChange, TOP_ROWS_MAX, Usage,
+    ChannelNames, EDGE_RULES_PER_APP_MAX, EDGE_USAGE_ROWS_MAX, EdgeRules, EdgeUsage, LimitsReply,
+    LimitsRequest, NamedRule, RULES_PAGE_MAX, RULES_PER_APP_MAX, RuleChange, TOP_ROWS_MAX, Usage,
 };
 pub use reply::{Answer, PENDING_CHANNELS_MAX, Refusal, Reply};
 pub use request::{

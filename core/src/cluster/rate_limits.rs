@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_planted::planted;
-use throng_protocol::cluster::{Refusal, Usage};
+use throng_protocol::cluster::{EdgeUsage, Refusal, Usage};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber};
 use throng_protocol::rate_limit::{Charge, Kind, Limiter, Subject, Verdict};
@@ -168,7 +168,7 @@ impl RateLimits {
         let (window, rows) = self.usage.lock().1.report(app, Instant::now());
         let rows = rows.into_iter().map(|((app, subject, kind), row)| {
             let name = match subject {
-                Subject::Channel(number) => match channel_name(&app, number) {
+                Subject::Channel(number) => match row.channel.or_else(|| channel_name(&app, number)) {
                     Some(channel) => format!("{}/{channel}", row.name),
                     None => format!("{}/#{number}", row.name),
                 },
@@ -188,6 +188,12 @@ impl RateLimits {
         });
         let window_ms = u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
         (window_ms, rows.collect())
+    }
+
+    /// Adds the report of an edge to [`Self::top`]. The edge has its own metrics.
+    pub fn count_edge(&self, rows: Vec<EdgeUsage>) {
+        let (_, top) = &mut *self.usage.lock();
+        rows.into_iter().for_each(|row| top.count_edge(row));
     }
 
     /// Updates the metrics of the buckets.

@@ -1,8 +1,8 @@
 //! Requests that read and change the rate limits of apps, and report their usage.
 
 use throng_protocol::cluster::{
-    APPS_PAGE_MAX, Answer, EDGE_RULES_PER_APP_MAX, EdgeRules, LimitsReply, LimitsRequest, PeerId,
-    RULES_PAGE_MAX, Refusal, Reply, RuleChange,
+    APPS_PAGE_MAX, Answer, EDGE_RULES_PER_APP_MAX, EDGE_USAGE_ROWS_MAX, EdgeRules, LimitsReply,
+    LimitsRequest, PeerId, RULES_PAGE_MAX, Refusal, Reply, RuleChange,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ShardId};
@@ -22,6 +22,7 @@ const POLL_RULES_MAX: usize = 5 * EDGE_RULES_PER_APP_MAX;
 
 pub(super) fn permitted(peer: PeerId, request: &LimitsRequest) -> bool {
     match (peer, request) {
+        (_, LimitsRequest::Report { .. }) => matches!(peer, PeerId::Edge(_)),
         (PeerId::Admin, _) | (_, LimitsRequest::Poll { .. }) => true,
         (PeerId::Edge(_), _) | (_, LimitsRequest::Top { .. }) => false,
         (_, LimitsRequest::Change { changes, .. }) => !changes.iter().any(is_for_operators),
@@ -74,6 +75,13 @@ pub(super) async fn execute(ctx: &Context, request: LimitsRequest) -> Answer {
             ctx.cluster.state()?;
             change(&meta, app, changes).await?;
             LimitsReply::Changed
+        }
+        LimitsRequest::Report { rows } => {
+            at_most(EDGE_USAGE_ROWS_MAX, rows.len(), "rows")?;
+            // Any node could count them, but an edge takes the node that answers for the leader.
+            meta.check_lease().await?;
+            ctx.cluster.rate_limits.count_edge(rows);
+            return Ok(Reply::Done);
         }
         LimitsRequest::Top { app } => top(ctx, app.as_ref()),
     };

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use throng_protocol::ids::{ChannelNumber, GroupId, UserNumber};
+use throng_protocol::ids::{ChannelNumber, UserNumber};
 use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_protocol::rate_limit::{Charge, Kind, Limited, Subject, Verdict};
 
-use super::AppLimits;
+use super::{AppLimits, Origin};
 use crate::limits::HISTORY_READS_PER_BURST_MIN;
 use crate::metrics::LimitOutcome;
 
@@ -68,13 +68,20 @@ impl AppLimits {
     /// Admits one response to a user who has access to the group and the channel.
     pub fn admit_history(
         self: &Arc<Self>,
-        user: UserNumber,
-        group: &GroupId,
+        origin: Origin<'_>,
         channel: Option<ChannelNumber>,
     ) -> Result<Allowance, Limited> {
-        let subjects = [Subject::User(user), Subject::Group(group.clone()), Subject::App];
-        let subjects = subjects.into_iter().chain(channel.map(Subject::Channel));
-        let charges: Vec<Charge> = subjects.map(|subject| charge(subject, 1)).collect();
+        let subjects = [
+            Some(Subject::User(origin.who.number)),
+            channel.map(Subject::Channel),
+            origin.group.cloned().map(Subject::Group),
+            Some(Subject::App),
+        ];
+        let charges: Vec<Charge> = subjects
+            .into_iter()
+            .flatten()
+            .map(|subject| charge(subject, 1))
+            .collect();
         let (policy, now_ms) = (self.policy(), self.now_ms());
         let verdict = self
             .tables
@@ -84,7 +91,7 @@ impl AppLimits {
         match verdict {
             Verdict::Admitted { charged, over } => {
                 for charge in over {
-                    self.count(charge.kind, charge.subject.scope(), LimitOutcome::Excess);
+                    self.count(origin, &charge.subject, charge.kind, LimitOutcome::Excess);
                 }
                 let limits = Arc::clone(self);
                 Ok(Allowance { limits, charged })

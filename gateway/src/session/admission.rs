@@ -18,7 +18,7 @@ use super::member::Member;
 use super::requests::{Answer, Requests};
 use crate::limits::{RETRIES_RATE, RETRY_AGE_MIN_MS, UNSTORED_MAX, UNSTORED_TTL_MS};
 use crate::metrics::LimitOutcome;
-use crate::rate_limits::{AppLimits, Attempt, Reservation};
+use crate::rate_limits::{Attempt, Origin, Reservation};
 use crate::refused::Refused;
 
 /// A running request that a rate limit may refuse.
@@ -74,7 +74,7 @@ impl Requests {
         }
         if admitted.attempt.kinds == [Kind::HistoryBytes] {
             let reserved = limits.reserve_history(self.member.who.number);
-            admitted.reservation = Some(reserved.map_err(|limited| refuse_read(limits, limited))?);
+            admitted.reservation = Some(reserved.map_err(|limited| admitted.refuse_read(limited))?);
         }
         Ok(Some(admitted))
     }
@@ -94,7 +94,12 @@ impl Requests {
         if may_moderate || (self.may_be_retry(request) && bypass()) {
             return Ok(());
         }
-        limits.count(limited.kind, limited.subject.scope(), LimitOutcome::Cached);
+        limits.count(
+            admitted.origin(),
+            &limited.subject,
+            limited.kind,
+            LimitOutcome::Cached,
+        );
         Err(Refused::cached(limited))
     }
 
@@ -142,22 +147,35 @@ impl Admitted {
             Message::Expansion(expansion) => Some(expansion.channel),
             _ => None,
         };
-        let (limits, user) = (self.member.limits(), self.member.who.number);
-        let allowance = limits.admit_history(user, &self.attempt.group, channel);
-        let allowance = allowance.map_err(|limited| refuse_read(limits, limited))?;
+        let allowance = self.member.limits().admit_history(self.origin(), channel);
+        let allowance = allowance.map_err(|limited| self.refuse_read(limited))?;
         allowance.debit(answer.message.encode().len() as u64);
         Ok(answer)
+    }
+
+    fn refuse_read(&self, limited: Limited) -> Refused {
+        let limits = self.member.limits();
+        limits.count(
+            self.origin(),
+            &limited.subject,
+            limited.kind,
+            LimitOutcome::Refused,
+        );
+        Refused::rate_limited(limited)
+    }
+
+    fn origin(&self) -> Origin<'_> {
+        Origin {
+            who: &self.member.who,
+            group: Some(&self.attempt.group),
+            channel: self.attempt.channel.as_ref(),
+        }
     }
 
     /// Equal for the attempts of one request. A collision only costs the session a bypass.
     fn fingerprint(&self) -> u64 {
         FxBuildHasher.hash_one((&self.attempt.group, &self.attempt.channel, self.key))
     }
-}
-
-fn refuse_read(limits: &AppLimits, limited: Limited) -> Refused {
-    limits.count(limited.kind, limited.subject.scope(), LimitOutcome::Refused);
-    Refused::rate_limited(limited)
 }
 
 /// The limits that can refuse a request, and its [`Admitted::key`].

@@ -52,9 +52,10 @@ pub(super) async fn arrive(
         }
     };
     let (number, limits) = tokio::try_join!(number, shared.rate_limits.of_app(&app, by))?;
+    let who = Identity { app, user, number };
     Ok(Box::new(Arrived {
-        slot: limits.connect(number)?,
-        who: Identity { app, user, number },
+        slot: limits.connect(&who)?,
+        who,
         token_expires_ms: expires_ms,
         key,
     }))

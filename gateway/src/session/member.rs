@@ -16,7 +16,7 @@ use crate::channels::Channel;
 use crate::directory::Identity;
 use crate::lists::Watch;
 use crate::metrics::LimitOutcome;
-use crate::rate_limits::{Allowance, AppLimits, ConnectionSlot};
+use crate::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin};
 use crate::shared::Shared;
 use crate::workers::Worker;
 
@@ -106,9 +106,14 @@ impl Member {
         if !limits.limits_history() || from >= self.history_until(channel) {
             return Ok(None);
         }
-        let admitted = limits.admit_history(self.who.number, &info.group, Some(info.number));
+        let origin = Origin {
+            who: &self.who,
+            group: Some(&info.group),
+            channel: Some(&info.channel),
+        };
+        let admitted = limits.admit_history(origin, Some(info.number));
         let admitted = admitted.inspect_err(|limited| {
-            limits.count(limited.kind, limited.subject.scope(), LimitOutcome::Delayed)
+            limits.count(origin, &limited.subject, limited.kind, LimitOutcome::Delayed)
         });
         admitted.map(Some)
     }

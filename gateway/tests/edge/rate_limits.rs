@@ -58,6 +58,11 @@ async fn a_connection_over_the_cap_is_refused_until_another_one_closes() {
     assert_eq!(error.request, 0);
     third.expect_closed(408).await;
     assert_eq!(counted(&edge, "refused", Scope::User, Kind::Connection).await, 1);
+    let row = edge.core.limits.reported().await.remove(0);
+    assert_eq!(
+        (row.name.as_str(), row.kind, row.refused),
+        ("ann", Kind::Connection, 1)
+    );
     second.ping().await;
     Client::open(&edge, "bob").await;
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AppId, ChannelId, GroupId};
-use crate::rate_limit::{Kind, Limit, Rule, Scope, Target};
+use crate::rate_limit::{Kind, Limit, Rule, Scope, Subject, Target};
 
 /// Most rules of one app. Every core node keeps them in memory, at about 100 bytes each.
 pub const RULES_PER_APP_MAX: usize = 100_000;
@@ -16,6 +16,9 @@ pub const RULES_PAGE_MAX: usize = 1_000;
 
 /// Most rows of each ranking in a reply to [`LimitsRequest::Top`].
 pub const TOP_ROWS_MAX: usize = 100;
+
+/// Most rows in a [`LimitsRequest::Report`].
+pub const EDGE_USAGE_ROWS_MAX: usize = 100;
 
 /// A request about rate limits. The leader of the meta shard answers all but [`Top`](Self::Top).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +53,11 @@ pub enum LimitsRequest {
     Top {
         /// Restricts the result to one app.
         app: Option<AppId>,
+    },
+    /// Adds the counts of an edge to the result of [`Top`](Self::Top). Only from edges; the reply is `Done`.
+    Report {
+        /// At most [`EDGE_USAGE_ROWS_MAX`].
+        rows: Vec<EdgeUsage>,
     },
 }
 
@@ -119,6 +127,25 @@ pub struct Usage {
     pub refused: u64,
     /// Admitted requests that a count-only limit would have refused.
     pub over: u64,
+}
+
+/// The requests of one kind in one scope that exceeded a limit at an edge, since its last report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EdgeUsage {
+    /// The app.
+    pub app: AppId,
+    /// The owner of the bucket.
+    pub subject: Subject,
+    /// The kind.
+    pub kind: Kind,
+    /// The name of the user or group; for a channel, that of its group.
+    pub name: String,
+    /// The name of the channel, if the subject is one.
+    pub channel: Option<ChannelId>,
+    /// Requests that the edge refused by itself.
+    pub refused: u32,
+    /// Admitted requests that a count-only limit would have refused.
+    pub over: u32,
 }
 
 /// The reply to a [`LimitsRequest`].

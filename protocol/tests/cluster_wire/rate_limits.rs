@@ -80,6 +80,17 @@ fn requests() -> Vec<LimitsRequest> {
             changes: Vec::new(),
         },
         LimitsRequest::Top { app: Some(app()) },
+        LimitsRequest::Report {
+            rows: vec![EdgeUsage {
+                app: app(),
+                subject: Subject::Group(group()),
+                kind: Kind::HistoryBytes,
+                name: "town".to_owned(),
+                channel: None,
+                refused: 7,
+                over: 8,
+            }],
+        },
     ]
 }
 

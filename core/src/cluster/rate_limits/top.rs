@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use throng_protocol::cluster::TOP_ROWS_MAX;
-use throng_protocol::ids::AppId;
+use throng_protocol::cluster::{EdgeUsage, TOP_ROWS_MAX};
+use throng_protocol::ids::{AppId, ChannelId};
 use throng_protocol::rate_limit::{Kind, Subject};
 use tokio::time::Instant;
 
@@ -23,6 +23,8 @@ pub(super) type Key = (AppId, Subject, Kind);
 pub(super) struct Row {
     /// The name of the user or group; for a channel, that of its group.
     pub name: String,
+    /// The name of the channel, if an edge has reported it: this node may have no replica of the channel.
+    pub channel: Option<ChannelId>,
     pub admitted: u64,
     pub refused: u64,
     pub excess: u64,
@@ -66,10 +68,14 @@ impl Window {
         }
     }
 
-    fn row(&mut self, demand: &Demand<'_>, subject: &Subject, kind: Kind) -> &mut Row {
+    fn make_room(&mut self) {
         if self.rows.len() >= TOP_SCOPES_MAX {
             keep_top(&mut self.rows, TOP_SCOPES_MAX / 4);
         }
+    }
+
+    fn row(&mut self, demand: &Demand<'_>, subject: &Subject, kind: Kind) -> &mut Row {
+        self.make_room();
         let subject = match subject {
             Subject::Member(channel, _) => Subject::Channel(*channel),
             other => other.clone(),
@@ -123,6 +129,16 @@ impl Top {
         }
     }
 
+    /// Adds the counts of an edge.
+    pub fn count_edge(&mut self, usage: EdgeUsage) {
+        self.current.make_room();
+        let key = (usage.app, usage.subject, usage.kind);
+        let row = self.current.rows.entry(key).or_default();
+        (row.name, row.channel) = (usage.name, usage.channel);
+        row.refused += u64::from(usage.refused);
+        row.excess += u64::from(usage.over);
+    }
+
     /// Starts a window and forgets the one before the last.
     pub fn rotate(&mut self, now: Instant) {
         self.previous = std::mem::replace(&mut self.current, Window::new(now));
@@ -135,6 +151,7 @@ impl Top {
         for (key, row) in all.filter(|(key, _)| app.is_none_or(|app| *app == key.0)) {
             let sum = rows.entry(key.clone()).or_default();
             sum.name.clone_from(&row.name);
+            sum.channel = sum.channel.take().or_else(|| row.channel.clone());
             sum.admitted += row.admitted;
             sum.refused += row.refused;
             sum.excess += row.excess;
@@ -188,12 +205,21 @@ mod tests {
             assert!(top.current.rows.len() <= TOP_SCOPES_MAX);
         }
         top.rotate(now);
+        top.count_edge(EdgeUsage {
+            app: app.clone(),
+            subject: refused.clone(),
+            kind: Kind::Message,
+            name: name.to_string(),
+            channel: None,
+            refused: 40,
+            over: 0,
+        });
         let (_, rows) = top.report(None, now);
         let row = |subject| &rows[&(app.clone(), subject, Kind::Message)];
         assert!(rows.len() <= 2 * TOP_ROWS_MAX);
         assert!(row(Subject::App).admitted.abs_diff(200_000) < 2_000);
         assert!(row(Subject::User(flooder)).admitted.abs_diff(50_000) < 7_500);
-        assert_eq!(row(refused).refused, 1);
+        assert_eq!(row(refused).refused, 41);
         top.rotate(now);
         assert!(top.report(None, now).1.is_empty());
     }

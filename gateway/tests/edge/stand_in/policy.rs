@@ -2,7 +2,8 @@
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{
-    Answer, EdgeRules, GroupRequest, LimitsReply, LimitsRequest, Refusal, Reply, Request, ShardRequest,
+    Answer, EdgeRules, EdgeUsage, GroupRequest, LimitsReply, LimitsRequest, Refusal, Reply, Request,
+    ShardRequest,
 };
 use throng_protocol::rate_limit::{Limited, Rule};
 use tokio::sync::watch;
@@ -14,6 +15,7 @@ pub struct Limits {
     /// The version that the edge named in its last poll.
     held: watch::Sender<u64>,
     refusal: Mutex<Option<Limited>>,
+    reported: watch::Sender<Vec<EdgeUsage>>,
 }
 
 impl Limits {
@@ -30,6 +32,14 @@ impl Limits {
         let applied = held.wait_for(|held| *held == version);
         let applied = tokio::time::timeout(crate::client::PATIENCE, applied).await;
         assert!(applied.is_ok(), "the edge does not poll");
+    }
+
+    /// Waits for the edge's first report.
+    pub async fn reported(&self) -> Vec<EdgeUsage> {
+        let mut reported = self.reported.subscribe();
+        let first = reported.wait_for(|rows| !rows.is_empty());
+        let first = tokio::time::timeout(crate::client::PATIENCE, first).await;
+        first.unwrap().unwrap().clone()
     }
 
     /// Refuses the next send, change, signal or join.
@@ -53,8 +63,13 @@ impl Limits {
     }
 
     pub(super) fn answer(&self, request: LimitsRequest) -> Answer {
-        let LimitsRequest::Poll { apps } = request else {
-            return Err(super::no(throng_protocol::code::Code::Forbidden));
+        let apps = match request {
+            LimitsRequest::Poll { apps } => apps,
+            LimitsRequest::Report { rows } => {
+                self.reported.send_modify(|reported| reported.extend(rows));
+                return Ok(Reply::Done);
+            }
+            _ => return Err(super::no(throng_protocol::code::Code::Forbidden)),
         };
         let (version, rules) = self.policy.lock().clone();
         let mut changed = Vec::new();
