@@ -71,6 +71,13 @@ const DEPLOYED: [&str; 2] = [
     include_str!("../../../deploy/grafana.json"),
 ];
 
+/// Series that appear with their first count; the test of `ctl limits` checks them.
+pub const RATE_LIMIT_SERIES: [&str; 3] = [
+    "throng_core_rate_limit_admitted_total",
+    "throng_core_rate_limit_refused_total",
+    "throng_gateway_rate_limit_refused_total",
+];
+
 /// Words of names that are units, and none that Prometheus counts in.
 const NO_BASE_UNITS: &[&str] = &[
     "ms",
@@ -174,6 +181,17 @@ fn faults(families: &BTreeMap<String, Family>) -> Vec<String> {
     faults
 }
 
+/// The names of the samples that the processes report. Fails if a metric breaks a rule.
+pub fn samples(system: &[Process]) -> BTreeSet<String> {
+    let mut samples = BTreeSet::new();
+    for process in system {
+        let families = families(&process.get("/metrics").expect("it answers").1);
+        assert_eq!(faults(&families), Vec::<String>::new(), "{}", process.name);
+        samples.extend(families.into_values().flat_map(|family| family.samples));
+    }
+    samples
+}
+
 /// Fails if a metric of the processes of a system breaks a rule.
 pub fn keep_the_rules(system: &[Process]) {
     let (mut seen, mut samples) = (BTreeSet::new(), BTreeSet::new());
@@ -188,6 +206,7 @@ pub fn keep_the_rules(system: &[Process]) {
             samples.extend(family.samples);
         }
     }
+    samples.extend(RATE_LIMIT_SERIES.map(String::from));
     let words = DEPLOYED
         .iter()
         .flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric() && letter != '_'));

@@ -4,10 +4,12 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use throng_client::{ChannelId, Direction, GroupId, Seq};
+use throng_cluster::sdk::connect;
 
 use crate::apps::{expect, json_of};
 use crate::back_end::BackEnd;
-use crate::{START, up};
+use crate::{START, metrics, observed, throng, up};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_limits_an_app_and_finds_the_refused_user() {
@@ -56,10 +58,45 @@ async fn an_operator_limits_an_app_and_finds_the_refused_user() {
     let refused = top["most_refused"].as_array().expect("a list");
     assert!(refused.iter().any(|row| row["name"] == "town/hall"), "{top}");
 
+    refusals_reach_the_metrics(dir).await;
+
     expect(dir, "ctl limits remove --all", 0, "no limits of the operator");
     until(send, |answer| answer["error"].is_null());
     let left = json_of(dir, "ctl limits show --json");
     assert_eq!(left["limits"][0]["set_by"], "back_end");
+}
+
+/// Adds a refusal by the edge to those of the core.
+async fn refusals_reach_the_metrics(dir: &Path) {
+    expect(
+        dir,
+        "ctl limits set --scope user --kind history_bytes --rate 1/h",
+        0,
+        "1/h",
+    );
+    let ann = connect(&throng(), dir, "ann", 0).await.expect("connected");
+    let (group, channel) = (
+        GroupId::new("town").expect("valid"),
+        ChannelId::new("hall").expect("valid"),
+    );
+    let reading = async {
+        while ann
+            .history(&group, &channel, Seq(0), Direction::After, 10)
+            .await
+            .is_ok()
+        {}
+    };
+    let mut limits = ann.rate_limits();
+    tokio::select! {
+        () = reading => {}
+        waiting = tokio::time::timeout(START, limits.wait_for(|limits| !limits.is_empty())) => {
+            waiting.expect("a read is refused").expect("the client runs");
+        }
+    }
+    let samples = metrics::samples(&observed::processes(dir));
+    for series in metrics::RATE_LIMIT_SERIES {
+        assert!(samples.contains(series), "{series}");
+    }
 }
 
 /// Repeats a call until a changed limit applies.
