@@ -9,6 +9,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId};
+use throng_protocol::rate_limit::Target;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::answers::{Fenced, fenced};
@@ -222,16 +223,20 @@ pub async fn delete_channel(
     let number = match found(&api, app, group.clone(), channel.clone()).await {
         Ok(info) => info.number,
         // It was deleted before, for all that is known; no channel has this number.
-        Err(error) if error.code() == Code::ChannelUnknown => ChannelNumber(0),
+        Err(error) if error.code() == Code::ChannelUnknown => {
+            // An earlier attempt may have failed before it removed the rate limits.
+            let (group, channel) = (group.clone(), channel.clone());
+            let removal = RuleChange::RemoveChannel(ChannelNames { group, channel });
+            remove_deleted(&api, &caller.app, removal).await?;
+            ChannelNumber(0)
+        }
         Err(error) => return Err(error),
     };
-    let removal = RuleChange::RemoveChannel(ChannelNames {
-        group: group.clone(),
-        channel: channel.clone(),
-    });
     let change = AccessChange::DeleteChannel { channel, number };
     let deleted = change_by(&api, caller.clone(), group, &deciding, change).await?;
-    remove_deleted(&api, &caller.app, removal).await?;
+    // By number, because the name may already belong to a new channel.
+    let target = Target::Channel(number);
+    remove_deleted(&api, &caller.app, RuleChange::Remove { target, kind: None }).await?;
     Ok(deleted)
 }
 

@@ -241,9 +241,9 @@ pub async fn delete_group(
         by: None,
     }
     .of(&caller.app, &group);
-    let deleted = fenced(&api, request).await?;
+    // First, because afterwards the name may already belong to a new group.
     remove_deleted(&api, &caller.app, RuleChange::RemoveGroup(group)).await?;
-    Ok(Json(deleted))
+    Ok(Json(fenced(&api, request).await?))
 }
 
 impl Groups {

@@ -245,7 +245,7 @@ pub async fn update_user_rate_limits(
     in_effect(&api, &app, target).await
 }
 
-/// Removes the rules of a deleted group or channel. They are in another shard, so every retry of the deletion must repeat this.
+/// Removes the rules of a group or channel that is being deleted. They are in another shard, so this is a separate step.
 pub async fn remove_deleted(api: &Api, app: &AppId, removal: RuleChange) -> Result<(), ApiError> {
     match change(api, app, vec![removal]).await {
         // Below cluster version 3 there are no rules.

@@ -197,12 +197,34 @@ async fn a_deletion_removes_the_limits_even_as_a_retry() {
     assert_unknown(&world, TOWN, 300).await;
     assert_eq!(stored(&world).await, 0);
 
-    // The state after a first attempt that failed between the deletion and the removal.
+    // Rules that were set while the group was being deleted.
     let changes = rules.into_iter().map(RuleChange::Set).collect();
     as_operator(&world, LimitsRequest::Change { app, changes }).await;
     assert_eq!(stored(&world).await, 2);
     delete("/v1/groups/town").await;
     assert_eq!(stored(&world).await, 0);
+    world.node.stop().await;
+}
+
+#[tokio::test]
+async fn no_limit_is_removed_by_name_once_the_name_can_be_reused() {
+    let world = limited_town().await;
+    for path in ["/v1/groups/town/channels/hall", "/v1/groups/town"] {
+        world.cluster.asked();
+        world.done("DELETE", path, Value::Null).await;
+        let asked = world.cluster.asked();
+        let deletion = asked
+            .iter()
+            .rposition(|request| matches!(request, Request::Fence { .. }));
+        for request in &asked[deletion.expect("a deletion")..] {
+            if let Request::Limits(LimitsRequest::Change { changes, .. }) = request {
+                assert!(
+                    matches!(changes[..], [RuleChange::Remove { .. }]),
+                    "{path}: {changes:?}"
+                );
+            }
+        }
+    }
     world.node.stop().await;
 }
 
