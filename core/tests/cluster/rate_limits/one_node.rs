@@ -7,7 +7,7 @@ use throng_protocol::cluster::{
     Request,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::Seq;
+use throng_protocol::ids::{Epoch, Position, Seq};
 use throng_protocol::model::KeptQualities;
 use throng_protocol::rate_limit::{Kind, Limit, SLOW_MODE_SECONDS_MAX, Scope, Target};
 
@@ -34,6 +34,8 @@ async fn a_leader_enforces_the_limits_of_each_scope_and_kind() {
     // The rules are loaded before the first request.
     let town = Town::create(&cluster, "restart").await;
     town.set(town.group(), Kind::ApiCall, burst(1)).await;
+    // The commit index becomes durable with the next entry.
+    town.set(town.group(), Kind::Join, burst(1)).await;
     drop(town);
     cluster.kill(0).await;
     cluster.start_node(0).await;
@@ -176,7 +178,10 @@ async fn a_failed_message_costs_only_its_sender(town: Town<'_>) {
         .await;
     // Refused only in `apply`, after all its buckets were charged.
     let mut said = Qualities::default();
-    said.quote.get_or_insert_default().position.seq = Seq(9);
+    said.quote.get_or_insert_default().position = Position {
+        epoch: Epoch(1),
+        seq: Seq(9),
+    };
     let quoting = town.custom_message(&town.bob, |append| {
         append.qualities = KeptQualities::from(said).boxed()
     });
