@@ -221,6 +221,8 @@ mod tests {
         assert!(row(Subject::User(flooder)).admitted.abs_diff(50_000) < 7_500);
         assert_eq!(row(refused).refused, 41);
         top.rotate(now);
+        assert_eq!(top.report(None, now).1.len(), 1, "only the edge's row is recent");
+        top.rotate(now);
         assert!(top.report(None, now).1.is_empty());
     }
 }
