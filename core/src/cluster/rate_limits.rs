@@ -109,6 +109,11 @@ impl RateLimits {
         policy.is_some_and(|policy| !demand.charges(&policy).is_empty())
     }
 
+    /// Whether an app has any limit of this kind.
+    pub fn limits(&self, app: &AppId, kind: Kind) -> bool {
+        self.policies.get(app).is_some_and(|policy| policy.limits(kind))
+    }
+
     /// Counts a request to which no limit applies.
     pub fn count(&self, demand: &Demand<'_>) {
         self.tally(demand, Tally::Admitted);

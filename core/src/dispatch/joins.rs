@@ -46,6 +46,25 @@ pub(super) async fn admit_join<'a>(
     limits.admit(&demand).map(Joining::Admitted)
 }
 
+/// Whether a leave needs no proposal because the user is not a member. Leaving is never limited, so such leaves would otherwise
+/// fill the log whatever the user's limit of joins.
+pub(super) async fn is_void_leave(
+    ctx: &Context,
+    replica: &Replica,
+    of: GroupRef<'_>,
+    number: UserNumber,
+) -> Result<bool, Refusal> {
+    let is_outside = || {
+        let standing = replica.read(|view| query::standing(view, of.app, of.group, number));
+        standing.map(|standing| matches!(standing, Standing::NotMember { .. }))
+    };
+    if !ctx.cluster.rate_limits.limits(of.app, Kind::Join) || !is_outside()? {
+        return Ok(false);
+    }
+    replica.linearize().await?;
+    is_outside()
+}
+
 /// Admits the members that a back end adds. Existing members are free.
 pub(super) fn admit_batch<'a>(
     ctx: &'a Context,

@@ -222,6 +222,13 @@ pub(super) fn group_unknown(group: &GroupId) -> Refusal {
 /// Ends a membership.
 pub(super) async fn leave(ctx: &Context, app: AppId, group: GroupId, number: UserNumber) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
+    let of = GroupRef {
+        app: &app,
+        group: &group,
+    };
+    if joins::is_void_leave(ctx, &replica, of, number).await? {
+        return Ok(Reply::Done);
+    }
     let standing = replica.read(|view| query::standing(view, &app, &group, number))?;
     let command = ManagementCommand::Leave {
         app: app.clone(),

@@ -305,6 +305,16 @@ async fn joins_are_limited_but_leaving_is_not(town: Town<'_>) {
     ] {
         assert_eq!(town.limit(request.clone()).await, expected, "{request:?}");
     }
+    let entries = || -> u64 {
+        let shards = town.cluster.node(0).status().shards;
+        shards.iter().map(|status| status.last_log).sum()
+    };
+    let before = entries();
+    for _ in 0..200 {
+        let leave = of_town(GroupRequest::Leave { number: bob.number });
+        assert_eq!(town.limit(leave).await, None);
+    }
+    assert!(entries() < before + 200, "a repeated leave costs no proposal");
 }
 
 async fn creations_count_as_joins(town: Town<'_>) {
