@@ -51,7 +51,7 @@ pub struct LimitsArgs {
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u32).range(2..=100))]
     factor: u32,
     /// Requests/s of a flood, on all its connections together
-    #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u32).range(1..=50_000))]
+    #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u32).range(100..=50_000))]
     flood_rate: u32,
     /// Connections of the flooding user
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=48))]

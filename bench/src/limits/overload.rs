@@ -40,7 +40,7 @@ pub async fn run(args: &LimitsArgs, cluster: &Cluster, findings: &mut Findings) 
     }
     let bystander = Bystander::start(cluster.app("overload-bystander").await?, vec![(0, 0)]).await?;
     let quiet_start = Instant::now();
-    tokio::time::sleep(args.duration() / 5).await;
+    tokio::time::sleep(args.duration() / 10).await;
     let start = Instant::now();
     let (stop, end) = (start + args.duration(), OnceLock::from(start + args.duration()));
     let loads = sessions.iter_mut().enumerate().map(|(index, session)| {
