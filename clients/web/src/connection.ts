@@ -105,10 +105,19 @@ export class Connection {
   /**
    * Repeats an attempt after temporary errors, with backoff and across connections, until a deadline.
    * After `signal` aborts no attempt is started, but one in flight is awaited, so that writes stay in order.
+   * `rate_limited` promises that the call had no effect, so after an attempt with an unknown outcome it becomes `no_answer`.
    */
   retry<T>(attempt: (session: Session) => Promise<T>, withinMs: number, signal?: AbortSignal): Promise<T> {
     const until = performance.now() + withinMs;
-    return this.paced(() => this.retryUnlessLimited(attempt, until, signal), until, signal);
+    let isUncertain = false;
+    const tracked = (session: Session): Promise<T> =>
+      attempt(session).catch((why: ThrongError) => {
+        isUncertain ||= !why.rateLimit;
+        throw why;
+      });
+    return this.paced(() => this.retryUnlessLimited(tracked, until, signal), until, signal).catch((why?: ThrongError) => {
+      throw isUncertain && why?.rateLimit ? new ThrongError('no_answer', `an earlier attempt may have taken effect: ${why.message}`, true) : why;
+    });
   }
 
   /**

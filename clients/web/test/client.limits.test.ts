@@ -90,6 +90,25 @@ test('a request fails once the leader names a wait beyond its deadline, and a si
   assert.deepEqual(waits(client), []);
 });
 
+test('a limit does not hide that an earlier attempt may have taken effect', async (t) => {
+  const attempts: Record<string, number> = {};
+  edge(({ name, fields }, say) => {
+    if (name !== 'CreateGroup') return false;
+    const attempt = (attempts[fields.group] ?? 0) + 1;
+    attempts[fields.group] = attempt;
+    if (attempt > 1) return refuse(say, fields.request, 'join', attempt === 2 ? 1_000 : SIX_HOURS_MS);
+    if (fields.group === 'unavailable') say('Error', { request: fields.request, code: 500, class: 'Retryable', message: 'no leader' });
+    // Closes the connection without a response.
+    return fields.group === 'lost';
+  });
+  const { client, pass } = start(t);
+  for (const group of ['lost', 'unavailable']) {
+    const code = client.createGroup(group).catch((error: ThrongError) => error.code);
+    await pass(5_000, 10);
+    assert.deepEqual([group, await code, attempts[group], waits(client)], [group, 'no_answer', 3, []]);
+  }
+});
+
 test('a subscription and a gap repair wait for their limit', async (t) => {
   const attempts: [string, number][] = [];
   edge(({ name, fields }, say) => {
