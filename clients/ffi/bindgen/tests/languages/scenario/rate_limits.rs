@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Cast, contains, matches, with};
 
@@ -10,9 +10,16 @@ use super::{Cast, contains, matches, with};
 const SLOW_MODE_S: u64 = 100;
 
 pub fn wait(cast: &Cast) {
-    let queue = &cast.channel("queue");
+    // In the shared group the peers have `manage`, which exempts them from slow mode.
+    let back_end =
+        |method: &str, path: &str, body: Value| cast.stage.call(method, &format!("groups/shop{path}"), &body);
+    let users: Vec<&str> = cast.peers.iter().map(|peer| peer.user).collect();
+    back_end("PUT", "", json!({"creator": "mayor"}));
+    back_end("PUT", "/channels/queue", json!({}));
+    back_end("POST", "/members", json!({"users": users}));
+    let queue = &json!({"group": "shop", "channel": "queue"});
     let limits = json!({"slow_mode": {"seconds": SLOW_MODE_S}, "signal": {"rate": 1, "per_seconds": 3_600}});
-    cast.back_end("PATCH", "/channels/queue/rate-limits", &limits);
+    back_end("PATCH", "/channels/queue/rate-limits", limits);
     let message = with(queue, json!({"text": "me too"}));
     let signal = with(queue, json!({"content_type": "wave", "text": ""}));
     for peer in &cast.peers {
