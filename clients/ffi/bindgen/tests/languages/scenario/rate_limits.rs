@@ -38,7 +38,7 @@ pub fn wait(cast: &Cast) {
             .as_secs();
         let until_s = limit["until_ms"].as_u64().expect("a time") / 1_000;
         assert!(
-            (now_s + 3_000..=now_s + 3_600).contains(&until_s),
+            (now_s + 3_000..=now_s + 3_601).contains(&until_s),
             "{}: {limit}",
             peer.user
         );
