@@ -69,19 +69,17 @@ async fn concurrent_reads_exceed_a_limit_by_at_most_one_page() {
                 request_page(client, 1, 10).await;
             }
         }
-        let mut pages = 0;
+        // A page has ten bodies from the stand-in, and fewer from the history cache.
+        let mut bodies = 0;
         for client in &mut clients {
             for _ in 0..32 {
                 match client.hear().await {
-                    Message::Page(_) => pages += 1,
+                    Message::Page(page) => bodies += page.entries.len(),
                     other => drop(limited(other, scope, KIND)),
                 }
             }
         }
-        assert!(
-            (1..=3).contains(&pages),
-            "{pages} pages of ten bodies for {scope}"
-        );
+        assert!((1..25 + 10).contains(&bodies), "{bodies} bodies for {scope}");
         let mut bob = Client::open(&edge, "bob").await;
         if matches!(scope, Scope::User | Scope::Channel) {
             assert!(matches!(read(&mut bob, 2, 1).await, Message::Page(_)));
