@@ -18,7 +18,7 @@ use throng_planted::planted;
 use self::queue::{Entry, Fifo, Queue as _, RoundRobin};
 use crate::ids::{AppId, GroupId};
 
-/// The backlog of a group, in cost units, from which its low-priority requests are refused: thousands of likes must not queue ahead
+/// The backlog of an app, in cost units, from which its low-priority requests are refused: thousands of likes must not queue ahead
 /// of its conversation.
 pub const LOW_PRIORITY_BACKLOG_MAX: usize = 128;
 
@@ -120,7 +120,7 @@ impl Slot {
 /// Why a request was refused without being executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Shed {
-    /// It has low priority, and its group has a backlog.
+    /// It has low priority, and its app has a backlog.
     #[error("low-priority requests are refused first")]
     LowPriority,
     /// The queue was full, and its group's backlog was the longest.
@@ -177,25 +177,37 @@ impl<T> Scheduler<T> {
     }
 
     /// Admits, queues or sheds a request. `decide` receives every request that is decided now: this one, or others that it displaces.
-    pub fn submit(&mut self, flow: Flow, cost: usize, request: T, mut decide: impl FnMut(T, Decision)) {
+    /// Cancelled requests at the front of its group are dropped first, so that they do not count as a backlog.
+    pub fn submit(
+        &mut self,
+        flow: Flow,
+        cost: usize,
+        request: T,
+        is_cancelled: impl Fn(&T) -> bool,
+        mut decide: impl FnMut(T, Decision),
+    ) {
         let cost = cost.max(1);
         if let Some(slot) = self.try_admit(cost) {
             return decide(request, Ok(slot));
         }
         let is_low = flow.priority == Priority::Low;
         let key = flow.into_key();
-        let group = self.waiting.get(&key.0).and_then(|app| app.get(&key.1));
-        let backlog = group.map_or(0, Fifo::cost);
-        if backlog == 0 && self.reserve.take(&key, cost, self.bounds.reserve) {
-            let reserved_by = Some(Box::new(key));
+        let (group_backlog, app_backlog) = self.waiting.update(key.0.clone(), |app| {
+            let group = app.update(key.1.clone(), |group| {
+                group.drop_front_while(is_cancelled);
+                group.cost()
+            });
+            (group, app.cost())
+        });
+        if group_backlog == 0 && self.reserve.take(&key, cost, self.bounds.reserve) {
             let slot = Slot {
                 cost,
                 is_first: false,
-                reserved_by,
+                reserved_by: Some(Box::new(key)),
             };
             return decide(request, Ok(slot));
         }
-        if is_low && backlog >= LOW_PRIORITY_BACKLOG_MAX {
+        if is_low && app_backlog >= LOW_PRIORITY_BACKLOG_MAX {
             return decide(request, Err(Shed::LowPriority));
         }
         let entry = Entry {
@@ -222,7 +234,7 @@ impl<T> Scheduler<T> {
     /// cancelled.
     pub fn release(&mut self, slot: Slot, mut offer: impl FnMut(T, Slot) -> Option<Slot>) {
         match slot.reserved_by {
-            Some(key) => self.reserve.give_back(&key, slot.cost),
+            Some(key) => self.reserve.give_back(&key, slot.cost, self.bounds.reserve),
             None => self.in_flight -= slot.cost,
         }
         while self.in_flight < self.bounds.capacity
@@ -245,22 +257,38 @@ struct Reserve {
 
 impl Reserve {
     fn take(&mut self, key: &FlowKey, cost: usize, size: usize) -> bool {
-        let share = size / RESERVE_SHARES;
         let has_room = self.total < size
-            && self.by_app.get(&key.0).is_none_or(|used| *used < share)
-            && self.by_group.get(key).is_none_or(|used| *used < share / 2);
+            && self
+                .by_app
+                .get(&key.0)
+                .is_none_or(|used| *used < size / RESERVE_SHARES)
+            && self
+                .by_group
+                .get(key)
+                .is_none_or(|used| *used < Self::group_share(size));
         if has_room {
             self.total += cost;
-            *self.by_app.entry(key.0.clone()).or_default() += cost;
-            *self.by_group.entry(key.clone()).or_default() += cost;
+            let charge = Self::charge(cost, size);
+            *self.by_app.entry(key.0.clone()).or_default() += charge;
+            *self.by_group.entry(key.clone()).or_default() += charge;
         }
         has_room
     }
 
-    fn give_back(&mut self, key: &FlowKey, cost: usize) {
+    fn give_back(&mut self, key: &FlowKey, cost: usize, size: usize) {
         self.total -= cost;
-        subtract(&mut self.by_app, &key.0, cost);
-        subtract(&mut self.by_group, key, cost);
+        let charge = Self::charge(cost, size);
+        subtract(&mut self.by_app, &key.0, charge);
+        subtract(&mut self.by_group, key, charge);
+    }
+
+    fn group_share(size: usize) -> usize {
+        (size / RESERVE_SHARES / 2).max(1)
+    }
+
+    /// Capped, so that one group's large request does not use up the share of its whole app.
+    fn charge(cost: usize, size: usize) -> usize {
+        cost.min(Self::group_share(size))
     }
 }
 

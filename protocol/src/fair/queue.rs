@@ -48,6 +48,16 @@ impl<T> Fifo<T> {
         self.entries.push_back(entry);
     }
 
+    pub fn drop_front_while(&mut self, condition: impl Fn(&T) -> bool) {
+        while self
+            .entries
+            .front()
+            .is_some_and(|entry| condition(&entry.request))
+        {
+            self.remove(0);
+        }
+    }
+
     fn remove(&mut self, index: usize) -> Option<Entry<T>> {
         self.entries
             .remove(index)
@@ -103,10 +113,6 @@ impl<K, Q> Default for RoundRobin<K, Q> {
 }
 
 impl<K: Ord + Clone, Q: Queue> RoundRobin<K, Q> {
-    pub fn get(&self, key: &K) -> Option<&Q> {
-        self.queues.get(key).map(|(_, queue)| queue)
-    }
-
     /// Changes a queue, which keeps its turn. A new queue joins the next round, so that arrivals cannot prolong the current one.
     pub fn update<R>(&mut self, key: K, change: impl FnOnce(&mut Q) -> R) -> R {
         let found = self.detach(&key);

@@ -14,6 +14,7 @@ fn flow(app: usize, group: usize) -> Flow {
 struct Harness {
     scheduler: Scheduler<usize>,
     submitted: usize,
+    cancelled_below: usize,
     running: VecDeque<Slot>,
     admitted: Vec<usize>,
     shed: Vec<(usize, Shed)>,
@@ -30,6 +31,7 @@ impl Harness {
             running: [scheduler.try_admit(1).unwrap()].into(),
             scheduler,
             submitted: 0,
+            cancelled_below: 0,
             admitted: Vec::new(),
             shed: Vec::new(),
         }
@@ -43,7 +45,13 @@ impl Harness {
             }
             Err(reason) => self.shed.push((request, reason)),
         };
-        self.scheduler.submit(flow, cost, self.submitted, decide);
+        self.scheduler.submit(
+            flow,
+            cost,
+            self.submitted,
+            |request| *request < self.cancelled_below,
+            decide,
+        );
         self.submitted += 1;
     }
 
@@ -103,12 +111,35 @@ fn a_full_queue_sheds_from_the_longest_group_of_the_longest_app_and_low_priority
 }
 
 #[test]
-fn a_flood_of_low_priority_leaves_room_in_its_own_group() {
-    let mut harness = Harness::new(0, 1_000);
-    harness.submit_many(&flow(0, 0).with(Priority::Low), LOW_PRIORITY_BACKLOG_MAX + 1);
+fn a_flood_of_low_priority_leaves_room_in_its_own_app_over_any_number_of_groups() {
+    for groups in [1, 50] {
+        let mut harness = Harness::new(0, 1_000);
+        for like in 0..=LOW_PRIORITY_BACKLOG_MAX {
+            harness.submit(flow(0, like % groups).with(Priority::Low), 1);
+        }
+        harness.submit(flow(0, 0), 1);
+        harness.submit(flow(1, 0).with(Priority::Low), 1);
+        assert_eq!(harness.shed, [(LOW_PRIORITY_BACKLOG_MAX, Shed::LowPriority)]);
+    }
+}
+
+#[test]
+fn a_large_request_leaves_reserve_for_other_groups_of_its_app() {
+    let mut harness = Harness::new(16, 100);
+    harness.submit(flow(0, 0), 5);
+    harness.submit(flow(0, 1), 1);
+    assert_eq!(harness.admitted, [0, 1]);
+}
+
+#[test]
+fn cancelled_requests_do_not_keep_their_group_from_the_reserve() {
+    let mut harness = Harness::new(8, 100);
+    harness.submit_many(&flow(0, 0), 3);
+    harness.running.swap(0, 1);
+    harness.finish();
+    harness.cancelled_below = 3;
     harness.submit(flow(0, 0), 1);
-    harness.submit(flow(0, 1).with(Priority::Low), 1);
-    assert_eq!(harness.shed, [(LOW_PRIORITY_BACKLOG_MAX, Shed::LowPriority)]);
+    assert_eq!(harness.admitted, [0, 3]);
 }
 
 #[test]

@@ -57,7 +57,9 @@ impl FairGate {
         let mut waiter = Waiter { gate: self, decision };
         // Only this request can be admitted here, and its receiver is open: no slot is lost.
         let decide = |sender: oneshot::Sender<Decision>, decision| drop(sender.send(decision));
-        self.scheduler.lock().submit(flow, cost, sender, decide);
+        self.scheduler
+            .lock()
+            .submit(flow, cost, sender, oneshot::Sender::is_closed, decide);
         match timeout(wait_max, &mut waiter.decision).await {
             Ok(Ok(decision)) => decision,
             Ok(Err(_)) | Err(_) => Err(Shed::Timeout),
