@@ -185,6 +185,22 @@ impl Cluster {
         self.is_removed() && self.local.has_no_vote()
     }
 
+    /// The round trip to the farthest follower of a shard's nearest live quorum; zero if none is needed or known.
+    pub fn quorum_round_trip(&self, replica: &Replica) -> Duration {
+        let voters = self.voters_of(replica);
+        let is_live = |node: &&NodeId| self.peers.is_alive(**node, self.peer_timeout);
+        let followers = voters.iter().filter(is_live);
+        let mut round_trips: Vec<Duration> = followers
+            .filter_map(|node| self.peers.path(*node)?.round_trip)
+            .collect();
+        round_trips.sort_unstable();
+        round_trips
+            .into_iter()
+            .take(voters.len() / 2)
+            .max()
+            .unwrap_or_default()
+    }
+
     /// Extends a timeout for a quorum by the round trips to the farthest peer.
     pub fn quorum_timeout(&self, time: Duration) -> Duration {
         let others = self.others().into_iter();

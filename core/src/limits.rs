@@ -8,20 +8,23 @@ use throng_transport::rpc::RPC_IN_FLIGHT_MAX;
 /// A proposal costs one unit of the commit queue, and one more for each multiple of this size.
 pub const COMMIT_UNIT_BYTES: usize = 4 * 1024;
 
-/// A shard's commit queue. The log is FIFO, so every proposal in it delays a quiet app; the capacity is the smallest batch that
-/// amortizes an append well. The backlog is half a second at 16,000 messages/s, and at most 32 MiB.
+/// A shard's commit queue. The capacity is two appends of 512 entries, beyond which replication gets no faster. The backlog is half
+/// a second at 16,000 messages/s, and at most 32 MiB.
 pub const COMMIT_QUEUE: Bounds = Bounds {
-    capacity: 256,
+    capacity: 1_024,
     reserve: 128,
     backlog: 8_192,
 };
 
-/// Distant replicas and slow disks need more in flight: this capacity for each millisecond of an idle shard's commit latency. It
-/// sustains 16,000 messages/s while one half is replicated and the other waits for the next append.
-pub const COMMIT_CAPACITY_PER_MS: usize = 32;
+/// The least capacity while several apps write to the shard. The log is FIFO, so every proposal in it delays the other apps; this is
+/// the smallest batch that amortizes an append well.
+pub const SHARED_COMMIT_CAPACITY_MIN: usize = 256;
 
-/// The upper bound of that capacity: two appends of 512 entries, beyond which replication gets no faster.
-pub const COMMIT_CAPACITY_MAX: usize = 1_024;
+/// Distant replicas need more in flight: this capacity for each millisecond of the round trip to a quorum, which is 16,000 messages/s.
+pub const SHARED_COMMIT_CAPACITY_PER_MS: usize = 16;
+
+/// How long a shard counts as shared after proposals of different apps: longer than the pauses of a conversation.
+pub const SHARED_COMMIT_PERIOD: Duration = Duration::from_secs(60);
 
 /// A shard's queue of history reads, one unit each. The capacity is a few milliseconds of CPU time, and the backlog is the full
 /// lanes of four edges.

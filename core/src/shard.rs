@@ -11,7 +11,7 @@ mod leader_task;
 mod observer;
 mod outbox;
 mod purge;
-mod queues;
+pub(crate) mod queues;
 pub(crate) mod replica;
 mod retention;
 

@@ -62,6 +62,11 @@ impl Flow {
         }
     }
 
+    /// The app that the request is charged to.
+    pub fn owner(&self) -> &AppId {
+        &self.app
+    }
+
     /// Sets the priority.
     #[must_use]
     pub fn with(self, priority: Priority) -> Self {
@@ -105,16 +110,8 @@ pub struct Bounds {
 #[must_use]
 pub struct Slot {
     cost: usize,
-    is_first: bool,
     /// The flow that is charged, if the slot is from the reserve.
     reserved_by: Option<Box<FlowKey>>,
-}
-
-impl Slot {
-    /// Whether the request found the resource idle, so that its latency includes no queuing.
-    pub fn is_first(&self) -> bool {
-        self.is_first
-    }
 }
 
 /// Why a request was refused without being executed.
@@ -167,11 +164,9 @@ impl<T> Scheduler<T> {
 
     /// Admits a request unconditionally: for the cluster's own traffic, which its senders bound.
     pub fn admit(&mut self, cost: usize) -> Slot {
-        let is_first = self.in_flight == 0;
         self.in_flight += cost;
         Slot {
             cost,
-            is_first: is_first && self.waiting.cost() == 0,
             reserved_by: None,
         }
     }
@@ -202,7 +197,6 @@ impl<T> Scheduler<T> {
         if group_backlog == 0 && self.reserve.take(&key, cost, self.bounds.reserve) {
             let slot = Slot {
                 cost,
-                is_first: false,
                 reserved_by: Some(Box::new(key)),
             };
             return decide(request, Ok(slot));

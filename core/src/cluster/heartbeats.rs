@@ -112,6 +112,9 @@ pub(crate) async fn run(cluster: Arc<Cluster>, mut on_round: impl FnMut(&Cluster
             let leads = led.iter().map(|replica| replica.shard()).collect();
             on_round(&cluster, leads);
         }
+        for replica in &led {
+            replica.queues().resize(|| cluster.quorum_round_trip(replica));
+        }
         let heartbeats = join_all(
             led.into_iter()
                 .map(|replica| async move { replica.handle().heartbeat().await }),

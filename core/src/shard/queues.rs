@@ -6,13 +6,15 @@ use parking_lot::Mutex;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Priority, Shed};
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{AppId, ShardId};
 use throng_state::command::{Command, ManagementCommand, MessageCommand, MetaCommand, SessionCommand};
 use throng_transport::{FairGate, Permit};
+use tokio::time::Instant;
 
 use crate::counters::Counters;
 use crate::limits::{
-    COMMIT_CAPACITY_MAX, COMMIT_CAPACITY_PER_MS, COMMIT_QUEUE, COMMIT_UNIT_BYTES, QUEUE_WAIT_MAX, READ_QUEUE,
+    COMMIT_QUEUE, COMMIT_UNIT_BYTES, QUEUE_WAIT_MAX, READ_QUEUE, SHARED_COMMIT_CAPACITY_MIN,
+    SHARED_COMMIT_CAPACITY_PER_MS, SHARED_COMMIT_PERIOD,
 };
 use crate::refusal::refused;
 
@@ -21,7 +23,7 @@ use crate::refusal::refused;
 pub(crate) struct Queues {
     shard: ShardId,
     commits: FairGate,
-    idle_latency: Mutex<IdleLatency>,
+    writers: Mutex<Writers>,
     reads: FairGate,
     counters: Counters,
 }
@@ -31,7 +33,7 @@ impl Queues {
         Self {
             shard,
             commits: FairGate::new(COMMIT_QUEUE),
-            idle_latency: Mutex::default(),
+            writers: Mutex::default(),
             reads: FairGate::new(READ_QUEUE),
             counters,
         }
@@ -39,16 +41,22 @@ impl Queues {
 
     /// Waits for the turn of a proposal of this size.
     pub(super) async fn commit_turn(&self, bytes: usize, flow: Option<Flow>) -> Result<Permit<'_>, Refusal> {
+        if let Some(flow) = &flow {
+            self.writers.lock().record(flow.owner());
+        }
         let cost = 1 + bytes / COMMIT_UNIT_BYTES;
         let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, || flow).await;
         turn.map_err(|reason| self.shed("commit", reason))
     }
 
-    /// Sizes the commit queue by the latency of a proposal that found it idle. Samples under load would include the queuing delay
-    /// that the capacity causes, and so raise it further.
-    pub(super) fn on_idle_commit(&self, latency: Duration) {
-        let capacity = self.idle_latency.lock().update(latency);
-        self.commits.set_capacity(capacity);
+    /// Sizes the commit queue; called with each round of heartbeats. Commit latency is no input, because it includes the queuing
+    /// delay that the capacity causes.
+    pub fn resize(&self, quorum_round_trip: impl FnOnce() -> Duration) {
+        let is_shared = self.writers.lock().is_shared(Instant::now());
+        self.commits.set_capacity(match is_shared {
+            true => shared_capacity(quorum_round_trip()),
+            false => COMMIT_QUEUE.capacity,
+        });
     }
 
     /// Waits for the turn of a history read.
@@ -69,21 +77,34 @@ impl Queues {
     }
 }
 
-/// An estimate of the commit latency without queuing. It falls at once and rises slowly, so that a stall has little effect.
+/// Detects whether several apps write to a shard.
 #[derive(Debug, Default)]
-struct IdleLatency(Option<Duration>);
+struct Writers {
+    last: Option<AppId>,
+    has_changed: bool,
+    shared_until: Option<Instant>,
+}
 
-impl IdleLatency {
-    /// Adds a sample, and returns the capacity for the new estimate: its bandwidth-delay product.
-    fn update(&mut self, sample: Duration) -> usize {
-        let ceiling = self
-            .0
-            .map_or(sample, |known| known + known / 8 + Duration::from_micros(100));
-        let latency = *self.0.insert(sample.min(ceiling));
-        let ms = usize::try_from(latency.as_millis()).unwrap_or(usize::MAX);
-        ms.saturating_mul(COMMIT_CAPACITY_PER_MS)
-            .clamp(COMMIT_QUEUE.capacity, COMMIT_CAPACITY_MAX)
+impl Writers {
+    fn record(&mut self, app: &AppId) {
+        if self.last.as_ref() != Some(app) {
+            self.has_changed |= self.last.replace(app.clone()).is_some();
+        }
     }
+
+    fn is_shared(&mut self, now: Instant) -> bool {
+        if std::mem::take(&mut self.has_changed) {
+            self.shared_until = Some(now + SHARED_COMMIT_PERIOD);
+        }
+        self.shared_until.is_some_and(|until| now < until)
+    }
+}
+
+/// The bandwidth-delay product of replication.
+fn shared_capacity(round_trip: Duration) -> usize {
+    let ms = usize::try_from(round_trip.as_millis()).unwrap_or(usize::MAX);
+    let capacity = ms.saturating_mul(SHARED_COMMIT_CAPACITY_PER_MS);
+    capacity.clamp(SHARED_COMMIT_CAPACITY_MIN, COMMIT_QUEUE.capacity)
 }
 
 /// The queue of a command; `None` for the cluster's own commands, which never wait.
@@ -97,7 +118,9 @@ pub(super) fn flow_of(command: &Command) -> Option<Flow> {
             Some(Flow::group(&change.claims.app, &change.claims.group))
         }
         Command::Management(command) => management_flow(command),
-        Command::Meta(MetaCommand::SetAppSettings { app, .. })
+        Command::Meta(
+            MetaCommand::SetAppSettings { app, .. } | MetaCommand::ChangeRateLimits { app, .. },
+        )
         | Command::Session(
             SessionCommand::Hide { app, .. }
             | SessionCommand::ReadAll { app, .. }
@@ -134,13 +157,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_commit_capacity_follows_distance_and_ignores_a_stall() {
-        let mut latency = IdleLatency::default();
-        let mut capacity = |ms| latency.update(Duration::from_millis(ms));
-        assert_eq!(capacity(100), COMMIT_CAPACITY_MAX);
-        assert_eq!(capacity(20), 640);
-        assert_eq!(capacity(1), COMMIT_QUEUE.capacity);
-        assert_eq!(capacity(2_000), COMMIT_QUEUE.capacity);
-        assert!((0..30).any(|_| capacity(100) == COMMIT_CAPACITY_MAX));
+    fn a_shard_is_shared_for_a_while_after_a_second_app_writes() {
+        let [one, other] = ["one", "other"].map(|name| AppId::new(name).unwrap());
+        let (mut writers, now) = (Writers::default(), Instant::now());
+        writers.record(&one);
+        writers.record(&one);
+        assert!(!writers.is_shared(now));
+        writers.record(&other);
+        assert!(writers.is_shared(now));
+        writers.record(&other);
+        assert!(writers.is_shared(now + SHARED_COMMIT_PERIOD / 2));
+        assert!(!writers.is_shared(now + SHARED_COMMIT_PERIOD));
+    }
+
+    #[test]
+    fn the_capacity_of_a_shared_shard_grows_with_distance() {
+        let capacities = [0, 40, 300].map(|ms| shared_capacity(Duration::from_millis(ms)));
+        assert_eq!(capacities, [256, 640, 1_024]);
+    }
+
+    #[test]
+    fn changes_of_rate_limits_take_their_turn() {
+        let app = AppId::new("app").unwrap();
+        let flow = Flow::app(&app);
+        let changes = Vec::new();
+        assert_eq!(
+            flow_of(&Command::Meta(MetaCommand::ChangeRateLimits { app, changes })),
+            Some(flow)
+        );
     }
 }

@@ -13,7 +13,6 @@ use throng_protocol::placement::{Plane, ShardInfo};
 use throng_raft_store::{DigestOutcome, StateReader};
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
-use tokio::time::Instant;
 
 use super::observer::Observed;
 use super::queues::{Queues, flow_of};
@@ -183,13 +182,9 @@ impl Replica {
     /// Commits and applies a command that was encoded for this replica.
     pub async fn commit(&self, command: Encoded) -> Result<Reply, Refusal> {
         self.counters.proposals.inc();
-        let turn = self.queues.commit_turn(command.bytes.len(), command.flow).await?;
-        let started = turn.is_first().then(Instant::now);
+        let _turn = self.queues.commit_turn(command.bytes.len(), command.flow).await?;
         let reply = self.handle.propose(command.bytes).await;
         let reply = reply.map_err(|error| self.refusal(error))?;
-        if let Some(started) = started {
-            self.queues.on_idle_commit(started.elapsed());
-        }
         match Reply::decode(&reply) {
             Ok(Reply::Refused { code, text }) => Err(refused(code, text)),
             Ok(Reply::GrantStale) => Err(Refusal::GrantStale),

@@ -9,7 +9,7 @@ use throng_protocol::model::KeptQualities;
 
 use crate::support::{TestCluster, append, metric, until_async};
 
-/// Messages of the maximum size: twice the 4 MiB that a shard commits at once at most, so that many of them wait.
+/// Messages of the maximum size: twice the 4 MiB that a shard commits at once, so that half of them wait.
 const FLOOD: u64 = 70;
 
 fn with(request: Request, change: impl Fn(&mut throng_protocol::cluster::Append)) -> Request {

@@ -76,13 +76,6 @@ impl FairGate {
     }
 }
 
-impl Permit<'_> {
-    /// Whether the request found the gate idle.
-    pub fn is_first(&self) -> bool {
-        self.slot.is_first()
-    }
-}
-
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
         self.gate.release(std::mem::take(&mut self.slot), None);
@@ -157,10 +150,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn added_capacity_admits_waiting_requests() {
         let gate = FairGate::new(BOUNDS);
-        let running = enter(&gate, "app").await.unwrap();
+        let _running = enter(&gate, "app").await.unwrap();
         let waiting = queued(&gate, "app");
         gate.set_capacity(2);
-        assert!(running.is_first() && !waiting.await.unwrap().is_first());
+        assert!(waiting.await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
