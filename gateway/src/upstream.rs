@@ -382,10 +382,9 @@ impl Upstream {
         let queue = self.queues.of(node);
         let wait_max = by.remaining().min(LANE_WAIT_MAX);
         let turn = queue.enter(cost_of(request), wait_max, || flow_of(request));
-        let _turn = turn.await.map_err(|reason| {
-            let Refused { code, text, .. } = self.metrics.shed("lane", reason);
-            Miss::Refused(Refusal::Code { code, text })
-        })?;
+        let _turn = turn
+            .await
+            .map_err(|reason| Miss::Refused(self.lane_refusal(shard, node, reason)))?;
         let (asked, round_trip) = (Instant::now(), self.round_trip(node));
         let until = by.at().min(asked + by.work + ATTEMPT.of(round_trip));
         let result = self.ask_within(node, request, until, LATE.of(round_trip)).await;

@@ -8,15 +8,17 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{
-    By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, ProfileRequest, Request, ShardRequest,
-    UserRequest,
+    By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, ProfileRequest, Refusal, Request,
+    ShardRequest, UserRequest,
 };
-use throng_protocol::fair::{Flow, Priority};
-use throng_protocol::ids::NodeId;
+use throng_protocol::fair::{Flow, Priority, Shed};
+use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_transport::FairGate;
 
+use super::Upstream;
 use crate::limits::{LANE_ENTRY_BYTES, LANE_QUEUE, LANE_UNIT_BYTES};
+use crate::refused::Refused;
 
 /// One gate per core node.
 #[derive(Debug, Default)]
@@ -26,6 +28,19 @@ impl LaneQueues {
     pub fn of(&self, node: NodeId) -> Arc<FairGate> {
         let new = || Arc::new(FairGate::new(LANE_QUEUE));
         Arc::clone(self.0.lock().entry(node).or_insert_with(new))
+    }
+}
+
+impl Upstream {
+    /// The outcome of a request that a node's lane has shed. The lane of a dead node or a former leader says nothing about load, so
+    /// the call then continues elsewhere.
+    pub(super) fn lane_refusal(&self, shard: Option<ShardId>, node: NodeId, reason: Shed) -> Refusal {
+        let leader = shard.and_then(|shard| self.leader(shard));
+        if self.is_silent(node) || leader.is_some_and(|leader| leader != node) {
+            return Refusal::NotLeader { leader };
+        }
+        let Refused { code, text, .. } = self.metrics.shed("lane", reason);
+        Refusal::Code { code, text }
     }
 }
 
@@ -140,11 +155,9 @@ mod tests {
     use bytes::Bytes;
     use throng_protocol::cluster::{Anchor, Append, Direction, MetaRequest, Qualities};
     use throng_protocol::code::Code;
-    use throng_protocol::ids::{
-        AppId, ChannelNumber, ClientMessageId, GroupId, Seq, ShardId, UserId, UserNumber,
-    };
+    use throng_protocol::ids::{AppId, ChannelNumber, ClientMessageId, GroupId, Seq, UserId, UserNumber};
     use throng_protocol::model::{GrantClaims, KeptQualities, Level, Permissions};
-    use tokio::time::Duration;
+    use tokio::time::{Duration, Instant};
 
     use super::*;
     use crate::upstream::Deadline;
@@ -244,5 +257,16 @@ mod tests {
         assert_eq!(refused.unwrap_err().code, Code::Overloaded);
         assert_eq!(upstream.leader(SHARD), Some(node));
         assert_eq!(upstream.metrics.upstream_failures.get(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_call_that_the_lane_of_a_dead_node_or_former_leader_sheds_is_redirected() {
+        let (upstream, old, new) = (upstream(), NodeId(1), NodeId(2));
+        let refusal = || upstream.lane_refusal(Some(SHARD), old, Shed::Timeout);
+        upstream.learn(Some(SHARD), new);
+        assert_eq!(refusal(), Refusal::NotLeader { leader: Some(new) });
+        upstream.learn(Some(SHARD), old);
+        upstream.missed(Some(SHARD), old, Instant::now());
+        assert_eq!(refusal(), Refusal::NotLeader { leader: None });
     }
 }
