@@ -140,6 +140,7 @@ groups:
         expr: |-
           sum by (app, kind) (rate(throng_core_rate_limit_refused_total{scope="app"}[5m])) > 1
           or sum by (app, kind) (rate(throng_gateway_rate_limit_refused_total{scope="app"}[5m])) > 1
+          or sum by (app, kind) (rate(throng_gateway_rate_limit_cached_total{scope="app"}[5m])) > 1
         for: 10m
         labels:
           severity: warning

@@ -207,6 +207,8 @@ pub fn keep_the_rules(system: &[Process]) {
         }
     }
     samples.extend(RATE_LIMIT_SERIES.map(String::from));
+    // It needs a flood; gateway/tests/edge/rate_limits/refusals.rs checks it.
+    samples.insert("throng_gateway_rate_limit_cached_total".to_owned());
     let words = DEPLOYED
         .iter()
         .flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric() && letter != '_'));

@@ -54,6 +54,8 @@ fn is_registered(tree: &Tree, name: &str) -> bool {
         bare,
         name.trim_start_matches("throng_"),
         bare.trim_start_matches("throng_"),
+        // The edge's registry adds this prefix.
+        bare.trim_start_matches("throng_gateway_"),
     ];
     tree.rust().any(|file| {
         candidates

@@ -17,6 +17,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "asks again, before a deadline, while a node goes by the keys of a moment ago",
     ),
     (
+        "core/api/tests/api/call_limit.rs",
+        "polls before a deadline until the node has loaded a changed limit",
+    ),
+    (
         "core/api/tests/api/deletion.rs",
         "polls the status of a deletion before a deadline, as a back end does",
     ),
