@@ -39,7 +39,9 @@ pub enum LimitError {
     SlowMode,
     #[error("the scope {scope} has no {kind} limit; its scopes are {}", scopes_of(*.kind))]
     Scope { scope: Scope, kind: Kind },
-    #[error("{limit} is above the app's {kind} limit of {ceiling}, which the cluster's operator sets")]
+    #[error(
+        "{limit} is above the app's {kind} limit of {ceiling}, which the cluster's operator sets; lower the rate or the burst"
+    )]
     AboveApp {
         kind: Kind,
         limit: Limit,
@@ -91,6 +93,7 @@ impl fmt::Display for Limit {
             1 => write!(f, "{}/s", self.rate)?,
             60 => write!(f, "{}/min", self.rate)?,
             3_600 => write!(f, "{}/h", self.rate)?,
+            86_400 => write!(f, "{}/day", self.rate)?,
             seconds => write!(f, "{}/{seconds}s", self.rate)?,
         }
         write!(f, " (burst {})", self.burst)

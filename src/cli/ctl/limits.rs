@@ -8,9 +8,9 @@ mod top;
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use throng_protocol::cluster::{NamedRule, RuleChange};
-use throng_protocol::rate_limit::{Kind, Limit, Rule, Scope, Target};
+use throng_protocol::rate_limit::{Kind, Limit, LimitError, Rule, Scope, Target};
 
-use self::amount::Rate;
+use self::amount::{Count, Rate};
 use self::preset::Preset;
 use super::app::AppArgs;
 use crate::cli::failure::{Exit, Failure};
@@ -65,7 +65,7 @@ pub struct SetArgs {
     rate: Rate,
     /// The most that is admitted at once, such as 30 or 8MiB [default: the number in the rate]
     #[arg(long, value_parser = amount::count, allow_negative_numbers = true)]
-    burst: Option<u32>,
+    burst: Option<Count>,
     /// Count the requests above the limit, and refuse none
     #[arg(long)]
     count_only: bool,
@@ -104,14 +104,7 @@ pub async fn run(command: LimitsCommand) -> Result<Exit, Failure> {
             change(set.args, vec![to_change(rule)]).await?;
         }
         LimitsCommand::Remove(remove) => {
-            let scopes = Scope::ALL
-                .iter()
-                .filter(|scope| remove.scope.is_none_or(|only| only == **scope));
-            let changes = scopes.map(|scope| RuleChange::Remove {
-                target: Target::Operator(*scope),
-                kind: remove.kind,
-            });
-            let changes = changes.collect();
+            let changes = remove.changes()?;
             change(remove.args, changes).await?;
         }
         LimitsCommand::Preset {
@@ -126,27 +119,57 @@ pub async fn run(command: LimitsCommand) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
+fn invalid(why: impl Into<String>) -> Failure {
+    Failure::usage(why, "the command line", "see `throng ctl limits set --help`")
+}
+
 impl SetArgs {
     fn rule(&self) -> Result<Rule, Failure> {
-        let invalid =
-            |why: String| Failure::usage(why, "the command line", "see `throng ctl limits set --help`");
-        if self.kind == Kind::Connection && (self.burst.is_some() || self.rate.per_seconds != 1) {
+        let (kind, Rate { count, per_seconds }) = (self.kind, self.rate);
+        let burst = self.burst.unwrap_or(count);
+        if kind != Kind::HistoryBytes && (count.is_bytes || burst.is_bytes) {
+            return Err(invalid(format!("a {kind} limit counts requests, not bytes")));
+        }
+        if kind == Kind::Connection && (self.burst.is_some() || per_seconds.is_some()) {
             return Err(invalid(
-                "the cap on connections is a plain number, as in --max 50".to_owned(),
+                "the cap on connections is a plain number, as in --max 50",
+            ));
+        }
+        if kind == Kind::SlowMode && (count.value, burst.value) != (1, 1) {
+            return Err(invalid(
+                "slow mode is one message per period, as in --rate 1/30s, and has no burst",
             ));
         }
         let rule = Rule {
             target: Target::Operator(self.scope),
-            kind: self.kind,
+            kind,
             limit: Limit {
-                rate: self.rate.count,
-                per_seconds: self.rate.per_seconds,
-                burst: self.burst.unwrap_or(self.rate.count),
+                rate: count.value,
+                per_seconds: per_seconds.unwrap_or(1),
+                burst: burst.value,
                 count_only: self.count_only,
             },
         };
         rule.check(None).map_err(|error| invalid(error.to_string()))?;
         Ok(rule)
+    }
+}
+
+impl RemoveArgs {
+    fn changes(&self) -> Result<Vec<RuleChange>, Failure> {
+        let kind = self.kind;
+        let scopes = kind.map_or(Scope::ALL, Kind::scopes);
+        let scopes = match (self.scope, kind) {
+            (Some(scope), Some(kind)) if !scopes.contains(&scope) => {
+                return Err(invalid(LimitError::Scope { scope, kind }.to_string()));
+            }
+            (Some(scope), _) => &[scope],
+            (None, _) => scopes,
+        };
+        let targets = scopes.iter().map(|scope| Target::Operator(*scope));
+        Ok(targets
+            .map(|target| RuleChange::Remove { target, kind })
+            .collect())
     }
 }
 
@@ -162,18 +185,10 @@ async fn change(args: Args, changes: Vec<RuleChange>) -> Result<(), Failure> {
     let (admin, app) = (&target.admin, &target.app);
     let before = admin.rate_limits(app).await?;
     if changes.is_empty() {
-        show::print(app, &before, None, args.json);
-        return Ok(());
+        show::print_all(app, &before, args.json);
+    } else {
+        admin.change_rate_limits(app, changes).await?;
+        show::print_change(app, &before, &admin.rate_limits(app).await?, args.json);
     }
-    admin.change_rate_limits(app, changes).await?;
-    let after = admin.rate_limits(app).await?;
-    let of_operator = |rules: Vec<NamedRule>| -> Vec<NamedRule> {
-        let rules = rules.into_iter();
-        rules
-            .filter(|named| matches!(named.rule.target, Target::Operator(_)))
-            .collect()
-    };
-    let (before, after) = (of_operator(before), of_operator(after));
-    show::print(app, &after, Some(before != after), args.json);
     Ok(())
 }

@@ -23,6 +23,7 @@ async fn an_operator_limits_an_app_and_finds_the_refused_user() {
     expect(dir, "ctl limits show", 0, "has no rate limits");
     expect(dir, "ctl limits preset public", 0, "20/s (burst 30)");
     expect(dir, "ctl limits preset public", 0, "nothing was changed");
+    expect(dir, "ctl limits show", 0, "1MiB/s (burst 8MiB)");
     let preset = json_of(dir, "ctl limits show --json");
     let rules = preset["limits"].as_array().expect("a list");
     assert!(
@@ -49,6 +50,13 @@ async fn an_operator_limits_an_app_and_finds_the_refused_user() {
     assert_eq!(limit(101)["error"]["name"], "invalid_field");
     assert_eq!(limit(100)["message"]["rate"], 100);
     expect(dir, "ctl limits show", 0, "group town");
+    expect(
+        dir,
+        r#"ctl api PATCH /v1/rate-limits/defaults/user {"message":{"rate":9}}"#,
+        0,
+        "9",
+    );
+    expect(dir, "ctl limits show", 0, "overridden by the back end's default");
 
     let send = || back_end.call("POST", "town/channels/hall/messages", &json!({"text": "hello"}));
     let refusal = until(send, |answer| !answer["error"].is_null());
@@ -60,7 +68,12 @@ async fn an_operator_limits_an_app_and_finds_the_refused_user() {
 
     refusals_reach_the_metrics(dir).await;
 
-    expect(dir, "ctl limits remove --all", 0, "no limits of the operator");
+    expect(
+        dir,
+        "ctl limits remove --all",
+        0,
+        "no longer applies: the app, message",
+    );
     until(send, |answer| answer["error"].is_null());
     let left = json_of(dir, "ctl limits show --json");
     assert_eq!(left["limits"][0]["set_by"], "back_end");
@@ -123,6 +136,8 @@ fn mistakes_are_explained(dir: &Path) {
         ),
         ("--scope app --kind message --rate 0.5", "1/5s"),
         ("--scope app --kind poem --rate 5", "mass_mention"),
+        ("--scope app --kind message --rate 1MiB/s", "not bytes"),
+        ("--scope channel --kind slow_mode --rate 30", "1/30s"),
         ("--scope channel --kind join --rate 5", "user, group, app"),
         ("--scope user --kind connection --max 5/min", "plain number"),
         ("--scope app --kind message --rate 5 --app nobody", "has no app"),

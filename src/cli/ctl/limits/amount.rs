@@ -1,10 +1,18 @@
 //! Parses the rates and bursts of the command line.
 
-/// A count per period.
+/// A number of requests or bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Count {
+    pub value: u32,
+    /// Whether it was written with a unit of bytes.
+    pub is_bytes: bool,
+}
+
+/// A count, and its period if one was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
-    pub count: u32,
-    pub per_seconds: u32,
+    pub count: Count,
+    pub per_seconds: Option<u32>,
 }
 
 const COUNT_UNITS: [(&str, u32); 8] = [
@@ -31,18 +39,34 @@ const PERIOD_UNITS: [(&str, u32); 9] = [
 ];
 
 /// A number, optionally of bytes: `30` or `8MiB`.
-pub fn count(text: &str) -> Result<u32, String> {
-    scaled(text, &COUNT_UNITS, None)
-        .ok_or_else(|| format!("expected a whole number up to {}, such as 30 or 8MiB", u32::MAX))
+pub fn count(text: &str) -> Result<Count, String> {
+    let value = scaled(text, &COUNT_UNITS, None);
+    let value =
+        value.ok_or_else(|| format!("expected a whole number up to {}, such as 30 or 8MiB", u32::MAX))?;
+    let is_bytes = text.contains(char::is_alphabetic);
+    Ok(Count { value, is_bytes })
 }
 
-/// A count, and a period that defaults to one second: `100`, `6/min` or `1/30s`.
+/// A count with an optional period: `100`, `6/min` or `1/30s`.
 pub fn rate(text: &str) -> Result<Rate, String> {
-    let (amount, period) = text.split_once('/').unwrap_or((text, "s"));
-    let count = count(amount).map_err(|why| format!("{why}; write a slow rate as 1/5s or 6/min"))?;
-    let per_seconds = scaled(period, &PERIOD_UNITS, Some(1));
-    let per_seconds = per_seconds.ok_or("expected a period such as /s, /30s, /min, /h or /day")?;
+    let (amount, period) = text.split_once('/').unzip();
+    let count =
+        count(amount.unwrap_or(text)).map_err(|why| format!("{why}; write a slow rate as 1/5s or 6/min"))?;
+    let per_seconds = period.map(|period| {
+        scaled(period, &PERIOD_UNITS, Some(1)).ok_or("expected a period such as /s, /30s, /min, /h or /day")
+    });
+    let per_seconds = per_seconds.transpose()?;
     Ok(Rate { count, per_seconds })
+}
+
+/// A number of bytes in the largest binary unit that divides it.
+pub fn bytes(count: u32) -> String {
+    let units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+    let (name, size) = units
+        .into_iter()
+        .find(|(_, size)| count.is_multiple_of(*size))
+        .unwrap_or(("B", 1));
+    format!("{}{name}", count / size)
 }
 
 /// Digits followed by a unit. `default` stands for missing digits.
@@ -66,13 +90,14 @@ mod tests {
     #[test]
     fn rates_have_optional_units_and_periods() {
         for (text, count, per_seconds) in [
-            ("100", 100, 1),
-            ("6/min", 6, 60),
-            ("1/30s", 1, 30),
-            ("1 MiB / S", 1 << 20, 1),
-            ("5kB/2h", 5_000, 7_200),
+            ("100", 100, None),
+            ("6/min", 6, Some(60)),
+            ("1/30s", 1, Some(30)),
+            ("1 MiB / S", 1 << 20, Some(1)),
+            ("5kB/2h", 5_000, Some(7_200)),
         ] {
-            assert_eq!(rate(text), Ok(Rate { count, per_seconds }), "{text}");
+            let parsed = rate(text).map(|rate| (rate.count.value, rate.per_seconds));
+            assert_eq!(parsed, Ok((count, per_seconds)), "{text}");
         }
         for text in ["", "-1", "0.5", "/s", "5/", "5/30", "5/week", "4GiB", "1e3", "五"] {
             assert!(rate(text).is_err(), "{text}");
