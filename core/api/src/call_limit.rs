@@ -11,8 +11,11 @@ use crate::error::ApiError;
 /// Whether a route is never limited: moderation must work during a flood, and a back end must be able to lift its own limit.
 pub fn is_exempt(method: &Method, route: &str) -> bool {
     match route {
-        "/v1/groups/{group}/members/{user}" => method == Method::DELETE,
-        "/v1/groups/{group}/members/{user}/mute" => true,
+        "/v1/groups/{group}/members/{user}" | "/v1/groups/{group}/channels/{channel}/messages/{message}" => {
+            method == Method::DELETE
+        }
+        "/v1/groups/{group}/members/{user}/mute"
+        | "/v1/groups/{group}/channels/{channel}/messages/{message}/recall" => true,
         _ => route.split('/').any(|segment| segment == "rate-limits"),
     }
 }
