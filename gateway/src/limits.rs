@@ -47,6 +47,10 @@ pub(crate) const FENCE_BUDGET: Duration = Duration::from_secs(4);
 /// What an attempt at a kick or mute may take on top of [`ATTEMPT`]: the core's two seconds.
 pub(crate) const FENCE_WORK: Duration = Duration::from_secs(2);
 
+/// How long a signal for several shards waits for one of them to charge it before it also asks the next. It exceeds a round trip to
+/// another continent, and lets three shards be asked within [`REQUEST_BUDGET`].
+pub(crate) const SIGNAL_HEDGE_DELAY: Duration = Duration::from_millis(400);
+
 /// Wait before a node is asked again while an election runs.
 pub(crate) const ELECTION_WAIT: Duration = Duration::from_millis(50);
 

@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{
     ChannelInfo, GroupRequest, MetaRequest, Reply, Request, ShardRequest, Signal, SignalContent,
 };
+use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::Plane;
+use throng_transport::hedge;
 use utoipa::ToSchema;
 
 use crate::caller::Caller;
@@ -17,6 +19,7 @@ use crate::error::{ApiError, ErrorBody};
 use crate::fields;
 use crate::found::{self, written};
 use crate::input::{Input, Names, named};
+use crate::limits::SIGNAL_HEDGE_DELAY;
 use crate::people::{by, number_or_nobody};
 use crate::{Api, unexpected};
 
@@ -118,27 +121,34 @@ pub async fn send_signal(
         }
     };
     let id = rand::random();
-    let mut passed = places.into_iter().enumerate().map(|(index, place)| {
+    let send = |index: usize, is_copy: bool| {
+        let place = &places[index];
         let signal = Signal {
             id,
             channel: place.channel.as_ref().map(|info| info.number),
             by: by.clone(),
             content: SignalContent {
-                users: place.users,
+                users: place.users.clone(),
                 ..content.clone()
             },
-            is_copy: index > 0,
+            is_copy,
         };
-        pass(&api, place.shard, place.channel, signal)
-    });
-    // The first shard decides on the rate limits for all.
-    if let Some(first) = passed.next() {
-        first.await?;
-    }
-    for passed in join_all(passed).await {
-        passed?;
-    }
+        pass(&api, place.shard, place.channel.clone(), signal)
+    };
+    // One shard charges the rate limits for all, and the others get copies.
+    let charged = hedge(places.len(), SIGNAL_HEDGE_DELAY, is_final, |index| {
+        send(index, false)
+    })
+    .await?;
+    let others = (0..places.len()).filter(|index| Some(*index) != charged);
+    let copies = join_all(others.map(|index| send(index, true)));
+    copies.await.into_iter().collect::<Result<(), _>>()?;
     Ok(Json(Passed { passed: true }))
+}
+
+/// Whether another shard would refuse the signal too.
+fn is_final(error: &ApiError) -> bool {
+    error.code() == Code::RateLimited || error.code().class() == Class::Fatal
 }
 
 /// Forwards a signal through one shard.

@@ -3,12 +3,15 @@
 
 use futures_util::future::join_all;
 use throng_protocol::cluster::{By, ChannelInfo, Reply, ShardRequest, Signal, SignalContent};
+use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::message;
 use throng_protocol::placement::Plane;
+use throng_transport::hedge;
 
 use super::requests::{Answer, Requests, carry_out, done};
 use crate::directory::Granted;
+use crate::limits::SIGNAL_HEDGE_DELAY;
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -55,7 +58,8 @@ impl Requests {
         };
         let id = rand::random();
         self.member.outbox.own_signal(id);
-        let mut passed = places.into_iter().enumerate().map(|(index, (shard, users))| {
+        let pass = |index: usize, is_copy: bool| {
+            let (shard, users) = places[index].clone();
             let signal = Signal {
                 id,
                 channel: info.as_ref().map(|info| info.number),
@@ -66,15 +70,20 @@ impl Requests {
                     low,
                     body: body.clone(),
                 },
-                is_copy: index > 0,
+                is_copy,
             };
             self.pass(shard, signal, info.as_deref(), &group, granted.clone(), by)
-        });
-        // The first shard decides on the rate limits for all.
-        if let Some(first) = passed.next() {
-            first.await?;
-        }
-        join_all(passed).await.into_iter().collect::<Result<(), _>>()?;
+        };
+        // One shard charges the rate limits for all, and the others get copies.
+        let is_final: fn(&Refused) -> bool =
+            |refused| refused.code == Code::RateLimited || refused.code.class() == Class::Fatal;
+        let charged = hedge(places.len(), SIGNAL_HEDGE_DELAY, is_final, |index| {
+            pass(index, false)
+        })
+        .await?;
+        let others = (0..places.len()).filter(|index| Some(*index) != charged);
+        let copies = join_all(others.map(|index| pass(index, true)));
+        copies.await.into_iter().collect::<Result<(), _>>()?;
         Ok(done(request))
     }
 

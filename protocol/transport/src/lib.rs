@@ -37,6 +37,8 @@ pub mod dev_ca;
 mod fair_gate;
 pub mod framing;
 #[cfg(feature = "server")]
+mod hedge;
+#[cfg(feature = "server")]
 mod in_use;
 pub mod link;
 #[cfg(feature = "server")]
@@ -84,6 +86,8 @@ pub use cluster::{
 #[cfg(feature = "server")]
 pub use fair_gate::{FairGate, Permit};
 pub use framing::{FrameReadError, FrameReader, FrameWriter, Step};
+#[cfg(feature = "server")]
+pub use hedge::hedge;
 #[cfg(feature = "server")]
 pub use in_use::{Certificate, CertificatesInUse, Lifetime};
 pub use link::{Link, LinkClosed, LinkStats, ReadError, RecvHalf, SendHalf, WriteError};

@@ -5,6 +5,8 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use serde_json::{Value, json};
+use throng_protocol::cluster::{Request as ClusterRequest, ShardRequest};
+use throng_protocol::ids::ShardId;
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
@@ -24,10 +26,39 @@ async fn until_limited(world: &World, method: &str, path: &str, body: Value) -> 
     timeout(Duration::from_secs(30), repeating).await.unwrap()
 }
 
+async fn a_shard_without_a_leader_does_not_block_a_signal(world: &World) {
+    let (first, second) = (ShardId(101), ShardId(102));
+    *world.cluster.leaderless.lock() = Some(first);
+    let (status, _) = world.refused("POST", "/v1/groups/town/signals", json!({})).await;
+    assert_eq!(status, 503);
+    *world.cluster.leaderless.lock() = None;
+    let signals = world
+        .cluster
+        .asked()
+        .into_iter()
+        .filter_map(|request| match request {
+            ClusterRequest::Shard {
+                shard,
+                request: ShardRequest::Signal(signal),
+            } => Some((shard, signal.is_copy)),
+            _ => None,
+        });
+    assert_eq!(
+        signals.collect::<Vec<_>>(),
+        [(first, false), (second, false), (first, true)]
+    );
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     let world = World::start().await;
     world.town().await;
+    a_shard_without_a_leader_does_not_block_a_signal(&world).await;
+    let (_, spam) = world.send("bob", "spam", "1").await;
+    let spam = format!(
+        "/v1/groups/town/channels/hall/messages/{}",
+        spam["place"].as_str().unwrap()
+    );
     let (limits, hourly) = (
         "/v1/groups/town/rate-limits",
         json!({"rate": 1, "per_seconds": 3_600}),
@@ -57,6 +88,9 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     assert_eq!(head.headers["retry-after"], wait_ms.div_ceil(1_000).to_string());
 
     world.done("GET", "/v1/groups", Value::Null).await;
+    world.done("POST", &format!("{spam}/recall"), json!({})).await;
+    world.done("DELETE", &spam, Value::Null).await;
+    assert_eq!(world.refused("GET", &spam, Value::Null).await, (429, 408));
     let mute = "/v1/groups/town/members/bob/mute";
     world.done("PUT", mute, json!({"seconds": 60})).await;
     world.done("DELETE", mute, Value::Null).await;

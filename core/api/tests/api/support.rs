@@ -15,7 +15,7 @@ use throng_core::{BackEnds, CoreConfig, CoreNode, InitialShards, Storage, Timing
 use throng_protocol::cluster::{
     self, Answer, AppKey, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request, TokenAlgorithm,
 };
-use throng_protocol::ids::{AppId, GroupId, NodeId};
+use throng_protocol::ids::{AppId, GroupId, NodeId, ShardId};
 use throng_server_api::{Cluster, Key, router};
 use throng_transport::dev_ca::DevCa;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
@@ -30,6 +30,8 @@ const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
 pub struct OfNode {
     back_ends: BackEnds,
     asked: Mutex<Vec<Request>>,
+    /// A shard that answers as if it had no leader.
+    pub leaderless: Mutex<Option<ShardId>>,
 }
 
 impl OfNode {
@@ -42,6 +44,9 @@ impl OfNode {
 impl Cluster for OfNode {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
         self.asked.lock().push(request.clone());
+        if matches!(&request, Request::Shard { shard, .. } if Some(*shard) == *self.leaderless.lock()) {
+            return std::future::ready(Err(Refusal::NotLeader { leader: None })).boxed();
+        }
         async move { self.back_ends.ask(&request).await }.boxed()
     }
 
@@ -105,6 +110,7 @@ impl World {
         let cluster = Arc::new(OfNode {
             back_ends: node.back_ends(),
             asked: Mutex::default(),
+            leaderless: Mutex::default(),
         });
         let world = Self {
             router: router(Arc::clone(&cluster) as Arc<dyn Cluster>),
