@@ -50,7 +50,7 @@ pub(crate) enum Outcome {
     Done,
     /// It had no effect. Only the user's own buckets stay charged, so that failing requests cannot drain a shared one.
     Failed,
-    /// It was a duplicate, or the edge repeats it without the client's involvement. Everything is refunded.
+    /// It was a duplicate, or was not executed and will be retried through no fault of the client. Everything is refunded.
     Void,
     /// It may still take effect. Nothing is refunded.
     Unknown,
@@ -60,7 +60,12 @@ impl Outcome {
     /// The outcome of a proposal that ended in `refusal`.
     pub fn of_refusal(refusal: &Refusal) -> Self {
         match refusal {
-            Refusal::NotLeader { .. } | Refusal::GrantStale => Self::Void,
+            Refusal::NotLeader { .. }
+            | Refusal::GrantStale
+            | Refusal::Code {
+                code: Code::Overloaded,
+                ..
+            } => Self::Void,
             Refusal::Code {
                 code: Code::Unavailable | Code::StoreFailed | Code::Internal,
                 ..
@@ -270,4 +275,18 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
         }
     };
     tokio::join!(limits.policies.follow(&cluster.shards), sweeping);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::refusal::refused;
+
+    #[test]
+    fn a_shed_request_is_refunded_in_full() {
+        let outcome = |code| Outcome::of_refusal(&refused(code, ""));
+        assert_eq!(outcome(Code::Overloaded), Outcome::Void);
+        assert_eq!(outcome(Code::Muted), Outcome::Failed);
+        assert_eq!(outcome(Code::Unavailable), Outcome::Unknown);
+    }
 }
