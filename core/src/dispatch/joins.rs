@@ -8,6 +8,7 @@ use throng_state::query::{self, Standing};
 
 use super::Context;
 use super::erasure::refuse_erased;
+use super::management::group_unknown;
 use crate::cluster::rate_limits::{Demand, Outcome, Ticket};
 use crate::shard::replica::Replica;
 
@@ -54,15 +55,16 @@ pub(super) async fn is_void_leave(
     of: GroupRef<'_>,
     number: UserNumber,
 ) -> Result<bool, Refusal> {
-    let is_outside = || {
-        let standing = replica.read(|view| query::standing(view, of.app, of.group, number));
-        standing.map(|standing| matches!(standing, Standing::NotMember { .. }))
-    };
-    if !ctx.cluster.rate_limits.limits(of.app, Kind::Join) || !is_outside()? {
+    let standing = || replica.read(|view| query::standing(view, of.app, of.group, number));
+    if !ctx.cluster.rate_limits.limits(of.app, Kind::Join) || matches!(standing()?, Standing::Member { .. }) {
         return Ok(false);
     }
     replica.linearize().await?;
-    is_outside()
+    match standing()? {
+        Standing::GroupUnknown => Err(group_unknown(of.group)),
+        Standing::NotMember { .. } => Ok(true),
+        Standing::Member { .. } => Ok(false),
+    }
 }
 
 /// Admits the members that a back end adds. Existing members are free.

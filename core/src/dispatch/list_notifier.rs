@@ -25,12 +25,12 @@ pub(crate) struct ListNotifier {
 
 #[derive(Debug, Default)]
 struct Pending {
-    apps: BTreeMap<AppId, Vec<(UserId, UserNumber)>>,
+    apps: BTreeMap<AppId, BTreeMap<UserNumber, UserId>>,
     count: usize,
 }
 
 impl ListNotifier {
-    /// Queues users; those beyond the limit are not notified.
+    /// Queues users, each at most once, so that repeated joins cannot fill the queue. Those beyond the limit are not notified.
     pub fn push(&self, app: &AppId, users: impl IntoIterator<Item = (UserId, UserNumber)>) {
         let mut pending = self.pending.lock();
         let room = LIST_NOTIFICATIONS_MAX.saturating_sub(pending.count);
@@ -38,13 +38,16 @@ impl ListNotifier {
         if users.is_empty() {
             return;
         }
-        pending.count += users.len();
-        pending.apps.entry(app.clone()).or_default().extend(users);
+        let queued = pending.apps.entry(app.clone()).or_default();
+        let before = queued.len();
+        queued.extend(users.into_iter().map(|(user, number)| (number, user)));
+        let added = queued.len() - before;
+        pending.count += added;
         drop(pending);
         self.added.notify_one();
     }
 
-    fn take(&self) -> BTreeMap<AppId, Vec<(UserId, UserNumber)>> {
+    fn take(&self) -> BTreeMap<AppId, BTreeMap<UserNumber, UserId>> {
         std::mem::take(&mut *self.pending.lock()).apps
     }
 }
@@ -56,7 +59,7 @@ pub(crate) async fn run(ctx: Arc<Context>) {
         let Ok(state) = ctx.cluster.state() else { continue };
         let mut shards: BTreeMap<ShardId, Vec<UserNumber>> = BTreeMap::new();
         for (app, users) in ctx.list_notifier.take() {
-            let named = users.iter().map(|(user, number)| (user, *number));
+            let named = users.iter().map(|(number, user)| (user, *number));
             for (shard, numbers) in state.map.session_shards(&app, named) {
                 shards.entry(shard).or_default().extend(numbers);
             }
@@ -71,5 +74,21 @@ pub(crate) async fn run(ctx: Arc<Context>) {
             }
         });
         join_all(calls).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_notifications_of_one_user_leave_room_for_others() {
+        let notifier = ListNotifier::default();
+        let [noisy, quiet] = ["noisy", "quiet"].map(|name| AppId::new(name).unwrap());
+        let ann = (UserId::new("ann").unwrap(), UserNumber(1));
+        notifier.push(&noisy, std::iter::repeat_n(ann.clone(), LIST_NOTIFICATIONS_MAX));
+        notifier.push(&quiet, [ann]);
+        let queued: Vec<usize> = notifier.take().values().map(BTreeMap::len).collect();
+        assert_eq!(queued, [1, 1]);
     }
 }
