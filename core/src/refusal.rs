@@ -11,6 +11,16 @@ pub(crate) fn refused(code: Code, text: impl Into<String>) -> Refusal {
     }
 }
 
+/// Separates the state machine's refusals from its other replies.
+pub(crate) fn accepted(reply: throng_state::Reply) -> Result<throng_state::Reply, Refusal> {
+    match reply {
+        throng_state::Reply::Refused { code, text } => Err(refused(code, text)),
+        throng_state::Reply::GrantStale => Err(Refusal::GrantStale),
+        throng_state::Reply::NoAccess => Err(Refusal::NoAccess),
+        reply => Ok(reply),
+    }
+}
+
 /// Logs a state machine reply that does not match its command, and returns an internal error.
 pub(crate) fn unexpected(reply: &throng_state::Reply) -> Refusal {
     tracing::error!(?reply, "the state machine's reply does not match its command");

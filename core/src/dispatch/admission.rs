@@ -2,6 +2,8 @@
 //!
 //! A retry is never charged twice. If its key is stored, it is answered from the applied state; if an earlier attempt is in flight,
 //! it waits for that one. A request to which no limit applies is only counted.
+//!
+//! A request that the state refuses costs no shared token, so it is answered without a proposal: no limit would bound those.
 
 mod attempts;
 
@@ -22,7 +24,7 @@ pub(crate) use attempts::Attempts;
 
 use super::Context;
 use crate::cluster::rate_limits::{Demand, Outcome};
-use crate::refusal::refused;
+use crate::refusal::accepted;
 use crate::shard::replica::{Encoded, Replica};
 
 /// A message or change on its way to the log.
@@ -90,19 +92,15 @@ async fn admit_and_commit(
         Forecast::Stored(_) if planted!("limit_before_dedupe") => false,
         Forecast::Stored(reply) => {
             attempt.is_paid = false;
-            return match reply {
-                StateReply::Refused { code, text } => Err(refused(code, text)),
-                ack => Ok(ack),
-            };
+            return accepted(reply);
         }
         Forecast::Moderation => true,
         Forecast::Accepted => attempt.is_paid,
-        Forecast::Refused => {
+        Forecast::Refused(_) => {
             demand.is_expected_to_fail = true;
             false
         }
     };
-    let encoded = replica.encode(&command)?;
     let was_paid = attempt.is_paid;
     let ticket = match is_free {
         true => None,
@@ -112,8 +110,17 @@ async fn admit_and_commit(
             Some(ticket)
         }
     };
+    // An unresolved attempt may still be in the log, and only a proposal is ordered after it.
+    let refusal = match demand.is_expected_to_fail && !was_paid {
+        true => confirm_refusal(&replica, write).await,
+        false => Ok(()),
+    };
+    let encoded = refusal.and_then(|()| replica.encode(&command));
     drop(command);
-    let result = replica.commit(encoded).await;
+    let result = match encoded {
+        Ok(encoded) => replica.commit(encoded).await,
+        Err(refusal) => Err(refusal),
+    };
     let outcome = match &result {
         Ok(StateReply::Appended { repeat: true, .. } | StateReply::Changed { repeat: true, .. }) => {
             Outcome::Void
@@ -138,4 +145,13 @@ async fn admit_and_commit(
         ticket.settle(outcome);
     }
     result
+}
+
+/// Returns the refusal of a write if a linearizable read confirms it.
+async fn confirm_refusal(replica: &Replica, write: &MessageCommand) -> Result<(), Refusal> {
+    replica.linearize().await?;
+    match replica.read(|view| query::forecast(view, write))? {
+        Forecast::Refused(reply) => accepted(reply).map(drop),
+        _ => Ok(()),
+    }
 }

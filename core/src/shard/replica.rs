@@ -18,7 +18,7 @@ use super::observer::Observed;
 use super::queues::{Queues, flow_of};
 use crate::counters::Counters;
 use crate::raft::{Position, ProposeError, ShardHandle};
-use crate::refusal::refused;
+use crate::refusal::{accepted, refused};
 use crate::shard::change_log::ChangeLog;
 use crate::shard::outbox::OutboxSignals;
 
@@ -186,10 +186,7 @@ impl Replica {
         let reply = self.handle.propose(command.bytes).await;
         let reply = reply.map_err(|error| self.refusal(error))?;
         match Reply::decode(&reply) {
-            Ok(Reply::Refused { code, text }) => Err(refused(code, text)),
-            Ok(Reply::GrantStale) => Err(Refusal::GrantStale),
-            Ok(Reply::NoAccess) => Err(Refusal::NoAccess),
-            Ok(reply) => Ok(reply),
+            Ok(reply) => accepted(reply),
             Err(error) => Err(refused(
                 Code::Internal,
                 format!("the state machine's reply cannot be decoded: {error}"),

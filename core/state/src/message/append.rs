@@ -66,10 +66,21 @@ pub(super) fn append(at: &At<'_>, message: &AppendMessage, effects: &mut Effects
 /// The expected result of a message.
 pub(crate) fn forecast(view: &dyn View, level: Level, message: &AppendMessage) -> Outcome<Forecast> {
     check(message)?;
-    Ok(match writing(message).admit(view, level)? {
-        Admitted::New(_) => Forecast::Accepted,
-        Admitted::Repeat { log, seq, ts } => Forecast::Stored(repeated(log.epoch, seq, ts)),
-    })
+    let place = match writing(message).admit(view, level)? {
+        Admitted::New(place) => place,
+        Admitted::Repeat { log, seq, ts } => return Ok(Forecast::Stored(repeated(log.epoch, seq, ts))),
+    };
+    judge_size(message)?;
+    if let Some(quote) = message.qualities.as_deref().and_then(KeptQualities::quote) {
+        quote::refer(
+            view,
+            &place,
+            &quote,
+            message.claims.number,
+            &mut Effects::at(level),
+        )?;
+    }
+    Ok(Forecast::Accepted)
 }
 
 /// The ack of a retry.

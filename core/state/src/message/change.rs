@@ -96,6 +96,7 @@ pub(crate) fn forecast(view: &dyn View, level: Level, message: &ChangeMessage) -
     let (change, claims) = (&message.change.said, &message.claims);
     let changing = changeable(view, &place, message.channel, message.target, claims.number)?;
     changing.judge(change, claims)?;
+    changing.check(change, claims)?;
     let removes = matches!(change, Change::Recall | Change::Delete);
     Ok(match removes && changing.entry.sender_number != claims.number {
         true => Forecast::Moderation,

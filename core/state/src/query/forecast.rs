@@ -12,15 +12,15 @@ use crate::{ApplyError, Reply, View, level};
 pub enum Forecast {
     /// Its idempotency key is stored. The reply is the original ack, or a conflict.
     Stored(Reply),
-    /// Its sender is authorized.
+    /// It passes the checks.
     Accepted,
     /// It is an authorized recall or deletion of another user's message.
     Moderation,
-    /// It would be refused.
-    Refused,
+    /// It would be refused with this reply.
+    Refused(Reply),
 }
 
-/// Checks the idempotency key and the authorization of a message or change against the current state.
+/// Checks the idempotency key, the authorization and the content of a message or change against the current state.
 pub fn forecast(view: &dyn View, command: &MessageCommand) -> Result<Forecast, ApplyError> {
     let level = level::read(view)?;
     let outcome = match command {
@@ -33,6 +33,6 @@ pub fn forecast(view: &dyn View, command: &MessageCommand) -> Result<Forecast, A
             code: Code::IdempotencyConflict,
             ..
         } => Forecast::Stored(refusal),
-        _ => Forecast::Refused,
+        _ => Forecast::Refused(refusal),
     }))
 }

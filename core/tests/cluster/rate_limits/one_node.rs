@@ -176,7 +176,6 @@ async fn a_failed_message_costs_only_its_sender(town: Town<'_>) {
     town.set(town.channel(), Kind::Message, burst(1)).await;
     town.set(Target::User(town.eve.number), Kind::Message, burst(2))
         .await;
-    // Refused only in `apply`, after all its buckets were charged.
     let mut said = Qualities::default();
     said.quote.get_or_insert_default().position = Position {
         epoch: Epoch(1),
@@ -185,13 +184,18 @@ async fn a_failed_message_costs_only_its_sender(town: Town<'_>) {
     let quoting = town.custom_message(&town.bob, |append| {
         append.qualities = KeptQualities::from(said).boxed()
     });
-    assert_eq!(town.edge.ask(&quoting).await, Err(Code::TargetUnknown));
 
     let outsider = Town::create(town.cluster, "outsiders").await.bob;
-    assert_eq!(
-        town.edge.ask(&town.message(&outsider)).await,
-        Err(Code::Forbidden)
-    );
+    for (request, code) in [
+        (quoting, Code::TargetUnknown),
+        (town.message(&outsider), Code::Forbidden),
+    ] {
+        let before = log_length(&town);
+        for _ in 0..20 {
+            assert_eq!(town.edge.ask(&request).await, Err(code));
+        }
+        assert!(log_length(&town) < before + 20, "{code:?} costs no proposal");
+    }
 
     let mute = FenceRequest::Mute {
         user: user(&town.eve.name),
@@ -257,7 +261,7 @@ async fn mass_mentions_and_signals_have_their_own_limits(town: Town<'_>) {
         ..Mentions::default()
     };
     let edit = Change::Modify {
-        body: Bytes::new(),
+        body: Bytes::from_static(b"all"),
         mentions: Some(Box::new(wide)),
     };
     for (request, expected) in [
@@ -313,6 +317,8 @@ async fn joins_are_limited_but_leaving_is_not(town: Town<'_>) {
     for _ in 0..200 {
         let leave = of_town(GroupRequest::Leave { number: bob.number });
         assert_eq!(town.limit(leave).await, None);
+        let leave = GroupRequest::Leave { number: bob.number }.of(&app(), &group("nowhere"));
+        assert_eq!(town.edge.ask(&leave).await, Err(Code::GroupUnknown));
     }
     assert!(entries() < before + 200, "a repeated leave costs no proposal");
 }
@@ -338,5 +344,17 @@ async fn creations_count_as_joins(town: Town<'_>) {
         (&town.admin, new_channel("second", None), None),
     ] {
         assert_eq!(limit_of(peer.ask_leader(&request).await), expected, "{request:?}");
+    }
+    // A creation without effect is refunded to the group.
+    town.set(town.group(), Kind::Join, burst(1)).await;
+    let refused = Some((Scope::Group, Kind::Join));
+    for (name, expected) in [
+        ("hall", None),
+        ("hall", None),
+        ("third", None),
+        ("fourth", refused),
+    ] {
+        let request = new_channel(name, Some(town.ann.number));
+        assert_eq!(limit_of(town.edge.ask_leader(&request).await), expected, "{name}");
     }
 }
