@@ -445,8 +445,11 @@ pub(crate) const SWEEP_POLLS: u64 = 10;
 /// Token buckets of history limits: about 15 MB. Only buckets that are not full take memory.
 pub(crate) const HISTORY_BUCKETS_MAX: usize = 100_000;
 
-/// Concurrent reads that a full bucket admits, however small its burst is.
-pub(crate) const HISTORY_READS_PER_BURST_MIN: u32 = 8;
+/// Concurrent reads that a user's full bucket admits, however small its burst is.
+pub(crate) const USER_READS_PER_BURST_MIN: u32 = 8;
+
+/// The same for an app's bucket, which all its users on the edge share.
+pub(crate) const APP_READS_PER_BURST_MIN: u32 = 256;
 
 /// Cached refusals: about 10 MB. Each is used for at most a second.
 pub(crate) const REFUSALS_CACHED_MAX: usize = 32 * 1_024;

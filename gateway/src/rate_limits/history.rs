@@ -11,12 +11,16 @@ use throng_protocol::limits::PAGE_BYTES_TARGET;
 use throng_protocol::rate_limit::{Charge, Kind, Limited, Subject, Verdict};
 
 use super::{AppLimits, Origin};
-use crate::limits::HISTORY_READS_PER_BURST_MIN;
+use crate::limits::{APP_READS_PER_BURST_MIN, USER_READS_PER_BURST_MIN};
 use crate::metrics::LimitOutcome;
 
-/// The estimated cost of a read in progress. It stays charged if the client disconnects.
+/// The estimated cost of a read in progress. Dropping it refunds the shared buckets. The user's is refunded only by
+/// [`Self::release`], so that reads are not free for a client that disconnects before their responses.
 #[derive(Debug)]
-pub(crate) struct Reservation(Vec<Charge>);
+pub(crate) struct Reservation {
+    limits: Arc<AppLimits>,
+    charged: Vec<Charge>,
+}
 
 /// The permission to send one response, and the buckets that pay for it.
 #[derive(Debug)]
@@ -37,31 +41,35 @@ impl AppLimits {
     }
 
     /// Reserves a page for a read. Access is not verified yet, so the buckets of the group and the channel are left alone.
-    pub fn reserve_history(&self, user: UserNumber) -> Result<Reservation, Limited> {
-        let policy = self.policy();
+    pub fn reserve_history(self: &Arc<Self>, user: UserNumber) -> Result<Reservation, Limited> {
+        self.reserve([Subject::User(user), Subject::App].into_iter())
+    }
+
+    fn reserve(self: &Arc<Self>, subjects: impl Iterator<Item = Subject>) -> Result<Reservation, Limited> {
+        let (policy, now_ms) = (self.policy(), self.now_ms());
         let page = u32::try_from(PAGE_BYTES_TARGET).unwrap_or(u32::MAX);
-        let charges = [Subject::User(user), Subject::App].map(|subject| {
-            let burst = policy
-                .limit(&subject, Kind::HistoryBytes)
-                .map_or(0, |limit| limit.burst);
-            charge(subject, (burst / HISTORY_READS_PER_BURST_MIN).clamp(1, page))
-        });
-        let now_ms = self.now_ms();
-        match self
+        let estimate = |subject: Subject| {
+            let limit = policy.limit(&subject, Kind::HistoryBytes);
+            let burst = limit.map_or(0, |limit| limit.burst);
+            let cost = match subject {
+                Subject::User(_) => burst / USER_READS_PER_BURST_MIN,
+                Subject::App => burst / APP_READS_PER_BURST_MIN,
+                _ => 1,
+            };
+            charge(subject, cost.clamp(1, page))
+        };
+        let charges: Vec<Charge> = subjects.map(estimate).collect();
+        let verdict = self
             .tables
             .buckets
             .lock()
-            .admit(&self.app, &policy, &charges, now_ms)
-        {
-            Verdict::Admitted { charged, .. } => Ok(Reservation(charged)),
+            .admit(&self.app, &policy, &charges, now_ms);
+        match verdict {
+            Verdict::Admitted { charged, .. } => {
+                let limits = Arc::clone(self);
+                Ok(Reservation { limits, charged })
+            }
             Verdict::Refused(limited) => Err(limited),
-        }
-    }
-
-    /// Returns a reservation after its read.
-    pub fn release_history(&self, reservation: &Reservation) {
-        for charge in &reservation.0 {
-            self.tables.buckets.lock().refund(&self.app, charge);
         }
     }
 
@@ -98,6 +106,29 @@ impl AppLimits {
             }
             Verdict::Refused(limited) => Err(limited),
         }
+    }
+}
+
+impl Reservation {
+    /// Refunds all buckets after the read has ended.
+    pub fn release(mut self) {
+        self.refund(|_| true);
+    }
+
+    fn refund(&mut self, is_refunded: impl Fn(&Charge) -> bool) {
+        for charge in self.charged.drain(..).filter(is_refunded) {
+            self.limits
+                .tables
+                .buckets
+                .lock()
+                .refund(&self.limits.app, &charge);
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.refund(|charge| !matches!(charge.subject, Subject::User(_)));
     }
 }
 

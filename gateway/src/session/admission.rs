@@ -118,12 +118,12 @@ impl Requests {
 
 impl Admitted {
     /// Charges the response of a read, which it may replace with a refusal, and caches a refusal.
-    pub fn settle(self, mut result: Result<Answer, Refused>) -> Result<Answer, Refused> {
-        let (member, limits) = (&self.member, self.member.limits());
-        if let Some(reservation) = &self.reservation {
-            limits.release_history(reservation);
+    pub fn settle(mut self, mut result: Result<Answer, Refused>) -> Result<Answer, Refused> {
+        if let Some(reservation) = self.reservation.take() {
+            reservation.release();
             result = result.and_then(|answer| self.charge(answer));
         }
+        let (member, limits) = (&self.member, self.member.limits());
         if let Err(Refused {
             limited: Some(limited),
             ..

@@ -24,9 +24,10 @@ fn budget(bytes: u32) -> Limit {
     }
 }
 
-/// An edge with a limit from its start, and ten messages in each of the channels 1 and 2.
+/// An edge with a limit from its start, and ten messages in each of the channels 1 and 2. It has one worker, because each
+/// further one may admit a response before another's is debited.
 async fn edge_with(scope: Scope, limit: Limit) -> Edge {
-    let edge = Edge::start().await;
+    let edge = Edge::with_workers(1).await;
     edge.core.limits.set(vec![rule(scope, KIND, limit)]);
     for key in 0..20 {
         edge.core
@@ -194,4 +195,43 @@ async fn a_catch_up_from_pages_is_slowed_and_completes() {
 
     edge.core.limits.set(Vec::new());
     ann.take(3, 300, 400).await;
+}
+
+#[tokio::test]
+async fn reads_in_flight_do_not_use_up_the_burst_of_an_app() {
+    let edge = edge_with(Scope::App, budget(25 * BODY_BYTES)).await;
+    let mut ann = Client::open(&edge, "ann").await;
+    edge.core.rounds.hold();
+    for _ in 0..16 {
+        request_page(&mut ann, 1, 1).await;
+    }
+    ann.ping().await;
+    edge.core.rounds.release();
+    for _ in 0..16 {
+        let answer = ann.hear().await;
+        assert!(matches!(answer, Message::Page(_)), "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn abandoned_reads_are_refunded_to_the_app_but_not_to_the_user() {
+    for (scope, is_refunded) in [(Scope::App, true), (Scope::User, false)] {
+        // Each read reserves one byte.
+        let edge = edge_with(scope, budget(8)).await;
+        let mut ann = Client::open(&edge, "ann").await;
+        edge.core.hold_pages.send_replace(true);
+        for _ in 0..8 {
+            request_page(&mut ann, 1, 1).await;
+        }
+        ann.ping().await;
+        ann.link.close(0, "");
+        let deadline = Instant::now() + PATIENCE;
+        while !edge.metrics().await.contains("\nthrong_gateway_sessions 0\n") {
+            assert!(Instant::now() < deadline, "the session does not end");
+        }
+        edge.core.hold_pages.send_replace(false);
+
+        let answer = read(&mut Client::open(&edge, "ann").await, 2, 1).await;
+        assert_eq!(matches!(answer, Message::Page(_)), is_refunded, "{answer:?}");
+    }
 }
