@@ -34,6 +34,17 @@ fn charge(subject: Subject, cost: u32) -> Charge {
     Charge { subject, kind, cost }
 }
 
+/// The owners of the buckets that pay for a response.
+fn subjects(origin: Origin<'_>, channel: Option<ChannelNumber>) -> impl Iterator<Item = Subject> + use<> {
+    let subjects = [
+        Some(Subject::User(origin.who.number)),
+        channel.map(Subject::Channel),
+        origin.group.cloned().map(Subject::Group),
+        Some(Subject::App),
+    ];
+    subjects.into_iter().flatten()
+}
+
 impl AppLimits {
     /// Whether any rule limits history.
     pub fn limits_history(&self) -> bool {
@@ -43,6 +54,15 @@ impl AppLimits {
     /// Reserves a page for a read. Access is not verified yet, so the buckets of the group and the channel are left alone.
     pub fn reserve_history(self: &Arc<Self>, user: UserNumber) -> Result<Reservation, Limited> {
         self.reserve([Subject::User(user), Subject::App].into_iter())
+    }
+
+    /// Reserves a page for a subscription that is behind the ring.
+    pub fn reserve_catch_up(
+        self: &Arc<Self>,
+        origin: Origin<'_>,
+        channel: ChannelNumber,
+    ) -> Result<Reservation, Limited> {
+        self.reserve(subjects(origin, Some(channel)))
     }
 
     fn reserve(self: &Arc<Self>, subjects: impl Iterator<Item = Subject>) -> Result<Reservation, Limited> {
@@ -79,15 +99,7 @@ impl AppLimits {
         origin: Origin<'_>,
         channel: Option<ChannelNumber>,
     ) -> Result<Allowance, Limited> {
-        let subjects = [
-            Some(Subject::User(origin.who.number)),
-            channel.map(Subject::Channel),
-            origin.group.cloned().map(Subject::Group),
-            Some(Subject::App),
-        ];
-        let charges: Vec<Charge> = subjects
-            .into_iter()
-            .flatten()
+        let charges: Vec<Charge> = subjects(origin, channel)
             .map(|subject| charge(subject, 1))
             .collect();
         let (policy, now_ms) = (self.policy(), self.now_ms());

@@ -16,7 +16,7 @@ use crate::channels::Channel;
 use crate::directory::Identity;
 use crate::lists::Watch;
 use crate::metrics::LimitOutcome;
-use crate::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin};
+use crate::rate_limits::{Allowance, AppLimits, ConnectionSlot, Origin, Reservation};
 use crate::shared::Shared;
 use crate::workers::Worker;
 
@@ -100,8 +100,27 @@ impl Member {
         held.map_or(Seq(0), |held| held.history_until)
     }
 
-    /// Admits the delivery of a subscription's entries after `from`; `None` if no limit applies to them.
+    /// Reserves the read of a subscription's page after `from`; `None` if no limit applies to it.
+    pub fn reserve_catch_up(&self, channel: &Channel, from: Seq) -> Result<Option<Reservation>, Limited> {
+        self.limit_catch_up(channel, from, |origin, number| {
+            self.limits().reserve_catch_up(origin, number)
+        })
+    }
+
+    /// Admits the delivery of a subscription's page after `from`; `None` if no limit applies to it.
     pub fn admit_catch_up(&self, channel: &Channel, from: Seq) -> Result<Option<Allowance>, Limited> {
+        self.limit_catch_up(channel, from, |origin, number| {
+            self.limits().admit_history(origin, Some(number))
+        })
+    }
+
+    /// Calls `admit` if a limit applies to a subscription's entries after `from`, and counts a refusal as a delay.
+    fn limit_catch_up<T>(
+        &self,
+        channel: &Channel,
+        from: Seq,
+        admit: impl FnOnce(Origin<'_>, ChannelNumber) -> Result<T, Limited>,
+    ) -> Result<Option<T>, Limited> {
         let (limits, info) = (self.limits(), channel.info());
         if !limits.limits_history() || from >= self.history_until(channel) {
             return Ok(None);
@@ -111,8 +130,7 @@ impl Member {
             group: Some(&info.group),
             channel: Some(&info.channel),
         };
-        let admitted = limits.admit_history(origin, Some(info.number));
-        let admitted = admitted.inspect_err(|limited| {
+        let admitted = admit(origin, info.number).inspect_err(|limited| {
             limits.count(origin, &limited.subject, limited.kind, LimitOutcome::Delayed)
         });
         admitted.map(Some)

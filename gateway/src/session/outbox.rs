@@ -297,22 +297,33 @@ impl Outbox {
         let Some((epoch, from)) = channel.behind(self.seat) else {
             return Ok(None);
         };
-        let Some(admitted) = self
+        let Some(reserved) = self
             .member
             .upgrade()
-            .map(|member| member.admit_catch_up(channel, from))
+            .map(|member| member.reserve_catch_up(channel, from))
         else {
             return Ok(None);
         };
-        let allowance = admitted.map_err(Refused::rate_limited)?;
+        let reservation = reserved.map_err(Refused::rate_limited)?;
         let info = channel.info();
         let ask = PageAsk::behind(from, PAGE_ENTRIES_MAX);
-        let page = self.shared.pages.page(info, ask, None, Deadline::start()).await?;
+        let page = self.shared.pages.page(info, ask, None, Deadline::start()).await;
+        if let Some(reservation) = reservation {
+            reservation.release();
+        }
+        let page = page?;
         self.shared.metrics.catch_up_pages.inc();
         if page.epoch != epoch || (page.entries.is_empty() && page.prev <= from) {
             // The feed is about to say that the log was rebuilt.
             return Err(Refused::unavailable("the page is not contiguous with the ring"));
         }
+        let Some(member) = self.member.upgrade() else {
+            return Ok(None);
+        };
+        // Other sessions may have emptied the buckets during the read.
+        let allowance = member
+            .admit_catch_up(channel, from)
+            .map_err(Refused::rate_limited)?;
         match channel.advance(self.seat, from, &page) {
             Advance::Gone => Ok(None),
             Advance::NotTold => {
@@ -324,9 +335,6 @@ impl Outbox {
             Advance::To(last) => {
                 let mut page = page;
                 page.entries.retain(|entry| entry.seq <= last);
-                let Some(member) = self.member.upgrade() else {
-                    return Ok(None);
-                };
                 let frames = page::deliveries(info.number, from, &page, member.who.number);
                 if let Some(allowance) = allowance {
                     allowance.debit(total(&frames));

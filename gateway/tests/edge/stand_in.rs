@@ -106,6 +106,8 @@ pub struct State {
     pub hold_grant: Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>,
     /// The same with the next channel.
     pub hold_channel: Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>,
+    /// The same with the next page of a catch-up.
+    pub hold_catch_up: Mutex<Option<(oneshot::Sender<()>, oneshot::Receiver<()>)>>,
     /// While set, pages are not answered, and refused afterwards.
     pub hold_pages: watch::Sender<bool>,
     /// Told when a page is held.
@@ -187,6 +189,7 @@ impl State {
             known_apps: Mutex::new(vec![AppId::new("app").unwrap()]),
             hold_grant: Mutex::default(),
             hold_channel: Mutex::default(),
+            hold_catch_up: Mutex::default(),
             hold_pages: watch::Sender::new(false),
             page_held: Notify::new(),
             no_leader: AtomicBool::new(false),
@@ -711,6 +714,15 @@ impl State {
                 request: GroupRequest::Channel { .. },
                 ..
             } => self.hold_channel.lock().take(),
+            Request::Channel {
+                request:
+                    ChannelRequest::Page {
+                        grant: None,
+                        limit: 2..,
+                        ..
+                    },
+                ..
+            } => self.hold_catch_up.lock().take(),
             _ => None,
         };
         let answer = self.answer(request);

@@ -7,7 +7,8 @@ use throng_protocol::message::{
 };
 use throng_protocol::rate_limit::{Kind, Limit, Scope};
 use throng_protocol::session::STREAM_BULK;
-use tokio::time::Instant;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
 use super::{counted, is_limited, limited, rule};
 use crate::client::{Client, PATIENCE};
@@ -53,9 +54,9 @@ async fn read(client: &mut Client, number: u64, entries: u32) -> Message {
     client.hear().await
 }
 
-async fn delayed(edge: &Edge) {
+async fn delayed(edge: &Edge, scope: Scope) {
     let deadline = Instant::now() + PATIENCE;
-    while counted(edge, "delayed", Scope::User, KIND).await == 0 {
+    while counted(edge, "delayed", scope, KIND).await == 0 {
         assert!(Instant::now() < deadline, "the catch-up is not delayed");
     }
 }
@@ -174,7 +175,7 @@ async fn a_replay_of_the_ring_is_charged_and_delayed_but_live_delivery_is_not() 
     ann.subscribe(3, Some(0)).await;
     ann.take(3, 0, 3).await;
     ann.subscribe(3, Some(0)).await;
-    delayed(&edge).await;
+    delayed(&edge, Scope::User).await;
     ann.expect_silence(&edge, 4).await;
 
     edge.core.limits.set(Vec::new());
@@ -190,7 +191,7 @@ async fn a_catch_up_from_pages_is_slowed_and_completes() {
     let mut ann = Client::open(&edge, "ann").await;
     ann.subscribe(3, Some(0)).await;
     assert!(ann.take(3, 0, 300).await.iter().all(|kind| *kind == STREAM_BULK));
-    delayed(&edge).await;
+    delayed(&edge, Scope::User).await;
     ann.expect_silence(&edge, 4).await;
 
     edge.core.limits.set(Vec::new());
@@ -233,5 +234,27 @@ async fn abandoned_reads_are_refunded_to_the_app_but_not_to_the_user() {
 
         let answer = read(&mut Client::open(&edge, "ann").await, 2, 1).await;
         assert_eq!(matches!(answer, Message::Page(_)), is_refunded, "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_catch_up_page_waits_if_the_limit_was_reached_during_its_read() {
+    for scope in [Scope::App, Scope::Group] {
+        let edge = edge_with(scope, budget(BODY_BYTES)).await;
+        for key in 1..=400 {
+            edge.core.append(3, key, Bytes::from_static(b"x"));
+        }
+        let (mut ann, mut bob) = (Client::open(&edge, "ann").await, Client::open(&edge, "bob").await);
+        let ((held, is_held), (resume, resumed)) = (oneshot::channel(), oneshot::channel());
+        *edge.core.hold_catch_up.lock() = Some((held, resumed));
+        ann.subscribe(3, Some(0)).await;
+        timeout(PATIENCE, is_held).await.unwrap().unwrap();
+        assert!(matches!(read(&mut bob, 1, 2).await, Message::Page(_)));
+        drop(resume);
+        delayed(&edge, scope).await;
+        ann.expect_silence(&edge, 4).await;
+
+        edge.core.limits.set(Vec::new());
+        ann.take(3, 0, 400).await;
     }
 }
