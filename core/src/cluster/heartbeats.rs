@@ -204,8 +204,7 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
             None => replica.handle().on_leadership_unclaimed(from),
         }
     }
-    let peers = cluster.peers.members().len().saturating_sub(1);
-    cluster.rate_limits.receive(beat.debits, peers);
+    cluster.rate_limits.receive(beat.debits);
 }
 
 #[cfg(test)]

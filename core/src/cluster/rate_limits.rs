@@ -156,15 +156,15 @@ impl RateLimits {
         Ok(ticket)
     }
 
-    /// Takes the charges that one of `peers` other nodes has admitted.
-    pub fn receive(&self, debits: Debits, peers: usize) {
+    /// Takes the charges that another node has admitted.
+    pub fn receive(&self, debits: Debits) {
         for (app, charges) in debits {
             let Some(policy) = self.policies.get(&app) else {
                 continue;
             };
             let (now_ms, mut limiter) = (self.now_ms(), self.limiter.lock());
             for charge in &charges {
-                limiter.debit_from_peer(&app, &policy, charge, peers, now_ms);
+                limiter.debit_from_peer(&app, &policy, charge, now_ms);
             }
         }
     }

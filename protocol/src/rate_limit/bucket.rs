@@ -11,6 +11,8 @@ pub(super) struct Bucket {
     /// Tokens taken and not yet refilled, times the period in milliseconds. So `rate` units return per millisecond.
     used: u64,
     at_ms: u64,
+    /// When it last admitted a charge or agreed with a peer that did.
+    agreed_ms: u64,
 }
 
 fn period_ms(limit: Limit) -> u64 {
@@ -24,6 +26,7 @@ impl Bucket {
             limit,
             used: 0,
             at_ms: now_ms,
+            agreed_ms: now_ms,
         }
     }
 
@@ -66,6 +69,19 @@ impl Bucket {
     /// Takes tokens, whether they are available or not.
     pub fn take(&mut self, cost: u32) {
         self.used = self.used.saturating_add(self.units(cost));
+        self.agreed_ms = self.at_ms;
+    }
+
+    /// Takes tokens that a peer's copy of the bucket has granted. A shortfall becomes debt, unless shortfalls have lasted longer
+    /// than `delay_ms`: the peer knew of this debt and still had tokens, so the copies have diverged, and the debt is cancelled.
+    pub fn take_for_peer(&mut self, cost: u32, delay_ms: u64) {
+        if self.wait_ms(cost) == 0 {
+            self.take(cost);
+        } else if self.at_ms - self.agreed_ms > delay_ms {
+            (self.used, self.agreed_ms) = (self.units(self.limit.burst), self.at_ms);
+        } else {
+            self.used = self.used.saturating_add(self.units(cost));
+        }
     }
 
     /// Returns tokens.

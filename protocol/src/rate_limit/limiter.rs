@@ -20,7 +20,7 @@ const CACHED_MS_MIN: u64 = 100;
 /// The range of the jitter that is added to a wait: as long as the wait, within these bounds.
 const JITTER_MS: (u32, u32) = (100, 1_000);
 
-/// The delay of a peer's debits whose overshoot is still repaid in full.
+/// The longest expected delay of a peer's debit: a commit, a node heartbeat and the network.
 const PEER_DELAY_MS: u64 = 1_000;
 
 /// The owner of a bucket within an app.
@@ -187,25 +187,17 @@ impl Limiter {
         }
     }
 
-    /// Takes a charge that one of `peers` other nodes admitted, unless the debt already exceeds a burst and a second per peer.
-    /// Heartbeat delay cannot cause such a debt. Two peers that are cut off from each other can, without bound.
-    pub fn debit_from_peer(
-        &mut self,
-        app: &AppId,
-        policy: &Policy,
-        charge: &Charge,
-        peers: usize,
-        now_ms: u64,
-    ) {
+    /// Takes a charge that another node admitted.
+    ///
+    /// A lost debit, a partition or a restart leaves the nodes' buckets at different levels. Under sustained load the fullest one
+    /// would take every new token and lock the others out for good, so a debt that the peers evidently do not share is cancelled.
+    pub fn debit_from_peer(&mut self, app: &AppId, policy: &Policy, charge: &Charge, now_ms: u64) {
         let Some(limit) = policy.limit(&charge.subject, charge.kind) else {
             return;
         };
-        let is_capped = self.bucket(app, charge, limit, now_ms).is_some_and(|bucket| {
-            let per_peer_ms = bucket.burst_ms().saturating_add(PEER_DELAY_MS);
-            bucket.wait_ms(0) > per_peer_ms.saturating_mul(peers as u64)
-        });
-        if !is_capped {
-            self.take(app, charge, limit, now_ms);
+        match self.bucket(app, charge, limit, now_ms) {
+            Some(bucket) => bucket.take_for_peer(charge.cost, PEER_DELAY_MS),
+            None => self.take(app, charge, limit, now_ms),
         }
     }
 

@@ -42,15 +42,55 @@ fn send(limiter: &mut Limiter, policy: &Policy, subjects: &[Subject], now_ms: u6
 }
 
 #[test]
-fn the_debt_from_peers_is_capped() {
+fn the_debt_from_peers_is_bounded() {
     let policy = defaults(&[(Scope::App, Limit::per_second(10, 10))]);
     let mut limiter = Limiter::new(16);
     // Two peers that are cut off from each other both admit the full rate for a minute.
     for now_ms in (0..=60_000).step_by(100) {
-        limiter.debit_from_peer(&app(), &policy, &charge(Subject::App, 2), 2, now_ms);
+        limiter.debit_from_peer(&app(), &policy, &charge(Subject::App, 2), now_ms);
     }
     let limited = send(&mut limiter, &policy, &[Subject::App], 60_000).unwrap();
-    assert!((4_000..=4_300).contains(&limited.wait_ms), "{limited:?}");
+    assert!(limited.wait_ms <= 1_200, "{limited:?}");
+}
+
+#[test]
+fn nodes_whose_buckets_have_diverged_share_the_rate_again() {
+    const HEARTBEAT_MS: u64 = 150;
+    for (rate, per_seconds, burst) in [(30, 1, 30), (30, 1, 5), (5, 1, 10), (1, 5, 3)] {
+        let limit = Limit {
+            per_seconds,
+            ..Limit::per_second(rate, burst)
+        };
+        let policy = defaults(&[(Scope::App, limit)]);
+        let mut nodes = [(); 3].map(|()| Limiter::new(16));
+        // Debits that only the last node has received.
+        nodes[2].debit_from_peer(&app(), &policy, &charge(Subject::App, 3 * burst), 0);
+        let (mut admitted, mut unsent) = ([0; 3], [0; 3]);
+        let periods = 60;
+        for now_ms in (0..u64::from(periods * per_seconds) * 1_000).step_by(10) {
+            for node in 0..3 {
+                if send(&mut nodes[node], &policy, &[Subject::App], now_ms).is_none() {
+                    admitted[node] += 1;
+                    unsent[node] += 1;
+                }
+                if now_ms % HEARTBEAT_MS == node as u64 * 40 && unsent[node] > 0 {
+                    let debit = charge(Subject::App, std::mem::take(&mut unsent[node]));
+                    for peer in [(node + 1) % 3, (node + 2) % 3] {
+                        nodes[peer].debit_from_peer(&app(), &policy, &debit, now_ms);
+                    }
+                }
+            }
+        }
+        let (allowance, total) = (burst + rate * periods, admitted.iter().sum::<u32>());
+        assert!(
+            total.abs_diff(allowance) <= allowance / 20,
+            "{limit}: {admitted:?}"
+        );
+        assert!(
+            admitted.iter().all(|share| *share >= total / 10),
+            "{limit}: {admitted:?}"
+        );
+    }
 }
 
 #[test]
