@@ -75,14 +75,14 @@ pub fn apply_to(seed: u64) -> bool {
 }
 
 impl Rollout {
-    /// The rollout of a seed, and the operator's task, which changes limits until `until`.
+    /// The rollout of a seed, and the operator's task, which changes the other limits until `until` and then removes them.
     pub fn new(seed: u64, net: Network, host: HostId, until: Us) -> (Self, impl Future<Output = ()>) {
         let mut random = stream(seed, "rate limits");
         // The first channel gets about eight messages a second, and the second one about one from each user in two seconds.
         let busiest = Fixed {
             channel: Channel(0),
             kind: Kind::Message,
-            rate: random.random_range(2..=5),
+            rate: random.random_range(3..=6),
             per_seconds: 1,
             burst: random.random_range(1..=4),
         };
@@ -90,7 +90,7 @@ impl Rollout {
             channel: Channel(1),
             kind: Kind::SlowMode,
             rate: 1,
-            per_seconds: random.random_range(1..=3),
+            per_seconds: random.random_range(1..=2),
             burst: 1,
         };
         let (fixed, is_acked) = ([busiest, slow], Arc::new(AtomicBool::new(false)));
@@ -112,6 +112,11 @@ impl Rollout {
                     .await;
                 sleep(Duration::from_millis(random.random_range(CHANGE_PAUSE_MS))).await;
             }
+            // The backlog of the faults could outlast the run at one request a second.
+            let changes = remove_defaults();
+            operator
+                .insist(&Request::Limits(LimitsRequest::Change { app, changes }))
+                .await;
             anyhow::Ok(())
         };
         (rollout, async move {
@@ -200,6 +205,19 @@ fn random_change(random: &mut StdRng) -> RuleChange {
     };
     let rule = Rule { target, kind, limit };
     RuleChange::Set(NamedRule { rule, names: None })
+}
+
+/// Removes all limits that [`random_change`] can set.
+fn remove_defaults() -> Vec<RuleChange> {
+    let of_back_end = [Scope::Group, Scope::Channel, Scope::User].map(Target::Each);
+    let targets = Scope::ALL
+        .iter()
+        .copied()
+        .map(Target::Operator)
+        .chain(of_back_end);
+    targets
+        .map(|target| RuleChange::Remove { target, kind: None })
+        .collect()
 }
 
 #[cfg(test)]
