@@ -138,7 +138,7 @@ fn a_stored_message_gets_its_ack_after_a_cached_refusal() {
         limited(request, Kind::SlowMode, SIX_HOURS_MS, 1_000),
     );
     let ack = ack(request_at(&mut machine, 1_000), 1);
-    feed(&mut machine, 1_000, ack.clone());
+    feed(&mut machine, 1_000, ack);
     assert_eq!(answers(&events(&mut machine)), [(op, Ok(Answer::Sent(ack)))]);
 }
 
