@@ -99,9 +99,32 @@ impl AppLimits {
         origin: Origin<'_>,
         channel: Option<ChannelNumber>,
     ) -> Result<Allowance, Limited> {
-        let charges: Vec<Charge> = subjects(origin, channel)
-            .map(|subject| charge(subject, 1))
-            .collect();
+        self.allow(origin, subjects(origin, channel))
+    }
+
+    /// Admits a replay of the hot ring. Only the user's bucket can refuse it, so that other users' reads cannot keep a client
+    /// from live delivery. A shared bucket pays unless it is empty, so that replays cannot build up a debt there.
+    pub fn admit_replay(
+        self: &Arc<Self>,
+        origin: Origin<'_>,
+        channel: ChannelNumber,
+    ) -> Result<Allowance, Limited> {
+        let user = Subject::User(origin.who.number);
+        let mut allowance = self.allow(origin, [user.clone()].into_iter())?;
+        for shared in subjects(origin, Some(channel)).filter(|subject| *subject != user) {
+            if let Ok(admitted) = self.allow(origin, [shared].into_iter()) {
+                allowance.charged.extend(admitted.charged);
+            }
+        }
+        Ok(allowance)
+    }
+
+    fn allow(
+        self: &Arc<Self>,
+        origin: Origin<'_>,
+        subjects: impl Iterator<Item = Subject>,
+    ) -> Result<Allowance, Limited> {
+        let charges: Vec<Charge> = subjects.map(|subject| charge(subject, 1)).collect();
         let (policy, now_ms) = (self.policy(), self.now_ms());
         let verdict = self
             .tables

@@ -1,12 +1,12 @@
 //! Starts the deliveries of new subscriptions once their responses are written.
 //!
-//! A subscription from an old position replays the hot ring, which counts as history. While the history limit is exceeded, its
-//! start is delayed. A subscription at the head always starts at once.
+//! A subscription from an old position replays the hot ring, which counts as history. While the user's history limit is
+//! exceeded, its start is delayed; shared limits delay only older pages. A subscription at the head always starts at once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use throng_protocol::ids::{ChannelNumber, Seq};
+use throng_protocol::ids::ChannelNumber;
 use throng_protocol::rate_limit::Limited;
 use tokio::time::{Duration, Instant};
 
@@ -61,7 +61,7 @@ impl Attaching {
 
 /// Charges the part of a subscription's history that the ring holds. Older parts are charged page by page.
 fn charge_replay(member: &Member, channel: &Channel) -> Result<(), Limited> {
-    if let Some(allowance) = member.admit_catch_up(channel, Seq(0))? {
+    if let Some(allowance) = member.admit_replay(channel)? {
         let bytes = channel.unsent_bytes(member.seat, member.history_until(channel));
         allowance.debit(bytes as u64);
     }

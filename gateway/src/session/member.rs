@@ -114,6 +114,13 @@ impl Member {
         })
     }
 
+    /// Admits a subscription's replay of the hot ring; `None` if no limit applies to it.
+    pub fn admit_replay(&self, channel: &Channel) -> Result<Option<Allowance>, Limited> {
+        self.limit_catch_up(channel, Seq(0), |origin, number| {
+            self.limits().admit_replay(origin, number)
+        })
+    }
+
     /// Calls `admit` if a limit applies to a subscription's entries after `from`, and counts a refusal as a delay.
     fn limit_catch_up<T>(
         &self,

@@ -258,3 +258,27 @@ async fn a_catch_up_page_waits_if_the_limit_was_reached_during_its_read() {
         ann.take(3, 0, 400).await;
     }
 }
+
+#[tokio::test]
+async fn a_shared_limit_counts_a_replay_of_the_ring_but_does_not_delay_it() {
+    for scope in [Scope::App, Scope::Group, Scope::Channel] {
+        let edge = edge_with(scope, Limit::per_second(1, BODY_BYTES)).await;
+        let mut ann = Client::open(&edge, "ann").await;
+        ann.subscribe(3, None).await;
+        for key in 1..=3 {
+            edge.core
+                .append(3, key, Bytes::from(vec![0; BODY_BYTES as usize]));
+        }
+        ann.take(3, 0, 3).await;
+        for _ in 0..2 {
+            ann.subscribe(3, Some(0)).await;
+            ann.take(3, 0, 3).await;
+        }
+        let error = limited(read(&mut ann, 3, 1).await, scope, KIND);
+        let debt_bytes = error.limit.unwrap().limited_for_ms / 1_000;
+        assert!(
+            debt_bytes < 3 * BODY_BYTES,
+            "a debt of {debt_bytes} bytes is more than one replay"
+        );
+    }
+}
