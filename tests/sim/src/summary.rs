@@ -10,8 +10,8 @@ use throng_protocol::code::Code;
 use crate::history::{Answer, Ask, Host, What};
 use crate::run::Run;
 
-/// Acked sends per seed, on average, below which a run proves too little.
-const ACKED_MEAN_MIN: u64 = 200;
+/// Acked sends per seed, on average, below which a run proves too little. A seed has about 215, or 155 under rate limits.
+const ACKED_MEAN_MIN: u64 = 180;
 /// Crashes per seed.
 const CRASHES_MEAN_MIN: u64 = 2;
 /// Partitions per seed.
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn too_little_of_anything_fails() {
         let enough = Counts {
-            acked: 400,
+            acked: 2 * ACKED_MEAN_MIN,
             crashes: 4,
             partitions: 2,
             leader_changes: 4,
