@@ -63,6 +63,9 @@ const EXACT: Bounds = Bounds {
     all_leaders: true,
 };
 
+/// A partition leaves tokens unused at some node, so a later phase may begin with up to a burst in its bucket.
+const HEALED: Bounds = Bounds { bursts: 1.0, ..EXACT };
+
 /// Failovers cost time, so a fault has only an upper bound, and half the allowance to show that the load went on.
 const fn faulty(sides: f64, bursts: f64) -> Bounds {
     Bounds {
@@ -78,7 +81,7 @@ struct Script<'a> {
     findings: &'a mut Findings,
     /// The start of the current phase.
     began: Us,
-    /// The tokens in each bucket at that time: it is full at first, and then kept empty.
+    /// The tokens in each bucket at that time: it is full at first, and then kept empty until a fault.
     tokens: u32,
 }
 
@@ -110,7 +113,7 @@ fn run(options: Options, findings: &mut Findings) -> Result<()> {
 
     script.cut(0, &[1, 2]);
     script.testbed.run_for(4 * SECOND);
-    script.judge("one node isolated", &faulty(1.0, 0.0));
+    script.judge("one node isolated", &faulty(1.0, 1.0));
     script.heal()?;
 
     script.testbed.cores[0].crash();
@@ -168,7 +171,7 @@ impl<'a> Script<'a> {
         });
     }
 
-    /// Heals the partition, and checks that the limit is exact again, with no leader locked out.
+    /// Heals the partition, and checks that the limit holds again, with no leader locked out.
     fn heal(&mut self) -> Result<()> {
         self.testbed.net.set(|net| net.heal());
         self.testbed.await_ready()?;
@@ -177,7 +180,7 @@ impl<'a> Script<'a> {
         self.testbed.run_for(2 * SECOND);
         self.judge("healing", &faulty(2.0, 0.0));
         self.testbed.run_for(6 * SECOND);
-        self.judge("healed", &EXACT);
+        self.judge("healed", &HEALED);
         Ok(())
     }
 
