@@ -224,10 +224,13 @@ pub async fn delete_channel(
         Ok(info) => info.number,
         // It was deleted before, for all that is known; no channel has this number.
         Err(error) if error.code() == Code::ChannelUnknown => {
-            // An earlier attempt may have failed before it removed the rate limits.
-            let (group, channel) = (group.clone(), channel.clone());
-            let removal = RuleChange::RemoveChannel(ChannelNames { group, channel });
-            remove_deleted(&api, &caller.app, removal).await?;
+            // An earlier attempt may have failed before it removed the rate limits. For a member, the extra step would distinguish
+            // this channel from a private one.
+            if deciding.by.is_none() {
+                let (group, channel) = (group.clone(), channel.clone());
+                let removal = RuleChange::RemoveChannel(ChannelNames { group, channel });
+                remove_deleted(&api, &caller.app, removal).await?;
+            }
             ChannelNumber(0)
         }
         Err(error) => return Err(error),

@@ -23,7 +23,7 @@ use crate::{Api, now_ms, unexpected};
 pub struct Deciding {
     /// The acting member, who needs the permission `manage` and access to the channel; defaults to the app.
     #[param(value_type = Option<String>)]
-    by: Option<UserId>,
+    pub(crate) by: Option<UserId>,
 }
 
 impl Deciding {
