@@ -17,6 +17,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "asks again, before a deadline, while a node goes by the keys of a moment ago",
     ),
     (
+        "protocol/transport/src/hedge.rs",
+        "a slow call is what is tested; the clock is paused",
+    ),
+    (
         "core/api/tests/api/call_limit.rs",
         "polls before a deadline until the node has loaded a changed limit",
     ),
