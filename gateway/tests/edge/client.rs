@@ -108,8 +108,9 @@ impl Client {
     }
 
     async fn log_in(&mut self, user: &str) {
-        let Message::Welcome(welcome) = self.authenticate(token(user)).await else {
-            panic!("not welcome");
+        let welcome = match self.authenticate(token(user)).await {
+            Message::Welcome(welcome) => welcome,
+            other => panic!("{user} is not welcome: {other:?}"),
         };
         assert_eq!(welcome.user.as_str(), user);
         let Welcome {

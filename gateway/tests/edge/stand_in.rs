@@ -113,6 +113,8 @@ pub struct State {
     /// Told when a page is held.
     pub page_held: Notify,
     pub no_leader: AtomicBool,
+    /// While set, nodes report the shards that they lead. Otherwise an edge finds the leader by trial, as with an older release.
+    reports_leads: AtomicBool,
     /// Bumped to end all feed lanes.
     pub cut_feeds: watch::Sender<usize>,
     /// Entries that the next batch leaves out at its beginning.
@@ -193,6 +195,7 @@ impl State {
             hold_pages: watch::Sender::new(false),
             page_held: Notify::new(),
             no_leader: AtomicBool::new(false),
+            reports_leads: AtomicBool::new(false),
             cut_feeds: watch::Sender::new(0),
             skip: AtomicUsize::new(0),
             pending: Mutex::default(),
@@ -685,6 +688,11 @@ impl State {
 
     async fn answer_of(&self, node: NodeId, request: Request) -> Answer {
         self.rounds.pass(&request).await;
+        if matches!(request, Request::Node(NodeRequest::Leads)) && self.reports_leads.load(Ordering::SeqCst) {
+            let map = self.map.lock();
+            let shards = map.shards.iter().filter(|_| node == LEADER);
+            return Ok(Reply::Leads(shards.map(|shard| shard.id).collect()));
+        }
         let any = matches!(
             request,
             Request::Meta(MetaRequest::Map) | Request::Erasure(_) | Request::Node(NodeRequest::Upgrade(_))
@@ -842,6 +850,7 @@ impl Edge {
     pub async fn over(front: impl Fn(&str) -> String) -> Self {
         let nodes = [LEADER, FOLLOWER];
         let edge = Self::reached_at(GatewayLimits::default(), None, &nodes, None, 1, VERSIONS, front).await;
+        edge.core.reports_leads.store(true, Ordering::SeqCst);
         // The first clients of an edge that is far away and has only started are told to try again.
         edge.gateway.as_ref().unwrap().ready().await;
         edge
