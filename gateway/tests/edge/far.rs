@@ -16,7 +16,7 @@ const BACK: Duration = Duration::from_millis(1_500);
 /// Longer than all of a test takes, so that one in which nothing comes back fails.
 const WHOLE_TEST: Duration = Duration::from_secs(60);
 
-/// What a busy machine may add to it, and a packet that is lost on the way back: it is repeated after three round trips.
+/// What backoffs may add to it, and a packet that is lost on the way back: it is repeated after three round trips.
 const SPARE: Duration = Duration::from_millis(500 + 3 * 250);
 
 /// Sends until a message is taken; says where it is in the log. None is refused for good.
@@ -97,13 +97,13 @@ async fn everything_goes_on_after(away: Duration) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn everything_goes_on_after_a_short_cut() {
     let test = everything_goes_on_after(Duration::from_millis(1_500));
     timeout(WHOLE_TEST, test).await.expect("served again");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn everything_goes_on_after_a_cut_that_no_connection_outlives() {
     let test = everything_goes_on_after(Duration::from_secs(8));
     timeout(WHOLE_TEST, test).await.expect("served again");

@@ -34,5 +34,6 @@ mod stamps;
 mod stand_in;
 mod tokens;
 mod unread;
+mod virtual_time;
 mod way;
 mod workers;

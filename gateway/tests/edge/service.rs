@@ -17,7 +17,7 @@ use crate::way::Link;
 /// The edge that others are told of.
 const OTHER: &str = "other:7443";
 
-/// Within what time clients should be somewhere else, on a quiet machine.
+/// Within what time clients should be somewhere else.
 const MOVED: Duration = Duration::from_secs(5);
 
 async fn far_edge() -> (Edge, Arc<Link>) {

@@ -34,6 +34,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use crate::held::Rounds;
 use crate::online::Presence;
 use crate::rights::{Group, Placed};
+use crate::virtual_time;
 
 #[path = "stand_in/answers.rs"]
 mod answers;
@@ -841,15 +842,26 @@ impl Edge {
         Self::with_cores(GatewayLimits::default(), None, &[LEADER, FOLLOWER], None, 1).await
     }
 
-    /// With a follower that nobody reaches.
+    /// With a follower that nobody reaches, in virtual time.
     pub async fn with_dead_follower() -> Self {
-        Self::with_cores(GatewayLimits::default(), None, &[LEADER], Some(FOLLOWER), 1).await
+        virtual_time::start();
+        Self::with_cores(GatewayLimits::default(), Some(1), &[LEADER], Some(FOLLOWER), 1).await
     }
 
-    /// With a follower, and nodes that are reached at other addresses than those they listen on.
+    /// With a follower, and nodes that are reached at other addresses than those they listen on, in virtual time.
     pub async fn over(front: impl Fn(&str) -> String) -> Self {
+        virtual_time::start();
         let nodes = [LEADER, FOLLOWER];
-        let edge = Self::reached_at(GatewayLimits::default(), None, &nodes, None, 1, VERSIONS, front).await;
+        let edge = Self::reached_at(
+            GatewayLimits::default(),
+            Some(1),
+            &nodes,
+            None,
+            1,
+            VERSIONS,
+            front,
+        )
+        .await;
         edge.core.reports_leads.store(true, Ordering::SeqCst);
         // The first clients of an edge that is far away and has only started are told to try again.
         edge.gateway.as_ref().unwrap().ready().await;

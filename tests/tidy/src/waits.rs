@@ -85,6 +85,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "how long a write lingers is what is tested; the clock is paused",
     ),
     (
+        "gateway/tests/edge/virtual_time.rs",
+        "advances a paused clock in steps",
+    ),
+    (
         "gateway/tests/edge/way.rs",
         "how long a way takes, and for how long it is cut, are what is tested",
     ),
