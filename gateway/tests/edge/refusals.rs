@@ -212,7 +212,7 @@ async fn sends_into_one_channel_that_are_in_flight_together_keep_their_order() {
 async fn a_core_that_does_not_answer_at_all_makes_requests_unavailable_in_bounded_time() {
     let mut edge = Edge::start().await;
     let mut config = edge.config.clone();
-    config.cores[0].address = "127.0.0.1:9".to_owned();
+    config.cores[0].address = crate::stand_in::silent_address();
     config.observe = None;
     let lonely = throng_gateway::Gateway::start(config).await.unwrap();
     assert!(lonely.unready().is_some());

@@ -11,7 +11,7 @@ use throng_transport::{ClientEndpoint, ConnectError, LinkClosed, Trust};
 use tokio::time::{Duration, Instant};
 
 use crate::client::{Client, token};
-use crate::stand_in::Edge;
+use crate::stand_in::{Edge, silent_address};
 use crate::way::Link;
 
 /// The edge that others are told of.
@@ -106,8 +106,7 @@ async fn an_edge_whose_known_core_nodes_are_gone_asks_the_configured_ones() {
     gone.version += 1;
     gone.nodes = vec![NodeInfo {
         id: NodeId(9),
-        // The port of `discard`, where nothing answers.
-        address: "127.0.0.1:9".to_owned(),
+        address: silent_address(),
     }];
     gone.shards
         .iter_mut()

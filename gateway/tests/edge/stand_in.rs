@@ -1,10 +1,10 @@
 //! An edge under test and the core node it talks to.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -908,8 +908,7 @@ impl Edge {
         }
         nodes.extend(dead.map(|id| NodeInfo {
             id,
-            // The port of `discard`, where nothing answers.
-            address: "127.0.0.1:9".to_owned(),
+            address: silent_address(),
         }));
         let address = nodes[0].address.clone();
         let replicas = nodes.len();
@@ -951,6 +950,12 @@ impl Edge {
             _folder: folder,
         }
     }
+}
+
+/// The address of a socket that never answers.
+pub fn silent_address() -> String {
+    static SOCKET: LazyLock<UdpSocket> = LazyLock::new(|| UdpSocket::bind(("127.0.0.1", 0)).unwrap());
+    SOCKET.local_addr().unwrap().to_string()
 }
 
 fn start_core(ca: &DevCa, state: &Arc<State>, node: NodeId, versions: &[u16]) -> NodeInfo {
