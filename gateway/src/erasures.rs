@@ -34,18 +34,23 @@ struct Names {
 }
 
 impl RevokedTokens {
+    /// Whether the list has been read. Until then no login succeeds.
+    pub fn is_loaded(&self) -> bool {
+        *self.loaded.borrow()
+    }
+
+    /// Waits until the list has been read.
+    pub async fn until_loaded(&self) {
+        // Fails only if the sender is gone, which `self` rules out.
+        let _ = self.loaded.subscribe().wait_for(|loaded| *loaded).await;
+    }
+
     /// Refuses a verified token that predates an erasure of its user. On an edge that has just started, it first waits for the list.
     pub async fn check(&self, token: &str, by: Deadline) -> Result<(), Refused> {
-        if !*self.loaded.borrow() {
-            let mut loaded = self.loaded.subscribe();
-            let is_late = timeout_at(by.at(), loaded.wait_for(|loaded| *loaded))
-                .await
-                .is_err();
-            if is_late {
-                return Err(Refused::unavailable(
-                    "the list of erased users could not be read in time",
-                ));
-            }
+        if !self.is_loaded() && timeout_at(by.at(), self.until_loaded()).await.is_err() {
+            return Err(Refused::unavailable(
+                "the list of erased users could not be read in time",
+            ));
         }
         if self.names.lock().erased_ms.is_empty() {
             return Ok(());

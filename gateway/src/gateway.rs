@@ -294,8 +294,9 @@ impl Gateway {
     /// Why the edge is not ready for clients, in short; `None` if it is. [`Self::missing`] says more.
     pub fn unready(&self) -> Option<&'static str> {
         let draining = self.shared.get().drain.borrow().is_some();
-        self.missing().map(|_| match draining {
+        self.missing().map(|missing| match draining {
             true => "the edge is draining",
+            false if missing == observe::LOADING => observe::LOADING,
             false if self.shared.get().upstream.missing().is_none() => "the edge's certificate has expired",
             false => "the edge cannot reach the shard leaders that it needs",
         })
@@ -306,15 +307,20 @@ impl Gateway {
         observe::missing(&self.shared.get())
     }
 
-    /// Waits until the edge reaches the leader of every shard, or enough of them if others stay out of reach.
+    /// Waits until the edge has the list of erased users, and reaches the leader of every shard, or enough of them if others stay
+    /// out of reach.
     pub async fn ready(&self) {
         let mut states = self.shared.subscribe();
         loop {
             let shared = Arc::clone(&states.borrow_and_update());
+            let serves = async {
+                shared.revoked_tokens.until_loaded().await;
+                shared.upstream.reached().await;
+            };
             tokio::select! {
                 biased;
                 Ok(()) = states.changed() => {}
-                () = shared.upstream.reached() => return,
+                () = serves => return,
             }
         }
     }

@@ -17,6 +17,9 @@ use crate::reload::CLIENTS;
 use crate::shared::{Current, Shared};
 use crate::workers::Workers;
 
+/// Why an edge that reaches the core cannot admit clients yet.
+pub(crate) const LOADING: &str = "the edge is still reading the list of erased users";
+
 struct Observed {
     shared: Current,
     workers: Arc<Workers>,
@@ -69,7 +72,13 @@ pub(crate) fn missing(shared: &Shared) -> Option<String> {
         Some(conflict) => format!("{conflict}. Otherwise: {missing}"),
         None => missing,
     };
-    shared.upstream.missing().map(explained).or_else(expired)
+    let loading = || (!shared.revoked_tokens.is_loaded()).then(|| LOADING.to_owned());
+    shared
+        .upstream
+        .missing()
+        .map(explained)
+        .or_else(loading)
+        .or_else(expired)
 }
 
 /// No client accepts an expired certificate. One that the edge renews itself expires only by a wrong clock.

@@ -1,6 +1,7 @@
 //! An edge that loses the core: what its clients are told, and who still gets in.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use throng_gateway::Gateway;
 use throng_protocol::code::Code;
@@ -8,9 +9,9 @@ use throng_protocol::ids::NodeId;
 use throng_protocol::message::{Message, Service};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_transport::{ClientEndpoint, ConnectError, LinkClosed, Trust};
-use tokio::time::{Duration, Instant};
+use tokio::time::{Duration, Instant, timeout};
 
-use crate::client::{Client, token};
+use crate::client::{Client, PATIENCE, token};
 use crate::stand_in::{Edge, silent_address};
 use crate::way::Link;
 
@@ -94,6 +95,27 @@ async fn an_edge_that_knows_no_other_takes_clients_without_the_core_and_tells_th
         Message::Welcome(_)
     ));
     assert_eq!(again.service().await, lost(&[]));
+}
+
+#[tokio::test]
+async fn an_edge_is_not_ready_until_it_has_the_list_of_erased_users() {
+    let (mut edge, _link) = far_edge().await;
+    drop(edge.gateway.take());
+    edge.core.no_erasures.store(true, Ordering::SeqCst);
+    let gateway = Gateway::start(edge.config.clone()).await.unwrap();
+    edge.addr = gateway.listen_addr();
+    let early = timeout(Duration::from_secs(3), gateway.ready()).await;
+    assert!(early.is_err(), "it is ready, but would refuse every login");
+    let reason = Some("the edge is still reading the list of erased users");
+    assert_eq!(
+        (gateway.missing().as_deref(), gateway.unready()),
+        (reason, reason)
+    );
+
+    edge.core.no_erasures.store(false, Ordering::SeqCst);
+    timeout(PATIENCE, gateway.ready()).await.expect("ready");
+    assert_eq!(gateway.missing(), None);
+    Client::open(&edge, "ann").await;
 }
 
 /// As after a recovery, when other nodes have joined the one that was left and it ends before the edge hears of them.

@@ -144,6 +144,8 @@ pub struct State {
     pub upgrading: Mutex<Option<ShardId>>,
     /// While set, management does not say how far the group is.
     pub no_extent: AtomicBool,
+    /// While set, the list of erased users is unavailable.
+    pub no_erasures: AtomicBool,
     /// Signals to users, wherever they are online.
     pub presence: Presence,
     /// What users have hidden, by their names and the channels.
@@ -212,6 +214,7 @@ impl State {
             read_commands: AtomicUsize::new(0),
             upgrading: Mutex::default(),
             no_extent: AtomicBool::new(false),
+            no_erasures: AtomicBool::new(false),
             presence: Presence::default(),
             hidden: Mutex::default(),
             rounds: Rounds::default(),

@@ -29,6 +29,7 @@ impl State {
             Request::Shard { shard, request } => self.of_shard(shard, request),
             Request::User(request) => self.of_user(request),
             Request::Node(NodeRequest::Upgrade(_)) => Ok(Reply::Upgrade(UpgradeReply::Level(2))),
+            Request::Erasure(_) if self.no_erasures.load(Ordering::SeqCst) => Err(no(Code::Unavailable)),
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Limits(request) => self.limits.answer(request),
