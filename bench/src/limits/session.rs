@@ -20,7 +20,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::cluster::App;
 use crate::fanout::load::throng::Factory;
-use crate::fanout::load::wire::Control;
+use crate::fanout::load::wire::{Control, RetryableLogin};
 
 /// How long a response may take. An edge answers `unavailable` long before.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(60);
@@ -144,7 +144,15 @@ impl Session {
     ) -> Result<Self> {
         let address = factory.edges().get(edge).context("an edge is missing")?;
         let endpoint = factory.endpoint(rand::random::<u16>().into());
-        let (link, control) = Control::open(endpoint, address, factory.token(&user)?).await?;
+        let deadline = Instant::now() + RESPONSE_TIME_MAX;
+        let (link, control) = loop {
+            match Control::open(endpoint, address, factory.token(&user)?).await {
+                Err(error) if error.is::<RetryableLogin>() && Instant::now() < deadline => {
+                    sleep(RETRY_PAUSE).await
+                }
+                opened => break opened?,
+            }
+        };
         let (writer, reader) = control.split();
         let place = Place {
             group: app.group.clone(),

@@ -2,15 +2,17 @@
 //! late is late at the server. They authenticate, read their lanes and ack as the specification asks;
 //! they hold nothing, order nothing and come back from nothing, which other tests are for.
 
+use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use bytes::{Buf as _, BytesMut};
 use parking_lot::Mutex;
+use throng_protocol::code::Class;
 use throng_protocol::frame;
 use throng_protocol::ids::{ChannelId, ChannelNumber, DeviceId, GroupId, Position, SessionId, Ts};
-use throng_protocol::message::{Authenticate, ClientAck, Deliver, Hello, Join, Message, Subscribe};
+use throng_protocol::message::{self, Authenticate, ClientAck, Deliver, Hello, Join, Message, Subscribe};
 use throng_protocol::session::client::AckPace;
 use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, RecvHalf};
 
@@ -106,6 +108,16 @@ pub struct Control {
     session: SessionId,
 }
 
+/// A refusal of a login that may succeed later, as after an election.
+#[derive(Debug)]
+pub struct RetryableLogin(message::Error);
+
+impl Display for RetryableLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "not welcome: {:?}", self.0)
+    }
+}
+
 impl Control {
     /// Connects and authenticates.
     pub async fn open(endpoint: &ClientEndpoint, edge: &str, token: String) -> Result<(Arc<dyn Link>, Self)> {
@@ -143,6 +155,7 @@ impl Control {
                     control.session = welcome.session;
                     return Ok((link, control));
                 }
+                Message::Error(error) if error.class == Class::Retryable => bail!(RetryableLogin(error)),
                 other => bail!("not welcome: {other:?}"),
             }
         }
