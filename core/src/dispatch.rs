@@ -11,6 +11,7 @@ mod changes;
 mod channel;
 mod context;
 mod deletion;
+mod devices;
 mod digest;
 pub(crate) mod erasure;
 mod fences;
@@ -32,6 +33,7 @@ mod mentions;
 mod message;
 mod meta;
 mod node;
+mod notifications;
 mod online;
 mod preferences;
 mod profiles;
@@ -81,6 +83,8 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         Request::Erasure(request) => erasure::permitted(peer, request),
         Request::Profile(request) => profiles::permitted(peer, request),
         Request::Limits(request) => rate_limits::permitted(peer, request),
+        Request::Notify(request) => notifications::permitted(peer, request),
+        Request::Devices(request) => devices::permitted(peer, request),
         // An edge is ready when it reaches who leads.
         Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
@@ -142,7 +146,12 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Deletion { .. } => false,
         },
         Request::User(request) => !matches!(request, UserRequest::Online { .. }),
-        Request::Node(_) | Request::Erasure(_) | Request::Profile(_) | Request::Limits(_) => false,
+        Request::Node(_)
+        | Request::Erasure(_)
+        | Request::Profile(_)
+        | Request::Limits(_)
+        | Request::Notify(_)
+        | Request::Devices(_) => false,
     }
 }
 
@@ -207,6 +216,8 @@ async fn execute_other(ctx: &Context, peer: PeerId, request: Request) -> Answer 
         Request::Erasure(request) => erasure::execute(ctx, request).await,
         Request::Profile(request) => profiles::execute(ctx, request).await,
         Request::Limits(request) => rate_limits::execute(ctx, request).await,
+        Request::Notify(request) => notifications::execute(ctx, request).await,
+        Request::Devices(request) => devices::execute(ctx, *request).await,
         Request::Node(request) => node::execute(ctx, request).await,
     }
 }

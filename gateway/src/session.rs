@@ -19,6 +19,7 @@ mod member;
 mod members;
 mod memberships;
 mod mentions;
+mod notifications;
 mod outbox;
 mod page;
 mod profiles;

@@ -532,6 +532,8 @@ fn changes(request: &Request) -> bool {
         ),
         Request::Fence { .. } => true,
         Request::Profile(request) => request.writes(),
+        Request::Notify(request) => request.writes(),
+        Request::Devices(request) => request.operation != cluster::DeviceOperation::List,
         Request::Limits(_) => false,
         Request::Meta(_) | Request::Channel { .. } | Request::Node(_) | Request::Erasure(_) => false,
     }

@@ -108,6 +108,7 @@ impl ChannelList {
             },
             live: false,
             titles: true,
+            levels: true,
         }
     }
 

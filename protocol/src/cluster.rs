@@ -12,6 +12,7 @@ mod apps;
 mod arrival;
 mod backup;
 mod codes;
+mod devices;
 mod digest;
 mod erasure;
 mod fence;
@@ -24,6 +25,7 @@ mod membership;
 mod mention;
 mod news;
 mod nodes;
+mod notify;
 mod pages;
 mod presence;
 mod profile;
@@ -54,6 +56,7 @@ pub use access::{
 pub use apps::{APPS_PAGE_MAX, AppChange, AppOutcome, AppSummary, AppsReply, AppsRequest};
 pub use arrival::{Arrival, FoundChannel};
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
+pub use devices::{DeviceOperation, DeviceReply, DeviceRequest};
 pub use digest::DigestReply;
 pub use erasure::{
     ERASED_NAME, ErasureNotice, ErasureNotices, ErasurePhase, ErasureReply, ErasureRequest, ErasureStatus,
@@ -74,13 +77,15 @@ pub use nodes::{
     ClusterNodes, GroupMembers, Hindrance, NewNode, NodeDirectory, NodeGroups, NodeStanding, NodesChange,
     NodesReply, NodesRequest,
 };
+pub use notify::{NotifyChange, NotifyReply, NotifyRequest};
 pub use pages::{
     BlockState, PAGE_BLOCKS_MAX, PAGE_READERS_MAX, PageAnswer, PagePlace, PageQuestion, STRETCH_BYTES_MAX,
     Stretch,
 };
 pub use presence::{
     ADDRESS_BYTES_MAX, DEVICE_READS_MAX, DEVICE_READS_PER_FRAME, DeviceRead, DeviceReads, EDGE_PLACE_SINCE,
-    EdgePlace, OnlineAt, PRESENCE_BEAT, PRESENCE_LANE, PresenceEvent, PresenceRequest, group_mark,
+    EdgePlace, OnlineAt, PRESENCE_BEAT, PRESENCE_LANE, PresenceEvent, PresenceRequest, SIGN_OUTS_SINCE,
+    group_mark,
 };
 pub use profile::{
     AppSettings, AppSettingsUpdate, ChangedProfiles, Heading, HeadingUpdate, ProfileReply, ProfileRequest,

@@ -16,6 +16,7 @@ pub use news::{NewsItem, NewsRow, pack_news, unpack_news};
 use crate::cluster::ReadUpTo;
 use crate::ids::{ChannelId, Epoch, Position, Seq, UserId};
 use crate::limits::{LIST_BODY_BYTES_MAX, LIST_ROWS_MAX, NAME_BYTES_MAX, TITLE_BYTES_MAX};
+use crate::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
 const PRIVATE: u64 = 1;
 const PINNED: u64 = 1 << 1;
@@ -26,6 +27,8 @@ const GONE: u64 = 1 << 5;
 const CONTENT: u64 = 1 << 6;
 /// Requested by `ReadList.titles`.
 const TITLE: u64 = 1 << 7;
+/// Requested by `ReadList.levels`.
+const LEVEL: u64 = 1 << 8;
 
 /// The flags that every client can read. Frozen: a part has no length, so a client cannot skip one that it does not know. Any other flag
 /// is allowed only for a client that has requested its part (LI-5.10-M18).
@@ -33,6 +36,38 @@ const BASE_FLAGS: u64 = 0x7f;
 
 /// The titles of the channels that have one. They travel beside the rows, because [`ListRow`] is frozen.
 pub type ChannelTitles = BTreeMap<ChannelId, String>;
+
+/// The notification levels of the rows that differ from their group's, or have mentions by name at the level `named`.
+pub type ChannelLevels = BTreeMap<ChannelId, RowLevel>;
+
+/// The notification part of a row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowLevel {
+    /// The channel's level, without quiet hours.
+    pub effective: EffectiveLevel,
+    /// At the level `named`, the number of unread messages that mention the user by name; otherwise 0.
+    pub named: u64,
+}
+
+impl RowLevel {
+    /// The part of a row with this level and `named` unread mentions by name.
+    pub fn new(effective: EffectiveLevel, named: u64) -> Self {
+        let named = if effective.level == NotifyLevel::Named {
+            named
+        } else {
+            0
+        };
+        Self { effective, named }
+    }
+
+    /// The row's share of the badge count. A hidden row has none, because the user could not find its messages.
+    pub fn badge(&self, row: &ListRow) -> u64 {
+        match row.hidden {
+            true => 0,
+            false => self.effective.level.badge(row.unread, row.mentions, self.named),
+        }
+    }
+}
 
 /// One channel in a user's channel list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,13 +122,14 @@ pub struct LastContent {
     pub body: Bytes,
 }
 
-/// Packs rows, which ascend by the bytes of their names. `now_s` is the time from which ages are told. `titles` must be empty
-/// unless the client has requested them.
-pub fn pack(rows: &[ListRow], titles: &ChannelTitles, now_s: u64) -> Vec<u8> {
+/// Packs rows, which ascend by the bytes of their names. `now_s` is the time from which ages are told. `titles` and `levels` must be
+/// empty unless the client has requested them.
+pub fn pack(rows: &[ListRow], titles: &ChannelTitles, levels: &ChannelLevels, now_s: u64) -> Vec<u8> {
     let (mut out, mut before) = (Vec::with_capacity(rows.len() * 24), "");
-    let readable = BASE_FLAGS | if titles.is_empty() { 0 } else { TITLE };
+    let flag = |is: bool, flag: u64| if is { flag } else { 0 };
+    let readable = BASE_FLAGS | flag(!titles.is_empty(), TITLE) | flag(!levels.is_empty(), LEVEL);
     for row in rows {
-        let flag = |is: bool, flag: u64| if is { flag } else { 0 };
+        let level = levels.get(&row.channel);
         let last = row.last.as_ref();
         let content = last.and_then(|last| last.content.as_ref());
         let title = titles.get(&row.channel).filter(|title| !title.is_empty());
@@ -104,7 +140,8 @@ pub fn pack(rows: &[ListRow], titles: &ChannelTitles, now_s: u64) -> Vec<u8> {
             | flag(last.is_some(), LAST)
             | flag(last.is_some_and(|last| last.gone), GONE)
             | flag(content.is_some(), CONTENT)
-            | flag(title.is_some(), TITLE);
+            | flag(title.is_some(), TITLE)
+            | flag(level.is_some(), LEVEL);
         put_flags(&mut out, flags, readable);
         put_name(&mut out, before, row.channel.as_str());
         before = row.channel.as_str();
@@ -127,6 +164,12 @@ pub fn pack(rows: &[ListRow], titles: &ChannelTitles, now_s: u64) -> Vec<u8> {
         }
         if let Some(title) = title {
             put_bytes(&mut out, title.as_bytes());
+        }
+        if let Some(RowLevel { effective, named }) = level {
+            put(&mut out, effective.level.number().into());
+            put(&mut out, effective.rule.number().into());
+            put(&mut out, effective.until_ms);
+            put(&mut out, *named);
         }
     }
     out
@@ -195,10 +238,10 @@ pub enum RowsError {
 }
 
 /// Reads what [`pack`] has written.
-pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<(Vec<ListRow>, ChannelTitles), RowsError> {
+pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<(Vec<ListRow>, ChannelTitles, ChannelLevels), RowsError> {
     let mut reader = Reader { bytes, at: 0 };
     let mut rows: Vec<ListRow> = Vec::new();
-    let mut titles = ChannelTitles::new();
+    let (mut titles, mut levels) = (ChannelTitles::new(), ChannelLevels::new());
     while reader.at < bytes.len() {
         if rows.len() == LIST_ROWS_MAX {
             return Err(RowsError::Many);
@@ -211,9 +254,12 @@ pub fn unpack(bytes: &Bytes, now_s: u64) -> Result<(Vec<ListRow>, ChannelTitles)
                 titles.insert(row.channel.clone(), title);
             }
         }
+        if flags & LEVEL != 0 {
+            levels.insert(row.channel.clone(), reader.level()?);
+        }
         rows.push(row);
     }
-    Ok((rows, titles))
+    Ok((rows, titles, levels))
 }
 
 struct Reader<'a> {
@@ -255,6 +301,20 @@ impl Reader<'_> {
                 generation,
             },
             last,
+        })
+    }
+
+    fn level(&mut self) -> Result<RowLevel, RowsError> {
+        let level = u8::try_from(self.number()?)
+            .ok()
+            .and_then(NotifyLevel::from_number);
+        let rule = u8::try_from(self.number()?)
+            .ok()
+            .and_then(NotifyRule::from_number);
+        let (level, rule) = level.zip(rule).ok_or(RowsError::Field)?;
+        Ok(RowLevel {
+            effective: EffectiveLevel::new(level, rule, self.number()?),
+            named: self.number()?,
         })
     }
 
@@ -388,8 +448,8 @@ mod tests {
             rows.dedup_by(|one, other| one.channel == other.channel);
             let titled = rows.iter().filter(|row| row.pinned);
             let titles = titled.map(|row| (row.channel.clone(), format!("№ {}", row.channel))).collect();
-            let packed = Bytes::from(pack(&rows, &titles, NOW_S));
-            prop_assert_eq!(unpack(&packed, NOW_S), Ok((rows, titles)));
+            let packed = Bytes::from(pack(&rows, &titles, &ChannelLevels::new(), NOW_S));
+            prop_assert_eq!(unpack(&packed, NOW_S), Ok((rows, titles, ChannelLevels::new())));
             for end in 0..packed.len() {
                 let _ = unpack(&packed.slice(..end), NOW_S);
             }
@@ -410,13 +470,13 @@ mod tests {
     #[test]
     fn an_empty_title_is_no_title() {
         let row = Bytes::from_static(&[0x80, 1, 0, 1, b'a', 1, 9, 1, 0, 0, 0, 0, 0]);
-        let (rows, titles) = unpack(&row, NOW_S).unwrap();
+        let (rows, titles, _) = unpack(&row, NOW_S).unwrap();
         assert_eq!((rows.len(), titles.len()), (1, 0));
     }
 
     #[test]
     fn what_is_no_row_is_refused() {
-        let of = |bytes: &[u8]| unpack(&Bytes::copy_from_slice(bytes), NOW_S).map(|(rows, _)| rows.len());
+        let of = |bytes: &[u8]| unpack(&Bytes::copy_from_slice(bytes), NOW_S).map(|(rows, ..)| rows.len());
         let row = |name: &[u8]| [&[0, 0, name.len() as u8], name, &[1, 9, 1, 0, 0, 0, 0]].concat();
         assert_eq!(of(&row(b"a")), Ok(1));
         assert_eq!(of(&[row(b"a"), row(b"b")].concat()), Ok(2));

@@ -10,6 +10,8 @@ mod change;
 #[macro_use]
 mod channel;
 #[macro_use]
+mod device;
+#[macro_use]
 mod group;
 #[macro_use]
 mod hidden;
@@ -23,6 +25,8 @@ mod member;
 mod membership;
 #[macro_use]
 mod mention;
+#[macro_use]
+mod notify;
 #[macro_use]
 mod opening;
 #[macro_use]
@@ -52,6 +56,7 @@ mod table;
 pub use change::*;
 pub use channel::*;
 pub use decode::DecodeError;
+pub use device::*;
 pub use group::*;
 pub use hidden::*;
 pub use intent::Intent;
@@ -61,6 +66,7 @@ pub use log::*;
 pub use member::*;
 pub use membership::*;
 pub use mention::*;
+pub use notify::*;
 pub use opening::*;
 pub use profile::*;
 pub use rights::*;

@@ -275,6 +275,7 @@ impl Reconciler {
                 version: self.version.clone(),
                 live: true,
                 titles: false,
+                levels: false,
             };
             let list = self.client.ask(read).await?;
             for changed in list.groups {

@@ -92,6 +92,7 @@ async fn counts(
             app: app.clone(),
             user: user.clone(),
             channels: some.to_vec(),
+            settings: None,
         });
         match api.ask(request).await? {
             Reply::Reads(found) => {

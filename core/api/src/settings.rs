@@ -68,6 +68,7 @@ pub async fn update_settings(
     let update = AppSettingsUpdate {
         clients_set_profiles: patch.clients_set_profiles,
         clients_set_titles: patch.clients_set_titles,
+        notification_level: None,
     };
     settings(&api, ProfileRequest::SetSettings { app, update }).await
 }

@@ -89,6 +89,10 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
         }
         Request::Erasure(_) => Ok(META_SHARD),
         Request::Profile(request) => super::profiles::route(ctx, request),
+        Request::Notify(request) => super::notifications::route(ctx, request),
+        Request::Devices(request) => ctx
+            .cluster
+            .shard_of(PlacementKey::Session(&request.app, &request.user)),
         Request::Limits(_) => super::rate_limits::route(ctx),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";

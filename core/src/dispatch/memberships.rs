@@ -120,6 +120,7 @@ fn empty_open_group(
         grant: granted(ctx, replica, of, &name, number, standing)?,
         channels: Vec::new(),
         title: String::new(),
+        defaults: Default::default(), // PLACEHOLDER
     }))
 }
 

@@ -143,6 +143,7 @@ pub(super) async fn reads(ctx: &Context, of: UserRef<'_>, mut channels: Vec<Chan
         index,
         all: all.shards,
         channels: reads,
+        settings: Box::default(), // PLACEHOLDER
     }))
 }
 

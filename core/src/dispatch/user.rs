@@ -25,7 +25,9 @@ pub(super) async fn execute(ctx: &Context, request: UserRequest) -> Answer {
             after,
         } => hidden::read(ctx, &grant, channel, epoch, after).await,
         UserRequest::Online { app, user, number } => online::edges(ctx, &app, &user, number).await,
-        UserRequest::Reads { app, user, channels } => {
+        UserRequest::Reads {
+            app, user, channels, ..
+        } => {
             let of = UserRef {
                 app: &app,
                 user: &user,

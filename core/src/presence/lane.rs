@@ -132,6 +132,7 @@ impl Users<'_> {
                 }
             }
             PresenceRequest::Offline { users } => self.edge_presence.leave(&users),
+            PresenceRequest::Activity { .. } => {} // PLACEHOLDER
             PresenceRequest::Read(reads) => {
                 self.presence
                     .forward_reads(self.shard, &self.edge_presence, &reads)

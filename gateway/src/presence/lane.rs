@@ -192,6 +192,7 @@ impl Lane {
                     self.online.signal(&users, &Arc::new(signal));
                 }
                 PresenceEvent::Listed(users) => self.online.listed(&users),
+                PresenceEvent::SignedOut(_) => {} // PLACEHOLDER
                 PresenceEvent::Read(reads) => reads.iter().for_each(|told| self.online.tell_read(told, None)),
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {

@@ -44,6 +44,7 @@ impl Requests {
                 app: who.app.clone(),
                 user: who.user.clone(),
                 channels: some.to_vec(),
+                settings: None,
             });
             async move {
                 self.shared.metrics.list_requests.inc();

@@ -336,7 +336,10 @@ fn size(group: &ListGroup, now_s: u64) -> usize {
         // With its offset, length and padding.
         bytes => bytes + 16,
     };
-    pack(&group.rows, &group.channel_titles, now_s).len() + group.group.as_str().len() + title + 32
+    pack(&group.rows, &group.channel_titles, &group.channel_levels, now_s).len()
+        + group.group.as_str().len()
+        + title
+        + 32
 }
 
 /// Reduces a group that fits in no response to its top-ranked rows. Titles never displace rows: they fill the remaining room, by rank.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_protocol::cluster::{
-    By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, ProfileRequest, Refusal, Request,
-    ShardRequest, UserRequest,
+    By, Change, ChannelRequest, FenceRequest, Grant, GroupRequest, NotifyRequest, ProfileRequest, Refusal,
+    Request, ShardRequest, UserRequest,
 };
 use throng_protocol::fair::{Flow, Priority, Shed};
 use throng_protocol::ids::{NodeId, ShardId};
@@ -89,6 +89,14 @@ pub(super) fn flow_of(request: &Request) -> Option<Flow> {
         Request::Profile(ProfileRequest::Users { app, .. } | ProfileRequest::SetUser { app, .. }) => {
             Some(Flow::app(app))
         }
+        Request::Notify(request) => match request {
+            NotifyRequest::Defaults { app, group, .. } | NotifyRequest::SetDefault { app, group, .. } => {
+                Some(Flow::group(app, group))
+            }
+            NotifyRequest::Settings { app, .. } | NotifyRequest::Change { app, .. } => Some(Flow::app(app)),
+            NotifyRequest::AppDefaults { .. } => None,
+        },
+        Request::Devices(request) => Some(Flow::app(&request.app)),
         Request::Shard { request, .. } => shard_flow(request),
         Request::Channel { request, .. } => match request {
             ChannelRequest::Page { grant, .. }

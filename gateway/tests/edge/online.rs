@@ -85,7 +85,7 @@ impl Presence {
             PresenceRequest::Online { users } => online.extend(users),
             PresenceRequest::Offline { users } => online.retain(|user| !users.contains(user)),
             // What users read is for edges that others are at.
-            PresenceRequest::Read(_) => {}
+            PresenceRequest::Read(_) | PresenceRequest::Activity { .. } => {}
         });
     }
 }

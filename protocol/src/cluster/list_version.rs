@@ -201,6 +201,7 @@ mod tests {
                 },
                 channels: channels.iter().map(place).collect(),
                 title: String::new(),
+                defaults: crate::notify::GroupDefaults::default(),
             }),
         }
     }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Grant;
 use crate::encoding::Since;
 use crate::ids::{ChannelId, ChannelNumber, GroupId, ShardId};
+use crate::notify::GroupDefaults;
 
 /// Most channels that one answer names with the groups of a user; a group more is not begun then.
 pub const MEMBERSHIP_CHANNELS_MAX: usize = 10_000;
@@ -33,6 +34,9 @@ pub struct OpenGroup {
     /// The group's title; empty unless it has one and titles were requested.
     #[serde(with = "Since::<3>")]
     pub title: String,
+    /// The group's notification defaults.
+    #[serde(with = "Since::<3>")]
+    pub defaults: GroupDefaults,
 }
 
 /// A channel that lets a member in, and where its log is.

@@ -22,6 +22,9 @@ pub const PRESENCE_BEAT: Duration = Duration::from_millis(500);
 /// Since which version of the cluster wire an edge says where it is. A node of an older one ends the lane at it.
 pub const EDGE_PLACE_SINCE: u16 = 9;
 
+/// The first version of the cluster wire with activity reports and sign-outs.
+pub const SIGN_OUTS_SINCE: u16 = 11;
+
 /// Most bytes of an address: the longest name of a host, and its port.
 pub const ADDRESS_BYTES_MAX: usize = 261;
 
@@ -117,6 +120,14 @@ pub enum PresenceRequest {
     At(EdgePlace),
     /// What users have read here, for their devices at other edges. Only to nodes that speak [`EDGE_PLACE_SINCE`].
     Read(Vec<DeviceRead>),
+    /// Online users who now have an active session here, and users who have none any more. A user is idle until reported, and
+    /// again after `Offline`. Only to nodes that speak [`SIGN_OUTS_SINCE`].
+    Activity {
+        /// The users who have become active.
+        active: Vec<UserNumber>,
+        /// The users who have become idle.
+        idle: Vec<UserNumber>,
+    },
 }
 
 /// What a node has for users of an edge.
@@ -139,6 +150,9 @@ pub enum PresenceEvent {
     Listed(Vec<UserNumber>),
     /// What these users have read at other edges. Only to edges that have said where they are.
     Read(Vec<DeviceRead>),
+    /// Online users who were signed out, with the time up to which their tokens are revoked, in Unix milliseconds. Sent at the
+    /// sign-out and after each `Online` of such a user. Only to edges that speak [`SIGN_OUTS_SINCE`].
+    SignedOut(Vec<(UserNumber, u64)>),
 }
 
 /// What stands for a group in news of lists: short, and the same on every node. A group that has the mark of another one is asked about too

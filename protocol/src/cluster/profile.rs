@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use crate::limits::PROFILES_MAX;
+use crate::notify::NotifyLevel;
 use crate::placement::{ClusterMap, META_SHARD, PlacementKey};
 use crate::profile::{Field, FieldError};
 
@@ -97,6 +98,8 @@ pub struct AppSettings {
     pub clients_set_profiles: bool,
     /// Whether members with the permission `manage` may write titles and topics.
     pub clients_set_titles: bool,
+    /// The default notification level of all groups.
+    pub notification_level: Option<NotifyLevel>,
 }
 
 /// A partial update of [`AppSettings`]: `None` keeps a setting.
@@ -106,6 +109,8 @@ pub struct AppSettingsUpdate {
     pub clients_set_profiles: Option<bool>,
     /// See [`AppSettings::clients_set_titles`].
     pub clients_set_titles: Option<bool>,
+    /// See [`AppSettings::notification_level`].
+    pub notification_level: Option<Option<NotifyLevel>>,
 }
 
 impl AppSettingsUpdate {
@@ -114,6 +119,7 @@ impl AppSettingsUpdate {
         AppSettings {
             clients_set_profiles: self.clients_set_profiles.unwrap_or(old.clients_set_profiles),
             clients_set_titles: self.clients_set_titles.unwrap_or(old.clients_set_titles),
+            notification_level: self.notification_level.unwrap_or(old.notification_level),
         }
     }
 }

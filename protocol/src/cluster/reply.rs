@@ -250,6 +250,10 @@ pub enum Reply {
     MemberPage(super::MemberPage),
     /// To `Limits`.
     Limits(super::LimitsReply),
+    /// To `Notify`.
+    Notify(Box<super::NotifyReply>),
+    /// To `Devices`.
+    Devices(super::DeviceReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

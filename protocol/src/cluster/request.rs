@@ -65,6 +65,10 @@ pub enum Request {
     Profile(super::ProfileRequest),
     /// About rate limits.
     Limits(super::LimitsRequest),
+    /// About notification settings.
+    Notify(super::NotifyRequest),
+    /// About a user's devices.
+    Devices(Box<super::DeviceRequest>),
 }
 
 /// What is asked of the meta shard: the cluster's map, apps and their keys.
@@ -592,6 +596,10 @@ pub enum UserRequest {
         user: UserId,
         /// The channels, at most [`UNREAD_CHANNELS_MAX`](super::UNREAD_CHANNELS_MAX).
         channels: Vec<ChannelNumber>,
+        /// To read notification settings too: the user's number, and at most [`LIST_GROUPS_MAX`](crate::limits::LIST_GROUPS_MAX)
+        /// groups. An older node, which has none, ignores it.
+        #[serde(with = "Since::<3>")]
+        settings: Option<(UserNumber, Vec<GroupId>)>,
     },
     /// Takes note that a user has read everything that there was at a moment, on the user's session shard. Idempotent.
     ReadAll {

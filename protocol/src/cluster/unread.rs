@@ -6,9 +6,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{ChannelPlace, Grant, Membership};
+use crate::encoding::Since;
 use crate::ids::{AppId, ChannelNumber, Epoch, Position, Seq, ShardId, Ts, UserId, UserNumber};
 use crate::limits::LIST_ROWS_MAX;
 use crate::listing::{LastContent, LastMessage};
+use crate::notify::UserSettings;
 
 /// Most places that one command takes note of: those that an edge has gathered in a second, some 100 bytes each.
 pub const READS_MAX: usize = 1_000;
@@ -114,6 +116,9 @@ pub struct UserReads {
     pub all: Vec<(ShardId, u64)>,
     /// The channels, in the order of the question.
     pub channels: Vec<ChannelRead>,
+    /// The user's notification settings; empty unless they were requested.
+    #[serde(with = "Since::<3>")]
+    pub settings: Box<UserSettings>,
 }
 
 /// A channel whose unread messages are to be counted.
@@ -159,6 +164,9 @@ pub struct ChannelUnread {
     pub mentions: u64,
     /// The last message that the user may see.
     pub last: Option<LastEntry>,
+    /// How many of the mentions are by name.
+    #[serde(with = "Since::<3>")]
+    pub named: u64,
 }
 
 /// The last message of a channel.

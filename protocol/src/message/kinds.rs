@@ -5,7 +5,7 @@
 //! declares its role:
 //!
 //! - `asks ANSWER of PLACE`: a request made by applications. PLACE is the scope that must exist: a `channel`,
-//!   a `group`, `either` of them, or `nothing`.
+//!   a `group`, `either` of them, `anywhere` if the group is optional too, or `nothing`.
 //! - `follows ANSWER`: a request by which the client maintains its subscriptions.
 //! - `answers FIELD`: a response; the field holds the request id.
 
@@ -216,6 +216,9 @@ macro_rules! place {
     ($ask:ident either) => {
         Some((&$ask.group, $ask.channel.as_ref()))
     };
+    ($ask:ident anywhere) => {
+        $ask.group.as_ref().map(|group| (group, $ask.channel.as_ref()))
+    };
     ($ask:ident nothing) => {{
         let _ = $ask;
         None
@@ -256,5 +259,5 @@ macro_rules! list {
 
 list! {
     (opening session group log subscription rights change signal mention version hidden channel service membership unread listing
-        member profile)
+        member profile notify device)
 }

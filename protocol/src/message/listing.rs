@@ -10,7 +10,8 @@ use crate::ids::{ChannelId, GroupId, Position, ShardId};
 use crate::limits::{
     DRAFT_BYTES_MAX, LIST_GROUPS_MAX, LIST_NEWS_SHARDS_MAX, LIST_ROWS_MAX, LIST_VERSION_BYTES_MAX,
 };
-use crate::listing::{ChannelTitles, ListRow, NewsRow, pack, pack_news, unpack, unpack_news};
+use crate::listing::{ChannelLevels, ChannelTitles, ListRow, NewsRow, pack, pack_news, unpack, unpack_news};
+use crate::notify::EffectiveLevel;
 use crate::profile::Field;
 use crate::wire::v1;
 
@@ -50,6 +51,8 @@ pub struct ReadList {
     pub live: bool,
     /// Whether the client wants the titles of groups and channels.
     pub titles: bool,
+    /// Whether the client wants their notification levels.
+    pub levels: bool,
 }
 
 /// Rows of one group.
@@ -65,10 +68,14 @@ pub struct ListGroup {
     pub title: String,
     /// The titles of the rows that have one. Must be empty unless titles were requested: other clients cannot skip them.
     pub channel_titles: ChannelTitles,
+    /// The level of the channels that have no entry in `channel_levels`, including future ones; the default unless levels were requested.
+    pub level: EffectiveLevel,
+    /// The levels of the other rows. Must be empty unless levels were requested.
+    pub channel_levels: ChannelLevels,
 }
 
 impl ListGroup {
-    /// Rows without titles.
+    /// Rows without titles or levels.
     pub fn new(group: GroupId, whole: bool, rows: Vec<ListRow>) -> Self {
         Self {
             group,
@@ -76,6 +83,8 @@ impl ListGroup {
             rows,
             title: String::new(),
             channel_titles: ChannelTitles::new(),
+            level: EffectiveLevel::default(),
+            channel_levels: ChannelLevels::new(),
         }
     }
 }
@@ -191,6 +200,7 @@ impl Table for ReadList {
             version: version(&fields, t.version())?,
             live: t.live(),
             titles: t.titles(),
+            levels: t.levels(),
         })
     }
 
@@ -200,6 +210,7 @@ impl Table for ReadList {
             version: Some(b.create_vector(&self.version[..])),
             live: self.live,
             titles: self.titles,
+            levels: self.levels,
         };
         let table = v1::ReadList::create(b, &args);
         b.finish_minimal(table);
@@ -226,7 +237,7 @@ impl Table for List {
             let packed = told
                 .rows()
                 .map_or_else(Bytes::new, |rows| fields.payload.slice_ref(rows.bytes()));
-            let (rows, channel_titles) =
+            let (rows, channel_titles, channel_levels) =
                 unpack(&packed, t.now_s()).map_err(|error| fields.error("rows", error.to_string()))?;
             rows_in_all += rows.len();
             if rows_in_all > LIST_ROWS_MAX {
@@ -238,6 +249,8 @@ impl Table for List {
                 rows,
                 title: fields.profile_field(Field::Title, told.title())?,
                 channel_titles,
+                level: fields.effective_level(told.level(), told.rule(), told.until_ms())?,
+                channel_levels,
             });
         }
         Ok(Self {
@@ -253,12 +266,16 @@ impl Table for List {
 
     fn build(&self, b: &mut Builder<'_>) {
         let group = |told: &ListGroup| {
-            let rows = pack(&told.rows, &told.channel_titles, self.now_s);
+            let rows = pack(&told.rows, &told.channel_titles, &told.channel_levels, self.now_s);
+            let is_default = told.level == EffectiveLevel::default();
             let args = v1::ListGroupArgs {
                 group: Some(b.create_string(told.group.as_str())),
                 whole: told.whole,
                 rows: Some(b.create_vector(&rows)),
                 title: optional_string(b, &told.title),
+                level: if is_default { 0 } else { told.level.level.number() },
+                rule: told.level.rule.number(),
+                until_ms: told.level.until_ms,
             };
             v1::ListGroup::create(b, &args)
         };

@@ -10996,6 +10996,7 @@ impl<'a> ReadList<'a> {
   pub const VT_VERSION: ::flatbuffers::VOffsetT = 6;
   pub const VT_LIVE: ::flatbuffers::VOffsetT = 8;
   pub const VT_TITLES: ::flatbuffers::VOffsetT = 10;
+  pub const VT_LEVELS: ::flatbuffers::VOffsetT = 12;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11009,6 +11010,7 @@ impl<'a> ReadList<'a> {
     let mut builder = ReadListBuilder::new(_fbb);
     builder.add_request(args.request);
     if let Some(x) = args.version { builder.add_version(x); }
+    builder.add_levels(args.levels);
     builder.add_titles(args.titles);
     builder.add_live(args.live);
     builder.finish()
@@ -11043,6 +11045,13 @@ impl<'a> ReadList<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<bool>(ReadList::VT_TITLES, Some(false)).unwrap()}
   }
+  #[inline]
+  pub fn levels(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ReadList::VT_LEVELS, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ReadList<'_> {
@@ -11055,6 +11064,7 @@ impl ::flatbuffers::Verifiable for ReadList<'_> {
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("version", Self::VT_VERSION, false)?
      .visit_field::<bool>("live", Self::VT_LIVE, false)?
      .visit_field::<bool>("titles", Self::VT_TITLES, false)?
+     .visit_field::<bool>("levels", Self::VT_LEVELS, false)?
      .finish();
     Ok(())
   }
@@ -11064,6 +11074,7 @@ pub struct ReadListArgs<'a> {
     pub version: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
     pub live: bool,
     pub titles: bool,
+    pub levels: bool,
 }
 impl<'a> Default for ReadListArgs<'a> {
   #[inline]
@@ -11073,6 +11084,7 @@ impl<'a> Default for ReadListArgs<'a> {
       version: None,
       live: false,
       titles: false,
+      levels: false,
     }
   }
 }
@@ -11099,6 +11111,10 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadListBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<bool>(ReadList::VT_TITLES, titles, false);
   }
   #[inline]
+  pub fn add_levels(&mut self, levels: bool) {
+    self.fbb_.push_slot::<bool>(ReadList::VT_LEVELS, levels, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadListBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ReadListBuilder {
@@ -11120,6 +11136,7 @@ impl ::core::fmt::Debug for ReadList<'_> {
       ds.field("version", &self.version());
       ds.field("live", &self.live());
       ds.field("titles", &self.titles());
+      ds.field("levels", &self.levels());
       ds.finish()
   }
 }
@@ -11143,6 +11160,9 @@ impl<'a> ListGroup<'a> {
   pub const VT_WHOLE: ::flatbuffers::VOffsetT = 6;
   pub const VT_ROWS: ::flatbuffers::VOffsetT = 8;
   pub const VT_TITLE: ::flatbuffers::VOffsetT = 10;
+  pub const VT_LEVEL: ::flatbuffers::VOffsetT = 12;
+  pub const VT_RULE: ::flatbuffers::VOffsetT = 14;
+  pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 16;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -11154,9 +11174,12 @@ impl<'a> ListGroup<'a> {
     args: &'args ListGroupArgs<'args>
   ) -> ::flatbuffers::WIPOffset<ListGroup<'bldr>> {
     let mut builder = ListGroupBuilder::new(_fbb);
+    builder.add_until_ms(args.until_ms);
     if let Some(x) = args.title { builder.add_title(x); }
     if let Some(x) = args.rows { builder.add_rows(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_rule(args.rule);
+    builder.add_level(args.level);
     builder.add_whole(args.whole);
     builder.finish()
   }
@@ -11190,6 +11213,27 @@ impl<'a> ListGroup<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ListGroup::VT_TITLE, None)}
   }
+  #[inline]
+  pub fn level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(ListGroup::VT_LEVEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn rule(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(ListGroup::VT_RULE, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn until_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ListGroup::VT_UNTIL_MS, Some(0)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for ListGroup<'_> {
@@ -11202,6 +11246,9 @@ impl ::flatbuffers::Verifiable for ListGroup<'_> {
      .visit_field::<bool>("whole", Self::VT_WHOLE, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("rows", Self::VT_ROWS, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("title", Self::VT_TITLE, false)?
+     .visit_field::<u8>("level", Self::VT_LEVEL, false)?
+     .visit_field::<u8>("rule", Self::VT_RULE, false)?
+     .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
      .finish();
     Ok(())
   }
@@ -11211,6 +11258,9 @@ pub struct ListGroupArgs<'a> {
     pub whole: bool,
     pub rows: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
     pub title: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub level: u8,
+    pub rule: u8,
+    pub until_ms: u64,
 }
 impl<'a> Default for ListGroupArgs<'a> {
   #[inline]
@@ -11220,6 +11270,9 @@ impl<'a> Default for ListGroupArgs<'a> {
       whole: false,
       rows: None,
       title: None,
+      level: 0,
+      rule: 0,
+      until_ms: 0,
     }
   }
 }
@@ -11246,6 +11299,18 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ListGroupBuilder<'a, 'b, A> {
     self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ListGroup::VT_TITLE, title);
   }
   #[inline]
+  pub fn add_level(&mut self, level: u8) {
+    self.fbb_.push_slot::<u8>(ListGroup::VT_LEVEL, level, 0);
+  }
+  #[inline]
+  pub fn add_rule(&mut self, rule: u8) {
+    self.fbb_.push_slot::<u8>(ListGroup::VT_RULE, rule, 0);
+  }
+  #[inline]
+  pub fn add_until_ms(&mut self, until_ms: u64) {
+    self.fbb_.push_slot::<u64>(ListGroup::VT_UNTIL_MS, until_ms, 0);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ListGroupBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     ListGroupBuilder {
@@ -11267,6 +11332,9 @@ impl ::core::fmt::Debug for ListGroup<'_> {
       ds.field("whole", &self.whole());
       ds.field("rows", &self.rows());
       ds.field("title", &self.title());
+      ds.field("level", &self.level());
+      ds.field("rule", &self.rule());
+      ds.field("until_ms", &self.until_ms());
       ds.finish()
   }
 }
@@ -14511,6 +14579,1759 @@ impl ::core::fmt::Debug for ProfilesChanged<'_> {
       ds.field("users", &self.users());
       ds.field("groups", &self.groups());
       ds.field("all", &self.all());
+      ds.finish()
+  }
+}
+pub enum QuietHoursOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct QuietHours<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for QuietHours<'a> {
+  type Inner = QuietHours<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> QuietHours<'a> {
+  pub const VT_DAYS: ::flatbuffers::VOffsetT = 4;
+  pub const VT_START: ::flatbuffers::VOffsetT = 6;
+  pub const VT_END: ::flatbuffers::VOffsetT = 8;
+  pub const VT_ZONE: ::flatbuffers::VOffsetT = 10;
+  pub const VT_LEVEL: ::flatbuffers::VOffsetT = 12;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    QuietHours { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args QuietHoursArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<QuietHours<'bldr>> {
+    let mut builder = QuietHoursBuilder::new(_fbb);
+    if let Some(x) = args.zone { builder.add_zone(x); }
+    builder.add_end(args.end);
+    builder.add_start(args.start);
+    builder.add_level(args.level);
+    builder.add_days(args.days);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn days(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(QuietHours::VT_DAYS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn start(&self) -> u16 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u16>(QuietHours::VT_START, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn end(&self) -> u16 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u16>(QuietHours::VT_END, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn zone(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(QuietHours::VT_ZONE, None)}
+  }
+  #[inline]
+  pub fn level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(QuietHours::VT_LEVEL, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for QuietHours<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u8>("days", Self::VT_DAYS, false)?
+     .visit_field::<u16>("start", Self::VT_START, false)?
+     .visit_field::<u16>("end", Self::VT_END, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("zone", Self::VT_ZONE, false)?
+     .visit_field::<u8>("level", Self::VT_LEVEL, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct QuietHoursArgs<'a> {
+    pub days: u8,
+    pub start: u16,
+    pub end: u16,
+    pub zone: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub level: u8,
+}
+impl<'a> Default for QuietHoursArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    QuietHoursArgs {
+      days: 0,
+      start: 0,
+      end: 0,
+      zone: None,
+      level: 0,
+    }
+  }
+}
+
+pub struct QuietHoursBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> QuietHoursBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_days(&mut self, days: u8) {
+    self.fbb_.push_slot::<u8>(QuietHours::VT_DAYS, days, 0);
+  }
+  #[inline]
+  pub fn add_start(&mut self, start: u16) {
+    self.fbb_.push_slot::<u16>(QuietHours::VT_START, start, 0);
+  }
+  #[inline]
+  pub fn add_end(&mut self, end: u16) {
+    self.fbb_.push_slot::<u16>(QuietHours::VT_END, end, 0);
+  }
+  #[inline]
+  pub fn add_zone(&mut self, zone: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(QuietHours::VT_ZONE, zone);
+  }
+  #[inline]
+  pub fn add_level(&mut self, level: u8) {
+    self.fbb_.push_slot::<u8>(QuietHours::VT_LEVEL, level, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> QuietHoursBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    QuietHoursBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<QuietHours<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for QuietHours<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("QuietHours");
+      ds.field("days", &self.days());
+      ds.field("start", &self.start());
+      ds.field("end", &self.end());
+      ds.field("zone", &self.zone());
+      ds.field("level", &self.level());
+      ds.finish()
+  }
+}
+pub enum ReadNotificationsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadNotifications<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadNotifications<'a> {
+  type Inner = ReadNotifications<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadNotifications<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadNotifications { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadNotificationsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadNotifications<'bldr>> {
+    let mut builder = ReadNotificationsBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadNotifications::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadNotifications::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadNotifications::VT_CHANNEL, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadNotifications<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadNotificationsArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for ReadNotificationsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadNotificationsArgs {
+      request: 0,
+      group: None,
+      channel: None,
+    }
+  }
+}
+
+pub struct ReadNotificationsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadNotificationsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadNotifications::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadNotifications::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadNotifications::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadNotificationsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadNotificationsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadNotifications<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadNotifications<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadNotifications");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.finish()
+  }
+}
+pub enum NotificationsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Notifications<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Notifications<'a> {
+  type Inner = Notifications<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Notifications<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_CHANNEL_LEVEL: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL_UNTIL_MS: ::flatbuffers::VOffsetT = 8;
+  pub const VT_GROUP_LEVEL: ::flatbuffers::VOffsetT = 10;
+  pub const VT_GROUP_UNTIL_MS: ::flatbuffers::VOffsetT = 12;
+  pub const VT_CHANNEL_DEFAULT: ::flatbuffers::VOffsetT = 14;
+  pub const VT_GROUP_DEFAULT: ::flatbuffers::VOffsetT = 16;
+  pub const VT_APP_DEFAULT: ::flatbuffers::VOffsetT = 18;
+  pub const VT_LARGE_GROUP: ::flatbuffers::VOffsetT = 20;
+  pub const VT_GLOBAL_LEVEL: ::flatbuffers::VOffsetT = 22;
+  pub const VT_GLOBAL_UNTIL_MS: ::flatbuffers::VOffsetT = 24;
+  pub const VT_QUIET_HOURS: ::flatbuffers::VOffsetT = 26;
+  pub const VT_LEVEL: ::flatbuffers::VOffsetT = 28;
+  pub const VT_RULE: ::flatbuffers::VOffsetT = 30;
+  pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 32;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Notifications { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args NotificationsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Notifications<'bldr>> {
+    let mut builder = NotificationsBuilder::new(_fbb);
+    builder.add_until_ms(args.until_ms);
+    builder.add_global_until_ms(args.global_until_ms);
+    builder.add_group_until_ms(args.group_until_ms);
+    builder.add_channel_until_ms(args.channel_until_ms);
+    builder.add_request(args.request);
+    if let Some(x) = args.quiet_hours { builder.add_quiet_hours(x); }
+    builder.add_rule(args.rule);
+    builder.add_level(args.level);
+    builder.add_global_level(args.global_level);
+    builder.add_large_group(args.large_group);
+    builder.add_app_default(args.app_default);
+    builder.add_group_default(args.group_default);
+    builder.add_channel_default(args.channel_default);
+    builder.add_group_level(args.group_level);
+    builder.add_channel_level(args.channel_level);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Notifications::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn channel_level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_CHANNEL_LEVEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn channel_until_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Notifications::VT_CHANNEL_UNTIL_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group_level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_GROUP_LEVEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group_until_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Notifications::VT_GROUP_UNTIL_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn channel_default(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_CHANNEL_DEFAULT, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group_default(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_GROUP_DEFAULT, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn app_default(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_APP_DEFAULT, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn large_group(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Notifications::VT_LARGE_GROUP, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn global_level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_GLOBAL_LEVEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn global_until_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Notifications::VT_GLOBAL_UNTIL_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn quiet_hours(&self) -> Option<QuietHours<'a>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<QuietHours>>(Notifications::VT_QUIET_HOURS, None)}
+  }
+  #[inline]
+  pub fn level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_LEVEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn rule(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Notifications::VT_RULE, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn until_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Notifications::VT_UNTIL_MS, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Notifications<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<u8>("channel_level", Self::VT_CHANNEL_LEVEL, false)?
+     .visit_field::<u64>("channel_until_ms", Self::VT_CHANNEL_UNTIL_MS, false)?
+     .visit_field::<u8>("group_level", Self::VT_GROUP_LEVEL, false)?
+     .visit_field::<u64>("group_until_ms", Self::VT_GROUP_UNTIL_MS, false)?
+     .visit_field::<u8>("channel_default", Self::VT_CHANNEL_DEFAULT, false)?
+     .visit_field::<u8>("group_default", Self::VT_GROUP_DEFAULT, false)?
+     .visit_field::<u8>("app_default", Self::VT_APP_DEFAULT, false)?
+     .visit_field::<bool>("large_group", Self::VT_LARGE_GROUP, false)?
+     .visit_field::<u8>("global_level", Self::VT_GLOBAL_LEVEL, false)?
+     .visit_field::<u64>("global_until_ms", Self::VT_GLOBAL_UNTIL_MS, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<QuietHours>>("quiet_hours", Self::VT_QUIET_HOURS, false)?
+     .visit_field::<u8>("level", Self::VT_LEVEL, false)?
+     .visit_field::<u8>("rule", Self::VT_RULE, false)?
+     .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct NotificationsArgs<'a> {
+    pub request: u64,
+    pub channel_level: u8,
+    pub channel_until_ms: u64,
+    pub group_level: u8,
+    pub group_until_ms: u64,
+    pub channel_default: u8,
+    pub group_default: u8,
+    pub app_default: u8,
+    pub large_group: bool,
+    pub global_level: u8,
+    pub global_until_ms: u64,
+    pub quiet_hours: Option<::flatbuffers::WIPOffset<QuietHours<'a>>>,
+    pub level: u8,
+    pub rule: u8,
+    pub until_ms: u64,
+}
+impl<'a> Default for NotificationsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    NotificationsArgs {
+      request: 0,
+      channel_level: 0,
+      channel_until_ms: 0,
+      group_level: 0,
+      group_until_ms: 0,
+      channel_default: 0,
+      group_default: 0,
+      app_default: 0,
+      large_group: false,
+      global_level: 0,
+      global_until_ms: 0,
+      quiet_hours: None,
+      level: 0,
+      rule: 0,
+      until_ms: 0,
+    }
+  }
+}
+
+pub struct NotificationsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> NotificationsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Notifications::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_channel_level(&mut self, channel_level: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_CHANNEL_LEVEL, channel_level, 0);
+  }
+  #[inline]
+  pub fn add_channel_until_ms(&mut self, channel_until_ms: u64) {
+    self.fbb_.push_slot::<u64>(Notifications::VT_CHANNEL_UNTIL_MS, channel_until_ms, 0);
+  }
+  #[inline]
+  pub fn add_group_level(&mut self, group_level: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_GROUP_LEVEL, group_level, 0);
+  }
+  #[inline]
+  pub fn add_group_until_ms(&mut self, group_until_ms: u64) {
+    self.fbb_.push_slot::<u64>(Notifications::VT_GROUP_UNTIL_MS, group_until_ms, 0);
+  }
+  #[inline]
+  pub fn add_channel_default(&mut self, channel_default: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_CHANNEL_DEFAULT, channel_default, 0);
+  }
+  #[inline]
+  pub fn add_group_default(&mut self, group_default: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_GROUP_DEFAULT, group_default, 0);
+  }
+  #[inline]
+  pub fn add_app_default(&mut self, app_default: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_APP_DEFAULT, app_default, 0);
+  }
+  #[inline]
+  pub fn add_large_group(&mut self, large_group: bool) {
+    self.fbb_.push_slot::<bool>(Notifications::VT_LARGE_GROUP, large_group, false);
+  }
+  #[inline]
+  pub fn add_global_level(&mut self, global_level: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_GLOBAL_LEVEL, global_level, 0);
+  }
+  #[inline]
+  pub fn add_global_until_ms(&mut self, global_until_ms: u64) {
+    self.fbb_.push_slot::<u64>(Notifications::VT_GLOBAL_UNTIL_MS, global_until_ms, 0);
+  }
+  #[inline]
+  pub fn add_quiet_hours(&mut self, quiet_hours: ::flatbuffers::WIPOffset<QuietHours<'b >>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<QuietHours>>(Notifications::VT_QUIET_HOURS, quiet_hours);
+  }
+  #[inline]
+  pub fn add_level(&mut self, level: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_LEVEL, level, 0);
+  }
+  #[inline]
+  pub fn add_rule(&mut self, rule: u8) {
+    self.fbb_.push_slot::<u8>(Notifications::VT_RULE, rule, 0);
+  }
+  #[inline]
+  pub fn add_until_ms(&mut self, until_ms: u64) {
+    self.fbb_.push_slot::<u64>(Notifications::VT_UNTIL_MS, until_ms, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> NotificationsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    NotificationsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Notifications<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Notifications<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Notifications");
+      ds.field("request", &self.request());
+      ds.field("channel_level", &self.channel_level());
+      ds.field("channel_until_ms", &self.channel_until_ms());
+      ds.field("group_level", &self.group_level());
+      ds.field("group_until_ms", &self.group_until_ms());
+      ds.field("channel_default", &self.channel_default());
+      ds.field("group_default", &self.group_default());
+      ds.field("app_default", &self.app_default());
+      ds.field("large_group", &self.large_group());
+      ds.field("global_level", &self.global_level());
+      ds.field("global_until_ms", &self.global_until_ms());
+      ds.field("quiet_hours", &self.quiet_hours());
+      ds.field("level", &self.level());
+      ds.field("rule", &self.rule());
+      ds.field("until_ms", &self.until_ms());
+      ds.finish()
+  }
+}
+pub enum SetNotificationsOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct SetNotifications<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for SetNotifications<'a> {
+  type Inner = SetNotifications<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> SetNotifications<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 8;
+  pub const VT_LEVEL: ::flatbuffers::VOffsetT = 10;
+  pub const VT_UNTIL_MS: ::flatbuffers::VOffsetT = 12;
+  pub const VT_AS_DEFAULT: ::flatbuffers::VOffsetT = 14;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    SetNotifications { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args SetNotificationsArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<SetNotifications<'bldr>> {
+    let mut builder = SetNotificationsBuilder::new(_fbb);
+    builder.add_until_ms(args.until_ms);
+    builder.add_request(args.request);
+    if let Some(x) = args.channel { builder.add_channel(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_as_default(args.as_default);
+    builder.add_level(args.level);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(SetNotifications::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(SetNotifications::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn channel(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(SetNotifications::VT_CHANNEL, None)}
+  }
+  #[inline]
+  pub fn level(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(SetNotifications::VT_LEVEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn until_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(SetNotifications::VT_UNTIL_MS, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn as_default(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(SetNotifications::VT_AS_DEFAULT, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for SetNotifications<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u8>("level", Self::VT_LEVEL, false)?
+     .visit_field::<u64>("until_ms", Self::VT_UNTIL_MS, false)?
+     .visit_field::<bool>("as_default", Self::VT_AS_DEFAULT, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct SetNotificationsArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub channel: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub level: u8,
+    pub until_ms: u64,
+    pub as_default: bool,
+}
+impl<'a> Default for SetNotificationsArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    SetNotificationsArgs {
+      request: 0,
+      group: None,
+      channel: None,
+      level: 0,
+      until_ms: 0,
+      as_default: false,
+    }
+  }
+}
+
+pub struct SetNotificationsBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SetNotificationsBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(SetNotifications::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(SetNotifications::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_channel(&mut self, channel: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(SetNotifications::VT_CHANNEL, channel);
+  }
+  #[inline]
+  pub fn add_level(&mut self, level: u8) {
+    self.fbb_.push_slot::<u8>(SetNotifications::VT_LEVEL, level, 0);
+  }
+  #[inline]
+  pub fn add_until_ms(&mut self, until_ms: u64) {
+    self.fbb_.push_slot::<u64>(SetNotifications::VT_UNTIL_MS, until_ms, 0);
+  }
+  #[inline]
+  pub fn add_as_default(&mut self, as_default: bool) {
+    self.fbb_.push_slot::<bool>(SetNotifications::VT_AS_DEFAULT, as_default, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SetNotificationsBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    SetNotificationsBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<SetNotifications<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for SetNotifications<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("SetNotifications");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("channel", &self.channel());
+      ds.field("level", &self.level());
+      ds.field("until_ms", &self.until_ms());
+      ds.field("as_default", &self.as_default());
+      ds.finish()
+  }
+}
+pub enum SetQuietHoursOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct SetQuietHours<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for SetQuietHours<'a> {
+  type Inner = SetQuietHours<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> SetQuietHours<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_HOURS: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    SetQuietHours { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args SetQuietHoursArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<SetQuietHours<'bldr>> {
+    let mut builder = SetQuietHoursBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.hours { builder.add_hours(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(SetQuietHours::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn hours(&self) -> Option<QuietHours<'a>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<QuietHours>>(SetQuietHours::VT_HOURS, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for SetQuietHours<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<QuietHours>>("hours", Self::VT_HOURS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct SetQuietHoursArgs<'a> {
+    pub request: u64,
+    pub hours: Option<::flatbuffers::WIPOffset<QuietHours<'a>>>,
+}
+impl<'a> Default for SetQuietHoursArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    SetQuietHoursArgs {
+      request: 0,
+      hours: None,
+    }
+  }
+}
+
+pub struct SetQuietHoursBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SetQuietHoursBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(SetQuietHours::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_hours(&mut self, hours: ::flatbuffers::WIPOffset<QuietHours<'b >>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<QuietHours>>(SetQuietHours::VT_HOURS, hours);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SetQuietHoursBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    SetQuietHoursBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<SetQuietHours<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for SetQuietHours<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("SetQuietHours");
+      ds.field("request", &self.request());
+      ds.field("hours", &self.hours());
+      ds.finish()
+  }
+}
+pub enum RegisterDeviceOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct RegisterDevice<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for RegisterDevice<'a> {
+  type Inner = RegisterDevice<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> RegisterDevice<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_NAME: ::flatbuffers::VOffsetT = 6;
+  pub const VT_PROVIDER: ::flatbuffers::VOffsetT = 8;
+  pub const VT_TOKEN: ::flatbuffers::VOffsetT = 10;
+  pub const VT_P256DH: ::flatbuffers::VOffsetT = 12;
+  pub const VT_AUTH: ::flatbuffers::VOffsetT = 14;
+  pub const VT_LANGUAGE: ::flatbuffers::VOffsetT = 16;
+  pub const VT_HIDE_PREVIEWS: ::flatbuffers::VOffsetT = 18;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    RegisterDevice { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args RegisterDeviceArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<RegisterDevice<'bldr>> {
+    let mut builder = RegisterDeviceBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.language { builder.add_language(x); }
+    if let Some(x) = args.auth { builder.add_auth(x); }
+    if let Some(x) = args.p256dh { builder.add_p256dh(x); }
+    if let Some(x) = args.token { builder.add_token(x); }
+    if let Some(x) = args.provider { builder.add_provider(x); }
+    if let Some(x) = args.name { builder.add_name(x); }
+    builder.add_hide_previews(args.hide_previews);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(RegisterDevice::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn name(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(RegisterDevice::VT_NAME, None)}
+  }
+  #[inline]
+  pub fn provider(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(RegisterDevice::VT_PROVIDER, None)}
+  }
+  #[inline]
+  pub fn token(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(RegisterDevice::VT_TOKEN, None)}
+  }
+  #[inline]
+  pub fn p256dh(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(RegisterDevice::VT_P256DH, None)}
+  }
+  #[inline]
+  pub fn auth(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(RegisterDevice::VT_AUTH, None)}
+  }
+  #[inline]
+  pub fn language(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(RegisterDevice::VT_LANGUAGE, None)}
+  }
+  #[inline]
+  pub fn hide_previews(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(RegisterDevice::VT_HIDE_PREVIEWS, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for RegisterDevice<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("name", Self::VT_NAME, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("provider", Self::VT_PROVIDER, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("token", Self::VT_TOKEN, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("p256dh", Self::VT_P256DH, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("auth", Self::VT_AUTH, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("language", Self::VT_LANGUAGE, false)?
+     .visit_field::<bool>("hide_previews", Self::VT_HIDE_PREVIEWS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct RegisterDeviceArgs<'a> {
+    pub request: u64,
+    pub name: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub provider: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub token: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub p256dh: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub auth: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+    pub language: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub hide_previews: bool,
+}
+impl<'a> Default for RegisterDeviceArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    RegisterDeviceArgs {
+      request: 0,
+      name: None,
+      provider: None,
+      token: None,
+      p256dh: None,
+      auth: None,
+      language: None,
+      hide_previews: false,
+    }
+  }
+}
+
+pub struct RegisterDeviceBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> RegisterDeviceBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(RegisterDevice::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_name(&mut self, name: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RegisterDevice::VT_NAME, name);
+  }
+  #[inline]
+  pub fn add_provider(&mut self, provider: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RegisterDevice::VT_PROVIDER, provider);
+  }
+  #[inline]
+  pub fn add_token(&mut self, token: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RegisterDevice::VT_TOKEN, token);
+  }
+  #[inline]
+  pub fn add_p256dh(&mut self, p256dh: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RegisterDevice::VT_P256DH, p256dh);
+  }
+  #[inline]
+  pub fn add_auth(&mut self, auth: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RegisterDevice::VT_AUTH, auth);
+  }
+  #[inline]
+  pub fn add_language(&mut self, language: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RegisterDevice::VT_LANGUAGE, language);
+  }
+  #[inline]
+  pub fn add_hide_previews(&mut self, hide_previews: bool) {
+    self.fbb_.push_slot::<bool>(RegisterDevice::VT_HIDE_PREVIEWS, hide_previews, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> RegisterDeviceBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    RegisterDeviceBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<RegisterDevice<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for RegisterDevice<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("RegisterDevice");
+      ds.field("request", &self.request());
+      ds.field("name", &self.name());
+      ds.field("provider", &self.provider());
+      ds.field("token", &self.token());
+      ds.field("p256dh", &self.p256dh());
+      ds.field("auth", &self.auth());
+      ds.field("language", &self.language());
+      ds.field("hide_previews", &self.hide_previews());
+      ds.finish()
+  }
+}
+pub enum ReadDevicesOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadDevices<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadDevices<'a> {
+  type Inner = ReadDevices<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadDevices<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadDevices { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadDevicesArgs
+  ) -> ::flatbuffers::WIPOffset<ReadDevices<'bldr>> {
+    let mut builder = ReadDevicesBuilder::new(_fbb);
+    builder.add_request(args.request);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadDevices::VT_REQUEST, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadDevices<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadDevicesArgs {
+    pub request: u64,
+}
+impl<'a> Default for ReadDevicesArgs {
+  #[inline]
+  fn default() -> Self {
+    ReadDevicesArgs {
+      request: 0,
+    }
+  }
+}
+
+pub struct ReadDevicesBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadDevicesBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadDevices::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadDevicesBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadDevicesBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadDevices<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadDevices<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadDevices");
+      ds.field("request", &self.request());
+      ds.finish()
+  }
+}
+pub enum ListedDeviceOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ListedDevice<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ListedDevice<'a> {
+  type Inner = ListedDevice<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ListedDevice<'a> {
+  pub const VT_NAME: ::flatbuffers::VOffsetT = 4;
+  pub const VT_PROVIDER: ::flatbuffers::VOffsetT = 6;
+  pub const VT_TOKEN_HINT: ::flatbuffers::VOffsetT = 8;
+  pub const VT_LANGUAGE: ::flatbuffers::VOffsetT = 10;
+  pub const VT_HIDE_PREVIEWS: ::flatbuffers::VOffsetT = 12;
+  pub const VT_SEEN_MS: ::flatbuffers::VOffsetT = 14;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ListedDevice { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ListedDeviceArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ListedDevice<'bldr>> {
+    let mut builder = ListedDeviceBuilder::new(_fbb);
+    builder.add_seen_ms(args.seen_ms);
+    if let Some(x) = args.language { builder.add_language(x); }
+    if let Some(x) = args.token_hint { builder.add_token_hint(x); }
+    if let Some(x) = args.provider { builder.add_provider(x); }
+    if let Some(x) = args.name { builder.add_name(x); }
+    builder.add_hide_previews(args.hide_previews);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn name(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ListedDevice::VT_NAME, None)}
+  }
+  #[inline]
+  pub fn provider(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ListedDevice::VT_PROVIDER, None)}
+  }
+  #[inline]
+  pub fn token_hint(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ListedDevice::VT_TOKEN_HINT, None)}
+  }
+  #[inline]
+  pub fn language(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ListedDevice::VT_LANGUAGE, None)}
+  }
+  #[inline]
+  pub fn hide_previews(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(ListedDevice::VT_HIDE_PREVIEWS, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn seen_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ListedDevice::VT_SEEN_MS, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ListedDevice<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("name", Self::VT_NAME, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("provider", Self::VT_PROVIDER, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("token_hint", Self::VT_TOKEN_HINT, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("language", Self::VT_LANGUAGE, false)?
+     .visit_field::<bool>("hide_previews", Self::VT_HIDE_PREVIEWS, false)?
+     .visit_field::<u64>("seen_ms", Self::VT_SEEN_MS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ListedDeviceArgs<'a> {
+    pub name: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub provider: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub token_hint: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub language: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub hide_previews: bool,
+    pub seen_ms: u64,
+}
+impl<'a> Default for ListedDeviceArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ListedDeviceArgs {
+      name: None,
+      provider: None,
+      token_hint: None,
+      language: None,
+      hide_previews: false,
+      seen_ms: 0,
+    }
+  }
+}
+
+pub struct ListedDeviceBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ListedDeviceBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_name(&mut self, name: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ListedDevice::VT_NAME, name);
+  }
+  #[inline]
+  pub fn add_provider(&mut self, provider: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ListedDevice::VT_PROVIDER, provider);
+  }
+  #[inline]
+  pub fn add_token_hint(&mut self, token_hint: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ListedDevice::VT_TOKEN_HINT, token_hint);
+  }
+  #[inline]
+  pub fn add_language(&mut self, language: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ListedDevice::VT_LANGUAGE, language);
+  }
+  #[inline]
+  pub fn add_hide_previews(&mut self, hide_previews: bool) {
+    self.fbb_.push_slot::<bool>(ListedDevice::VT_HIDE_PREVIEWS, hide_previews, false);
+  }
+  #[inline]
+  pub fn add_seen_ms(&mut self, seen_ms: u64) {
+    self.fbb_.push_slot::<u64>(ListedDevice::VT_SEEN_MS, seen_ms, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ListedDeviceBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ListedDeviceBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ListedDevice<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ListedDevice<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ListedDevice");
+      ds.field("name", &self.name());
+      ds.field("provider", &self.provider());
+      ds.field("token_hint", &self.token_hint());
+      ds.field("language", &self.language());
+      ds.field("hide_previews", &self.hide_previews());
+      ds.field("seen_ms", &self.seen_ms());
+      ds.finish()
+  }
+}
+pub enum DevicesOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Devices<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Devices<'a> {
+  type Inner = Devices<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Devices<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_DEVICES: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Devices { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args DevicesArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Devices<'bldr>> {
+    let mut builder = DevicesBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.devices { builder.add_devices(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Devices::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn devices(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ListedDevice<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ListedDevice>>>>(Devices::VT_DEVICES, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Devices<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<ListedDevice>>>>("devices", Self::VT_DEVICES, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct DevicesArgs<'a> {
+    pub request: u64,
+    pub devices: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<ListedDevice<'a>>>>>,
+}
+impl<'a> Default for DevicesArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    DevicesArgs {
+      request: 0,
+      devices: None,
+    }
+  }
+}
+
+pub struct DevicesBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> DevicesBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Devices::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_devices(&mut self, devices: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<ListedDevice<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Devices::VT_DEVICES, devices);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> DevicesBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    DevicesBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Devices<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Devices<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Devices");
+      ds.field("request", &self.request());
+      ds.field("devices", &self.devices());
+      ds.finish()
+  }
+}
+pub enum RemoveDeviceOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct RemoveDevice<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for RemoveDevice<'a> {
+  type Inner = RemoveDevice<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> RemoveDevice<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_NAME: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    RemoveDevice { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args RemoveDeviceArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<RemoveDevice<'bldr>> {
+    let mut builder = RemoveDeviceBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.name { builder.add_name(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(RemoveDevice::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn name(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(RemoveDevice::VT_NAME, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for RemoveDevice<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("name", Self::VT_NAME, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct RemoveDeviceArgs<'a> {
+    pub request: u64,
+    pub name: Option<::flatbuffers::WIPOffset<&'a str>>,
+}
+impl<'a> Default for RemoveDeviceArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    RemoveDeviceArgs {
+      request: 0,
+      name: None,
+    }
+  }
+}
+
+pub struct RemoveDeviceBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> RemoveDeviceBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(RemoveDevice::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_name(&mut self, name: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(RemoveDevice::VT_NAME, name);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> RemoveDeviceBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    RemoveDeviceBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<RemoveDevice<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for RemoveDevice<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("RemoveDevice");
+      ds.field("request", &self.request());
+      ds.field("name", &self.name());
+      ds.finish()
+  }
+}
+pub enum SetActivityOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct SetActivity<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for SetActivity<'a> {
+  type Inner = SetActivity<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> SetActivity<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_ACTIVE: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    SetActivity { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args SetActivityArgs
+  ) -> ::flatbuffers::WIPOffset<SetActivity<'bldr>> {
+    let mut builder = SetActivityBuilder::new(_fbb);
+    builder.add_request(args.request);
+    builder.add_active(args.active);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(SetActivity::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn active(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(SetActivity::VT_ACTIVE, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for SetActivity<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<bool>("active", Self::VT_ACTIVE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct SetActivityArgs {
+    pub request: u64,
+    pub active: bool,
+}
+impl<'a> Default for SetActivityArgs {
+  #[inline]
+  fn default() -> Self {
+    SetActivityArgs {
+      request: 0,
+      active: false,
+    }
+  }
+}
+
+pub struct SetActivityBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SetActivityBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(SetActivity::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_active(&mut self, active: bool) {
+    self.fbb_.push_slot::<bool>(SetActivity::VT_ACTIVE, active, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SetActivityBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    SetActivityBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<SetActivity<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for SetActivity<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("SetActivity");
+      ds.field("request", &self.request());
+      ds.field("active", &self.active());
       ds.finish()
   }
 }

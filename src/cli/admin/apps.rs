@@ -84,6 +84,7 @@ impl Admin {
         let update = AppSettingsUpdate {
             clients_set_profiles: Some(true),
             clients_set_titles: Some(true),
+            ..AppSettingsUpdate::default()
         };
         let app = app_id(app)?;
         match self

@@ -65,6 +65,7 @@ pub fn unread(
         read: read_to,
         count,
         mentions: mentioning::count(view, channel, claims, &tail, after, hidden)?,
+        named: 0, // PLACEHOLDER
         last: match ask.last {
             true => last(view, channel, &tail, claims.number, hidden_last)?,
             false => None,

@@ -260,6 +260,7 @@ fn settings_change_one_by_one_and_not_while_the_app_is_deleted() {
         let update = AppSettingsUpdate {
             clients_set_profiles,
             clients_set_titles,
+            notification_level: None,
         };
         Command::Meta(MetaCommand::SetAppSettings { app: app(), update })
     };
@@ -267,6 +268,7 @@ fn settings_change_one_by_one_and_not_while_the_app_is_deleted() {
         let AppSettings {
             clients_set_profiles,
             clients_set_titles,
+            ..
         } = query::app_settings(meta, &app()).expect("readable");
         (clients_set_profiles, clients_set_titles)
     };

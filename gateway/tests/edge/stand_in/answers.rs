@@ -33,7 +33,9 @@ impl State {
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Limits(request) => self.limits.answer(request),
-            Request::Node(_) | Request::Profile(_) => Ok(Reply::Done),
+            Request::Node(_) | Request::Profile(_) | Request::Notify(_) | Request::Devices(_) => {
+                Ok(Reply::Done)
+            }
         }
     }
 
@@ -234,6 +236,7 @@ impl State {
             read: Seq(read),
             count: head.saturating_sub(read),
             mentions: 0,
+            named: 0,
             last: None,
         }
     }
@@ -272,6 +275,7 @@ impl State {
                 grant,
                 channels,
                 title: String::new(),
+                defaults: Default::default(),
             }),
         };
         Ok(Reply::Memberships(Memberships {

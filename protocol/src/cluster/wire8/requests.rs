@@ -32,7 +32,11 @@ fn parts(request: &Request) -> (Option<u8>, Bytes, Bytes) {
         Request::Shard { shard, request } => (SHARD, encode(shard), encode(request)),
         Request::User(request) => (USER, Bytes::new(), encode(request)),
         Request::Node(request) => (NODE, Bytes::new(), encode(request)),
-        Request::Erasure(_) | Request::Profile(_) | Request::Limits(_) => {
+        Request::Erasure(_)
+        | Request::Profile(_)
+        | Request::Limits(_)
+        | Request::Notify(_)
+        | Request::Devices(_) => {
             return (None, Bytes::new(), Bytes::new());
         }
     };

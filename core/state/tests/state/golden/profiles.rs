@@ -14,6 +14,7 @@ use crate::support::{app, channel, group, user};
 const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_profiles: Some(true),
     clients_set_titles: Some(false),
+    notification_level: Some(Some(throng_protocol::notify::NotifyLevel::Named)),
 };
 
 fn profile() -> UserProfileUpdate {

@@ -1,0 +1,60 @@
+//! Requests about a user's devices, for the leader of the user's session shard.
+
+use serde::{Deserialize, Serialize};
+
+use crate::device::{Device, ListedDevice};
+use crate::ids::{AppId, DeviceId, UserId, UserNumber};
+
+/// A request about the devices of one user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeviceRequest {
+    /// The app.
+    pub app: AppId,
+    /// The user.
+    pub user: UserId,
+    /// The user's number.
+    pub number: UserNumber,
+    /// The operation.
+    pub operation: DeviceOperation,
+}
+
+/// The operation of a [`DeviceRequest`]. Each may be retried.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeviceOperation {
+    /// Creates or replaces a device. Answered with `Reply::Done` once the previous owner of its token has lost it.
+    Register {
+        /// The device's name.
+        name: DeviceId,
+        /// The registration.
+        device: Device,
+        /// When the session's token was issued, in Unix milliseconds: a sign-out since then refuses the request. `None` for the
+        /// app itself, not from edges.
+        issued_ms: Option<u64>,
+    },
+    /// Lists the devices. Linearizable.
+    List,
+    /// Removes a device, if it exists. Answered with `Reply::Done`.
+    Remove {
+        /// The device's name.
+        name: DeviceId,
+    },
+    /// Removes all devices and revokes the tokens issued so far. Not from edges.
+    SignOut,
+}
+
+/// The reply to a [`DeviceRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeviceReply {
+    /// To `List`.
+    Devices {
+        /// In the order of their names.
+        devices: Vec<ListedDevice>,
+        /// Whether a session of the user is active.
+        active: bool,
+    },
+    /// To `SignOut`.
+    SignedOut {
+        /// Tokens issued up to this time are revoked, in Unix milliseconds.
+        at_ms: u64,
+    },
+}
