@@ -1,4 +1,4 @@
-//! A user's devices and their push addresses (SPEC §5.15).
+//! A user's devices and their push addresses (SPEC §5.12).
 //!
 //! [`Device`] is stored, so the order of its fields is fixed.
 

@@ -1,4 +1,4 @@
-//! Notification levels and the decision function (SPEC §5.14).
+//! Notification levels and the decision function (SPEC §5.11).
 //!
 //! Clients, edges and the Server API all use [`Preferences::decide`], so a list row, a badge and a push agree.
 

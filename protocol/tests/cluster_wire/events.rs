@@ -25,6 +25,10 @@ pub fn add(samples: &mut Samples) {
         PresenceRequest::Offline { users: vec![NUMBER] },
         PresenceRequest::At(edge_place()),
         PresenceRequest::Read(device_reads()),
+        PresenceRequest::Activity {
+            active: vec![NUMBER],
+            idle: Vec::new(),
+        },
     ]);
     samples.messages(vec![
         PresenceEvent::Opened,
@@ -36,6 +40,7 @@ pub fn add(samples: &mut Samples) {
         },
         PresenceEvent::Listed(vec![NUMBER]),
         PresenceEvent::Read(device_reads()),
+        PresenceEvent::SignedOut(vec![(NUMBER, 9)]),
     ]);
     samples.messages(vec![
         BackupEvent::Chunk(body()),

@@ -7,6 +7,7 @@
 
 mod events;
 mod exercise;
+mod notifications;
 mod profiles;
 mod rate_limits;
 mod replies;
@@ -51,6 +52,7 @@ fn every_message_matches_its_golden_bytes() {
         requests::add(&mut samples);
         replies::add(&mut samples);
         profiles::add(&mut samples);
+        notifications::add(&mut samples);
         rate_limits::add(&mut samples);
         events::add(&mut samples);
         let (encoded, requests) = samples.finish();

@@ -1,6 +1,7 @@
 //! A sample of every request and reply about profiles.
 
 use throng_protocol::cluster::*;
+use throng_protocol::notify::NotifyLevel;
 
 use crate::sample::Samples;
 use crate::values::*;
@@ -8,6 +9,7 @@ use crate::values::*;
 const SETTINGS: AppSettingsUpdate = AppSettingsUpdate {
     clients_set_profiles: Some(true),
     clients_set_titles: Some(false),
+    notification_level: Some(Some(NotifyLevel::Named)),
 };
 
 pub fn add(samples: &mut Samples) {

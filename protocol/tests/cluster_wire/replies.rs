@@ -33,6 +33,11 @@ pub fn add(samples: &mut Samples) {
         vec![Reply::Erasure(ErasureReply::Step(None))],
         vec![Reply::Profile(ProfileReply::Heading(Heading::default()))],
         vec![Reply::Limits(LimitsReply::Changed)],
+        vec![Reply::Notify(Box::new(NotifyReply::AppDefaults {
+            index: 1,
+            levels: Vec::new(),
+        }))],
+        vec![Reply::Devices(DeviceReply::SignedOut { at_ms: 1 })],
     ];
     samples.answers(replies.concat(), Ok);
     samples.answers(access(), |answer| Ok(Reply::Access(answer)));
@@ -229,6 +234,7 @@ fn members() -> Vec<Reply> {
         grant: grant(),
         channels: vec![place],
         title: "Town".to_owned(),
+        defaults: crate::notifications::defaults(),
     });
     let found = FoundChannel {
         info: info(),
@@ -417,6 +423,7 @@ fn sessions() -> Vec<Reply> {
             index: 20,
             all: vec![(SHARD, 21)],
             channels: vec![read],
+            settings: Box::new(crate::notifications::settings()),
         }),
         Reply::Unread {
             index: 20,
@@ -512,6 +519,7 @@ fn unread_counts() -> Vec<Counted> {
         count: 90,
         mentions: 4,
         last,
+        named: 2,
     };
     vec![Counted::Closed, Counted::Same, Counted::Unread(Box::new(unread))]
 }

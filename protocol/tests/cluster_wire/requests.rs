@@ -511,6 +511,7 @@ fn users() -> Vec<UserRequest> {
             app: app(),
             user: user(),
             channels: vec![CHANNEL],
+            settings: Some((NUMBER, vec![group()])),
         },
         UserRequest::ReadAll {
             app: app(),

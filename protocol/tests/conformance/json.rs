@@ -111,6 +111,8 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| crate::capabilities::fields(message))
         .or_else(|| crate::members::fields(message))
         .or_else(|| crate::profiles::fields(message))
+        .or_else(|| crate::notifications::fields(message))
+        .or_else(|| crate::devices::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,

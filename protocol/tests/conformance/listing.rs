@@ -4,11 +4,14 @@ use bytes::Bytes;
 use serde_json::{Value as Json, json};
 use throng_protocol::cluster::{KeepChange, ReadUpTo};
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq, ShardId, UserId, UserNumber};
-use throng_protocol::listing::{LastContent, LastMessage, ListRow, NewsItem, NewsRow, pack, pack_news};
+use throng_protocol::listing::{
+    LastContent, LastMessage, ListRow, NewsItem, NewsRow, RowLevel, pack, pack_news,
+};
 use throng_protocol::message::{
     KeepChannel, KeptDraft, List, ListChanged, ListGroup, ListNews, ListRead, MarkAllRead, Message,
     ReadDraft, ReadList,
 };
+use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
 
 use crate::json::hex;
 use crate::malformed::{Malformed, field};
@@ -93,7 +96,100 @@ fn list(groups: Vec<ListGroup>, all: Option<&[&str]>, more: bool) -> Message {
 }
 
 pub fn samples() -> Vec<Sample> {
-    [asked(), told(), kept(), titled()].concat()
+    [asked(), told(), kept(), titled(), leveled()].concat()
+}
+
+/// A group at a level whose rows have 9 unread messages and 5 mentions, with the badge that each must have.
+fn leveled_group(name: &str, level: EffectiveLevel, inherited: u64) -> (ListGroup, Vec<u64>) {
+    use NotifyLevel::{All, Mentions, Named};
+    let own = |level, named| {
+        Some(RowLevel::new(
+            EffectiveLevel::new(level, NotifyRule::UserChannel, 0),
+            named,
+        ))
+    };
+    let muted = EffectiveLevel::new(NotifyLevel::None, NotifyRule::Global, NOW_S * 1_000 + 1);
+    let cases = [
+        ("all", own(All, 2), 9),
+        ("hidden", own(All, 2), 0),
+        ("inherited", None, inherited),
+        ("mentions", own(Mentions, 2), 5),
+        ("named", own(Named, 2), 2),
+        ("named-but-read", own(Named, 7), 5),
+        ("none", Some(RowLevel::new(muted, 2)), 0),
+    ];
+    let mut group = ListGroup::new(named(name), true, Vec::new());
+    group.level = level;
+    for (name, level, _) in cases {
+        let row = ListRow {
+            hidden: name == "hidden",
+            unread: 9,
+            mentions: 5,
+            ..row(name, None)
+        };
+        group
+            .channel_levels
+            .extend(level.map(|level| (row.channel.clone(), level)));
+        group.rows.push(row);
+    }
+    // The parts of a row follow the order of their flags.
+    group
+        .channel_titles
+        .insert(group.rows[0].channel.clone(), "Everything".to_owned());
+    (group, cases.map(|(.., badge)| badge).to_vec())
+}
+
+fn leveled_groups() -> [(ListGroup, Vec<u64>); 3] {
+    let large = EffectiveLevel::new(NotifyLevel::Mentions, NotifyRule::LargeGroup, 0);
+    let chosen = EffectiveLevel::new(NotifyLevel::Named, NotifyRule::UserGroup, NOW_S * 1_000 + 9);
+    [
+        leveled_group("city", large, 5),
+        leveled_group("club", EffectiveLevel::default(), 9),
+        leveled_group("town", chosen, 0),
+    ]
+}
+
+fn leveled() -> Vec<Sample> {
+    let read = ReadList {
+        request: 31,
+        version: Bytes::new(),
+        live: false,
+        titles: true,
+        levels: true,
+    };
+    let groups = leveled_groups().map(|(group, _)| group).to_vec();
+    vec![
+        ("read_list_with_levels", read.into()),
+        ("list_with_levels", list(groups, None, false)),
+    ]
+}
+
+fn row_level(group: &ListGroup, row: &ListRow) -> RowLevel {
+    let own = group.channel_levels.get(&row.channel).copied();
+    own.unwrap_or(RowLevel::new(group.level, 0))
+}
+
+pub fn badge_vectors() -> Vec<Json> {
+    let vector = |(group, badges): (ListGroup, Vec<u64>)| {
+        let row = |(row, badge): (&ListRow, &u64)| {
+            let EffectiveLevel { level, rule, .. } = row_level(&group, row).effective;
+            json!({"channel": row.channel, "level": level.name(), "rule": rule.name(), "badge": badge.to_string()})
+        };
+        json!({
+            "name": group.group, "hex": hex(&list(vec![group.clone()], None, false).encode()),
+            "rows": group.rows.iter().zip(&badges).map(row).collect::<Json>(),
+            "badge": badges.iter().sum::<u64>().to_string(),
+        })
+    };
+    leveled_groups().map(vector).to_vec()
+}
+
+#[test]
+fn a_badge_counts_the_messages_that_the_level_admits_in_visible_rows() {
+    for (group, badges) in leveled_groups() {
+        let counted = group.rows.iter().map(|row| row_level(&group, row).badge(row));
+        assert_eq!(counted.collect::<Vec<_>>(), badges, "{}", group.group);
+    }
 }
 
 fn titled() -> Vec<Sample> {
@@ -102,6 +198,7 @@ fn titled() -> Vec<Sample> {
         version: Bytes::new(),
         live: false,
         titles: true,
+        levels: false,
     };
     let mut town = ListGroup::new(named("town"), true, rows());
     town.title = "The Town".to_owned();
@@ -125,6 +222,7 @@ fn asked() -> Vec<Sample> {
         version: Bytes::from_static(version),
         live: false,
         titles: false,
+        levels: false,
     };
     let live = ReadList {
         live: true,
@@ -280,14 +378,17 @@ pub fn fields(message: &Message) -> Option<Json> {
     let long = |number: u64| number.to_string();
     Some(match message {
         Message::ReadList(m) => json!({
-            "request": long(m.request), "version": hex(&m.version), "live": m.live, "titles": m.titles,
+            "request": long(m.request), "version": hex(&m.version), "live": m.live, "titles": m.titles, "levels": m.levels,
         }),
         Message::ListChanged(_) => json!({}),
         Message::List(m) => {
             let told = |told: &ListGroup| {
+                let level = Some(told.level).filter(|level| *level != EffectiveLevel::default());
                 json!({
+                    "level": level.map_or(0, |level| level.level.number()), "rule": told.level.rule.number(),
+                    "until_ms": long(told.level.until_ms),
                     "group": told.group.as_str(), "whole": told.whole, "title": told.title,
-                    "rows": hex(&pack(&told.rows, &told.channel_titles, m.now_s)),
+                    "rows": hex(&pack(&told.rows, &told.channel_titles, &told.channel_levels, m.now_s)),
                 })
             };
             json!({

@@ -63,6 +63,8 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("capabilities", crate::capabilities::malformed()),
         ("members", crate::members::malformed()),
         ("profiles", crate::profiles::malformed()),
+        ("notifications", crate::notifications::malformed()),
+        ("devices", crate::devices::malformed()),
         ("unread", crate::unread::malformed()),
         ("listing", crate::listing::malformed()),
         (

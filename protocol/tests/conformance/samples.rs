@@ -95,6 +95,8 @@ pub fn all() -> Vec<Sample> {
         crate::capabilities::samples(),
         crate::members::samples(),
         crate::profiles::samples(),
+        crate::notifications::samples(),
+        crate::devices::samples(),
         rest(),
     ]
     .concat()

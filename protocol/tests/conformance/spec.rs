@@ -6,8 +6,8 @@ use std::path::Path;
 
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{ChannelNumber, Epoch, MessageId, Seq};
-use throng_protocol::limits;
 use throng_protocol::message::{ALPN, Message};
+use throng_protocol::{device, limits, notify};
 
 fn spec() -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("SPEC.md")).expect("SPEC.md")
@@ -139,6 +139,12 @@ fn the_table_of_limits_is_the_constants() {
         ("CHANNEL_PROFILES_MAX", long(limits::CHANNEL_PROFILES_MAX)),
         ("PROFILES_CHANGED_MAX", long(limits::PROFILES_CHANGED_MAX)),
         ("PROFILE_WATCHES_MAX", long(limits::PROFILE_WATCHES_MAX)),
+        ("ZONE_BYTES_MAX", long(notify::ZONE_BYTES_MAX)),
+        ("CHANNEL_SETTINGS_MAX", long(notify::CHANNEL_SETTINGS_MAX)),
+        ("DEVICES_MAX", long(device::DEVICES_MAX)),
+        ("PUSH_TOKEN_BYTES_MAX", long(device::PUSH_TOKEN_BYTES_MAX)),
+        ("PROVIDER_BYTES_MAX", long(device::PROVIDER_BYTES_MAX)),
+        ("LANGUAGE_BYTES_MAX", long(device::LANGUAGE_BYTES_MAX)),
         ("VERIFIER_DEPTH_MAX", long(limits::VERIFIER_DEPTH_MAX)),
         ("VERIFIER_TABLES_MAX", long(limits::VERIFIER_TABLES_MAX)),
     ]

@@ -14,7 +14,7 @@ use throng_protocol::message::Message;
 use crate::json::{fields, hex, unhex};
 use crate::malformed::{self, Layer, Malformed};
 use crate::raw::{Table, Value as Raw, framed, text};
-use crate::{lists, originals, receiving, samples, timelines};
+use crate::{decisions, listing, lists, originals, receiving, samples, timelines};
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors")
@@ -128,6 +128,8 @@ fn files() -> BTreeMap<String, Value> {
     files.insert("lists/news.json".to_owned(), news);
     let stale = lists::stale_samples().iter().map(lists::vector).collect();
     files.insert("lists/stale.json".to_owned(), stale);
+    files.insert("notifications/decisions.json".to_owned(), decisions::vectors());
+    files.insert("notifications/badges.json".to_owned(), listing::badge_vectors());
     files
         .into_iter()
         .map(|(name, vectors)| (name, Value::Array(vectors)))
