@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
+use crate::device::TokenDigest;
 use crate::ids::{AppId, ChannelId, GroupId, NodeId, ShardId, UserId, UserNumber};
 
 /// Slots of each plane. 4,096 slots let a cluster grow to hundreds of shards without re-hashing.
@@ -169,16 +170,22 @@ impl ClusterMap {
 
     /// The shard that holds a key; `None` while its plane has no shards.
     pub fn shard_of(&self, key: PlacementKey<'_>) -> Option<&ShardInfo> {
-        let of_plane: Vec<&ShardInfo> = self
-            .shards
-            .iter()
-            .filter(|shard| shard.plane == key.plane())
-            .collect();
+        self.shard_at(key.plane(), key.slot())
+    }
+
+    /// The session shard that records the owner of a push token; `None` without session shards. Stored data depends on it.
+    pub fn shard_of_token(&self, digest: TokenDigest) -> Option<&ShardInfo> {
+        let [high, low, ..] = digest.0;
+        self.shard_at(Plane::Session, Slot(u16::from_be_bytes([high, low]) % SLOTS))
+    }
+
+    fn shard_at(&self, plane: Plane, slot: Slot) -> Option<&ShardInfo> {
+        let of_plane: Vec<&ShardInfo> = self.shards.iter().filter(|shard| shard.plane == plane).collect();
         if of_plane.is_empty() {
             return None;
         }
         // Contiguous ranges of slots: shard i of n holds slots [i * SLOTS / n, (i + 1) * SLOTS / n).
-        let place = usize::from(key.slot().0) * of_plane.len() / usize::from(SLOTS);
+        let place = usize::from(slot.0) * of_plane.len() / usize::from(SLOTS);
         of_plane.get(place).copied()
     }
 

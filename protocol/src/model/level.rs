@@ -90,6 +90,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether session shards store devices, the owners of push tokens and sign-outs.
+    #[inline]
+    pub fn stores_devices(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether the meta shard stores rate limits.
     #[inline]
     pub fn stores_rate_limits(self) -> bool {
