@@ -20,7 +20,10 @@ pub fn samples() -> Vec<Sample> {
     };
     vec![
         ("authenticate_with_capabilities", authenticate.into()),
-        ("capabilities", listed(vec![68, 70, 71, 73, 74, 76])),
+        (
+            "capabilities",
+            listed(vec![68, 70, 71, 73, 74, 76, 78, 80, 81, 82, 83, 85, 86]),
+        ),
         ("capabilities_of_a_later_release", listed(vec![68, 127, 300])),
         ("no_capabilities", listed(Vec::new())),
     ]
@@ -80,7 +83,7 @@ fn count_members(client: &mut Client) -> OpId {
 
 #[test]
 fn an_edge_lists_its_newer_requests_directly_before_welcome() {
-    let requests = vec![68, 70, 71, 73, 74, 76];
+    let requests = vec![68, 70, 71, 73, 74, 76, 78, 80, 81, 82, 83, 85, 86];
     assert_eq!(
         opening(true),
         [Capabilities { requests }.into(), welcome().into()]

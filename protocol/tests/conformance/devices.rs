@@ -20,7 +20,7 @@ fn name(name: &str) -> DeviceId {
 
 fn browser() -> Device {
     let mut device = Device::new("webpush", "https://push.example/secret-address-1234");
-    device.keys = Some(PushKeys::new(unhex(POINT), vec![0x5e; 16]));
+    device.keys = Some(PushKeys::new(unhex(POINT).expect("hexadecimal"), vec![0x5e; 16]));
     device.language = "zh-Hans-CN".to_owned();
     device.hide_previews = true;
     device
