@@ -96,6 +96,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether shards store notification settings and defaults.
+    #[inline]
+    pub fn stores_notification_settings(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether the meta shard stores rate limits.
     #[inline]
     pub fn stores_rate_limits(self) -> bool {
