@@ -31,6 +31,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rusqlite", &["throng-client-sqlite"]),
     ("uniffi", &["throng-ffi", "throng-bindgen"]),
     ("foyer", &["throng-gateway"]),
+    ("jiff", &["throng-core"]),
     ("object_store", &["throng"]),
     ("reqwest", &["throng"]),
     ("mimalloc", &["throng", "throng-bench"]),
