@@ -146,10 +146,22 @@ pub const CHANNEL_OPEN_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// the channels whose shard has not taken the fence; the change is made all the same.
 pub const FENCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
+/// How long a registration waits for its push token: less than the 1.5 s that an edge gives a request.
+pub const TOKEN_CLAIM_TIMEOUT: Duration = Duration::from_millis(1_000);
+
+/// The first pause between its checks: about one commit.
+pub const TOKEN_CLAIM_PAUSE_MIN: Duration = Duration::from_millis(1);
+
+/// The longest pause, which bounds both the added latency and the reads of thousands of waiting registrations.
+pub const TOKEN_CLAIM_PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// Most sign-outs that are looked up in one read, during which the shard applies nothing, or sent in one frame of 16 KB.
+pub const SIGN_OUTS_BATCH: usize = 1_000;
+
 /// Outbox records read at a time.
 pub const OUTBOX_BATCH: usize = 64;
 
-/// Outboxes of one shard: one per message shard, far below this.
+/// Outboxes of one shard: one per target shard, far below this.
 pub const OUTBOX_TARGETS_MAX: usize = 1_024;
 
 /// Pause before an outbox record is sent again; the target has no leader or is overloaded.
@@ -205,7 +217,7 @@ pub const CHANGE_LOG_MAX: usize = 65_536;
 pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 
 /// Users that one edge may say are online in one session shard: five times what an edge takes of connections unless it is
-/// told otherwise. Each costs about 16 bytes here; signals to users beyond are not passed on until
+/// told otherwise. Each costs about 16 bytes here, or twice that if active; signals to users beyond are not passed on until
 /// they come anew.
 pub const ONLINE_PER_LANE_MAX: usize = 500_000;
 

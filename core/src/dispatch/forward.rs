@@ -92,7 +92,8 @@ fn shard_for(ctx: &Context, request: &Request) -> Result<ShardId, Refusal> {
         Request::Notify(request) => super::notifications::route(ctx, request),
         Request::Devices(request) => ctx
             .cluster
-            .shard_of(PlacementKey::Session(&request.app, &request.user)),
+            .shard_of(PlacementKey::Session(&request.app, &request.user))
+            .or(Ok(META_SHARD)),
         Request::Limits(_) => super::rate_limits::route(ctx),
         Request::Meta(_) | Request::User(_) | Request::Node(_) => {
             let text = "not a request of an app's back end";

@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use throng_protocol::cluster::{
     self, ADDRESS_BYTES_MAX, DEVICE_READS_PER_FRAME, PRESENCE_BEAT, PeerId, PresenceEvent, PresenceRequest,
+    Refusal, SIGN_OUTS_SINCE,
 };
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{ShardId, UserNumber};
 use throng_protocol::placement::Plane;
+use throng_state::query;
 use throng_transport::cluster::{LaneReadError, LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::registry::{EdgePresence, Presence};
 use crate::cluster::Cluster;
+use crate::limits::SIGN_OUTS_BATCH;
 use crate::shard::replica::Replica;
 
 /// Users of one frame, at some five bytes each.
@@ -30,6 +33,8 @@ pub(crate) enum PresenceError {
     Unopened,
     #[error("the edge's address is too long")]
     AddressTooLong,
+    #[error("the replica has stopped")]
+    Stopped,
 }
 
 /// The users of an edge, as long as its lane lives.
@@ -93,7 +98,7 @@ pub(crate) async fn serve(
     loop {
         tokio::select! {
             request = reader.next() => match request? {
-                Some(request) => users.take(cluster::decode_at(&request, version)?)?,
+                Some(request) => users.take(&replica, cluster::decode_at(&request, version)?)?,
                 None => return Ok(()),
             },
             () = edge_presence.wait_for_events() => users.signal(&mut writer, version).await?,
@@ -121,7 +126,7 @@ async fn leads(replica: &Replica) -> bool {
 }
 
 impl Users<'_> {
-    fn take(&mut self, request: PresenceRequest) -> Result<(), PresenceError> {
+    fn take(&mut self, replica: &Replica, request: PresenceRequest) -> Result<(), PresenceError> {
         match request {
             PresenceRequest::Open { .. } => return Err(PresenceError::Unopened),
             PresenceRequest::Online { users } => {
@@ -130,9 +135,12 @@ impl Users<'_> {
                     let shard = self.shard;
                     tracing::warn!(%shard, left_out, "an edge exceeds the limit of online users; the excess users receive no signals");
                 }
+                // After `enter`, so that a concurrent sign-out is either in the state or finds the user online.
+                self.queue_sign_outs(replica, &users)
+                    .map_err(|_| PresenceError::Stopped)?;
             }
             PresenceRequest::Offline { users } => self.edge_presence.leave(&users),
-            PresenceRequest::Activity { .. } => {} // PLACEHOLDER
+            PresenceRequest::Activity { active, idle } => self.edge_presence.set_activity(&active, &idle),
             PresenceRequest::Read(reads) => {
                 self.presence
                     .forward_reads(self.shard, &self.edge_presence, &reads)
@@ -150,8 +158,31 @@ impl Users<'_> {
         Ok(())
     }
 
+    /// Queues the stored sign-outs of users who have come online. The lease check that opened the lane waited for the commands of
+    /// earlier leaders to be applied.
+    fn queue_sign_outs(&self, replica: &Replica, users: &[UserNumber]) -> Result<(), Refusal> {
+        users.chunks(SIGN_OUTS_BATCH).try_for_each(|some| {
+            replica.read(|view| {
+                for user in some {
+                    if let Some(at_ms) = query::signed_out_ms(view, *user)? {
+                        self.edge_presence.queue_sign_out(*user, at_ms);
+                    }
+                }
+                Ok(())
+            })
+        })
+    }
+
     /// Hands over all signals that wait.
     async fn signal(&self, writer: &mut LaneWriter, version: u16) -> Result<(), LaneWriteError> {
+        let sign_outs = self.edge_presence.take_sign_outs();
+        for some in sign_outs
+            .chunks(SIGN_OUTS_BATCH)
+            .filter(|_| version >= SIGN_OUTS_SINCE)
+        {
+            let event = PresenceEvent::SignedOut(some.to_vec());
+            writer.write_one(cluster::encode_at(&event, version)).await?;
+        }
         for some in self.edge_presence.take_listed().chunks(LISTED_PER_FRAME_MAX) {
             let event = PresenceEvent::Listed(some.to_vec());
             writer.write_one(cluster::encode_at(&event, version)).await?;

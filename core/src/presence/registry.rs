@@ -22,6 +22,10 @@ pub(super) struct EdgePresence {
     /// Where it is, as it says itself.
     place: Mutex<Option<EdgePlace>>,
     online: RwLock<HashSet<UserNumber>>,
+    /// The online users who have an active session there.
+    active: Mutex<HashSet<UserNumber>>,
+    /// Unsent sign-out times: at most one for each user whom the edge has reported.
+    sign_outs: Mutex<BTreeMap<UserNumber, u64>>,
     signals: Mutex<SignalQueue<ToUsers>>,
     /// Users in whose lists something has changed: as many as are online there.
     listed: Mutex<BTreeSet<UserNumber>>,
@@ -36,6 +40,8 @@ impl EdgePresence {
             edge,
             place: Mutex::default(),
             online: RwLock::default(),
+            active: Mutex::default(),
+            sign_outs: Mutex::default(),
             signals: Mutex::default(),
             listed: Mutex::default(),
             reads: Mutex::default(),
@@ -65,9 +71,34 @@ impl EdgePresence {
     /// These have none any more.
     pub fn leave(&self, users: &[UserNumber]) {
         let mut online = self.online.write();
+        let mut active = self.active.lock();
         for user in users {
             online.remove(user);
+            active.remove(user);
         }
+    }
+
+    /// Records changes of activity. Users who are not online stay idle.
+    pub fn set_activity(&self, now_active: &[UserNumber], now_idle: &[UserNumber]) {
+        let online = self.online.read();
+        let mut active = self.active.lock();
+        active.extend(now_active.iter().filter(|user| online.contains(user)));
+        for user in now_idle {
+            active.remove(user);
+        }
+    }
+
+    /// Queues the time up to which a user's login tokens are revoked.
+    pub fn queue_sign_out(&self, user: UserNumber, at_ms: u64) {
+        let mut queued = self.sign_outs.lock();
+        let latest = queued.entry(user).or_default();
+        *latest = at_ms.max(*latest);
+        self.notify.notify_one();
+    }
+
+    /// Takes the queued sign-outs.
+    pub fn take_sign_outs(&self) -> Vec<(UserNumber, u64)> {
+        std::mem::take(&mut *self.sign_outs.lock()).into_iter().collect()
     }
 
     /// How many users are online at the edge.
@@ -184,6 +215,19 @@ impl Presence {
             }
         }
         found.into_values().collect()
+    }
+
+    /// Whether a user has an active session at any edge.
+    pub fn is_active(&self, shard: ShardId, user: UserNumber) -> bool {
+        let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
+        edges.iter().any(|edge| edge.active.lock().contains(&user))
+    }
+
+    /// Sends an applied sign-out to every edge where the user is online. An edge that reports the user later gets it from the state.
+    pub fn sign_out(&self, shard: ShardId, user: UserNumber, at_ms: u64) {
+        let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
+        let online = edges.iter().filter(|edge| edge.online.read().contains(&user));
+        online.for_each(|edge| edge.queue_sign_out(user, at_ms));
     }
 
     /// Notifies users, at every edge where they are online, that their channel list has changed.
@@ -315,6 +359,25 @@ mod tests {
         assert_eq!(presence.edges_of(ShardId(8), ANN), []);
         second.leave(&[ANN]);
         assert_eq!(presence.edges_of(SHARD, ANN), both[..1]);
+    }
+
+    #[test]
+    fn a_user_is_active_while_an_edge_with_a_session_reports_it() {
+        let presence = Presence::default();
+        let [first, second] = [1, 2].map(|id| presence.open(SHARD, edge(id)));
+        let active = || [ANN, BOB, EVE].map(|user| presence.is_active(SHARD, user));
+        first.enter(&[ANN, BOB]);
+        second.enter(&[ANN]);
+        assert_eq!(active(), [false; 3]);
+        first.set_activity(&[ANN, BOB, EVE], &[]);
+        second.set_activity(&[ANN], &[]);
+        assert_eq!(active(), [true, true, false]);
+        first.set_activity(&[], &[ANN]);
+        first.leave(&[BOB]);
+        first.enter(&[BOB]);
+        assert_eq!(active(), [true, false, false]);
+        presence.close(SHARD, &second);
+        assert_eq!(active(), [false; 3]);
     }
 
     #[test]

@@ -289,9 +289,11 @@ impl ShardHost {
         }
         hosted.spawn(supervise(replica(), Arc::clone(&self.listener)));
         let plane = hosted.replica.plane();
-        // The other planes have no outbox and nothing to purge.
-        if matches!(plane, Plane::Management | Plane::Message) {
+        if plane != Plane::Meta {
             hosted.spawn(outbox::run(context(), Arc::clone(env), replica()));
+        }
+        // The other planes have nothing to purge.
+        if matches!(plane, Plane::Management | Plane::Message) {
             hosted.spawn(purge::run(context(), replica()));
         }
         if plane == Plane::Message {

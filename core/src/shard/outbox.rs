@@ -12,7 +12,7 @@ use throng_protocol::cluster::{NodeRequest, Refusal, Reply, Request};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
-use throng_state::command::{Command, ManagementCommand, MessageCommand};
+use throng_state::command::{Command, ManagementCommand, MessageCommand, SessionCommand};
 use throng_state::query::{self, Pending};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -111,10 +111,11 @@ async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, t
             Ok(pending) => pending,
             Err(_) => return,
         };
-        let through = send(env, replica, target, &pending).await;
+        let records = pending.len() as u64;
+        let through = send(env, replica, target, &query::coalesce(pending)).await;
         if through > 0 && acknowledge(replica, target, through).await {
             replica.outbox().acked.send_replace(());
-            context.counters.outbox_sent.inc_by(pending.len() as u64);
+            context.counters.outbox_sent.inc_by(records);
         } else {
             sleep(OUTBOX_RETRY_PAUSE).await;
         }
@@ -134,7 +135,7 @@ async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: 
             delivery: record.delivery.encode(level),
         });
         match env.call_leader(target, &request).await {
-            Ok(Reply::Done) => through = record.number,
+            Ok(Reply::Done) => through = record.through(),
             Ok(Reply::DeliverFrom { expected }) => {
                 tracing::error!(%source, %target, number = record.number, expected,
                     "the target shard lacks outbox records that it had acknowledged");
@@ -144,7 +145,7 @@ async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: 
                 tracing::error!(%source, %target, ?other, "unexpected reply to an outbox record");
                 break;
             }
-            Err(_) if planted!("outbox_acked_early") => through = record.number,
+            Err(_) if planted!("outbox_acked_early") => through = record.through(),
             Err(Refusal::NotLeader { .. } | Refusal::RateLimited(_)) => break,
             Err(Refusal::GrantStale | Refusal::NoAccess) => {
                 tracing::error!(%source, %target, "an outbox record was refused with a grant error");
@@ -164,6 +165,7 @@ async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: 
 async fn acknowledge(replica: &Replica, target: ShardId, through: u64) -> bool {
     let command = match replica.plane() {
         Plane::Message => Command::Message(MessageCommand::OutboxAcked { target, through }),
+        Plane::Session => Command::Session(SessionCommand::OutboxAcked { target, through }),
         _ => Command::Management(ManagementCommand::OutboxAcked { target, through }),
     };
     match replica.propose(command).await {

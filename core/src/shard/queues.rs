@@ -8,6 +8,7 @@ use throng_protocol::code::Code;
 use throng_protocol::fair::{Flow, Priority, Shed};
 use throng_protocol::ids::{AppId, ShardId};
 use throng_state::command::{Command, ManagementCommand, MessageCommand, MetaCommand, SessionCommand};
+use throng_state::devices::DeviceChange;
 use throng_transport::{FairGate, Permit};
 use tokio::time::Instant;
 
@@ -118,6 +119,10 @@ pub(super) fn flow_of(command: &Command) -> Option<Flow> {
             Some(Flow::group(&change.claims.app, &change.claims.group))
         }
         Command::Management(command) => management_flow(command),
+        Command::Session(SessionCommand::Device(command)) => Some(match command.change {
+            DeviceChange::SignOut => Flow::app(&command.app).with(Priority::Moderation),
+            DeviceChange::Register(_) | DeviceChange::Remove(_) => Flow::app(&command.app),
+        }),
         Command::Meta(
             MetaCommand::SetAppSettings { app, .. } | MetaCommand::ChangeRateLimits { app, .. },
         )

@@ -61,6 +61,14 @@ impl Command {
             ) => Level::SECOND,
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
             Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
+            Self::Session(
+                SessionCommand::Device(_)
+                | SessionCommand::OutboxAcked { .. }
+                | SessionCommand::Deliver {
+                    delivery: Delivery::Tokens(_),
+                    ..
+                },
+            ) => Level::THIRD,
             Self::Meta(MetaCommand::ChangeApp { .. } | MetaCommand::ChangeRateLimits { .. }) => Level::THIRD,
             Self::Meta(MetaCommand::SetAppSettings { .. })
             | Self::Management(ManagementCommand::SetProfile(_) | ManagementCommand::SetHeading(_)) => {
@@ -588,6 +596,15 @@ pub enum SessionCommand {
     ///
     /// [`Purged`]: crate::reply::Reply::Purged
     Forget(ForgetStep),
+    /// Changes a user's devices. From the third level on.
+    Device(crate::devices::DeviceCommand),
+    /// As [`MessageCommand::OutboxAcked`]. From the third level on.
+    OutboxAcked {
+        /// The shard that has the records.
+        target: ShardId,
+        /// The last one it has.
+        through: u64,
+    },
 }
 
 /// One bounded step of removing the drafts and pins of deleted channels. Every step is idempotent.

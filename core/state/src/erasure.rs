@@ -5,7 +5,7 @@
 //!
 //! | data | keyed by | removed by |
 //! |---|---|---|
-//! | the profile | number | [`Task::Mark`] |
+//! | the profile, devices with their push tokens, the sign-out | number | [`Task::Mark`] |
 //! | memberships, roles, user groups | number | [`Task::Leave`] |
 //! | names in outbox records | – | [`Task::Flush`], which waits for their delivery |
 //! | read positions, hidden messages, drafts, pins, mention inboxes, the directory entry | name | [`Task::Release`] |
@@ -32,7 +32,7 @@ use crate::effect::Effects;
 use crate::limits::Bounds;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{ErasedRecord, read};
-use crate::{ApplyError, Reply, View, codec, keys, management, message, query, session};
+use crate::{ApplyError, Reply, View, codec, devices, keys, management, message, query, session};
 
 /// A user who is being erased.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ pub struct Subject {
 /// A part of an erasure that a shard completes in one or more steps. Each task first writes missing tombstones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Task {
-    /// Writes the tombstones; on a management shard it also removes the profiles.
+    /// Writes the tombstones; on a management shard it also removes the profiles, and on a session shard the devices.
     Mark,
     /// On a management shard: ends all memberships, with fences.
     Leave,
@@ -168,6 +168,7 @@ pub(crate) fn apply(
     let (batch, cursor) = (&mut batch, &step.cursor[..]);
     let next = match (step.task, plane) {
         (Task::Mark, Plane::Management) => management::erase::remove_profiles(batch, &subjects)?,
+        (Task::Mark, Plane::Session) => devices::erase(batch, &subjects)?,
         (Task::Mark, _) => None,
         (Task::Flush, _) => flush(view, cursor)?,
         (Task::Leave, Plane::Management) => management::erase::leave(batch, &subjects, step.proposed_ms)?,

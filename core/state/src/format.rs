@@ -144,6 +144,9 @@ records! {
     DeletedChannelsRecord: THIRD 1;
     ChannelMarkRecord: THIRD 1;
     ForgettingRecord: THIRD 1;
+    DeviceRecord: THIRD 1;
+    SignOutRecord: THIRD 1;
+    TokenOwnerRecord: THIRD 1;
     AppSettingsRecord: THIRD 1;
     ProfileRecord: THIRD 1;
     HeadingRecord: THIRD 1;

@@ -85,10 +85,14 @@
 //! | 0x8c | session    | channel u64, app, user       | `ChannelMarkRecord`     | the index of 0x87 by channel |
 //! | 0x8d | session    | channel u64                  | `ChannelMarkRecord`     | tombstones of deleted channels |
 //! | 0x8e | session    |                              | `ForgettingRecord`      | progress in removing their drafts |
+//! | 0x90 | session    | user number u64, device      | `DeviceRecord`          | devices |
+//! | 0x91 | session    | user number u64              | `SignOutRecord`         | the last sign-out of a user |
+//! | 0x92 | session    | token digest                 | `TokenOwnerRecord`      | the owners of push tokens |
 //! | 0xe0 | not meta   | user number u64              | `ErasedRecord`          | tombstones of erased users |
 //! | 0xf0 | any        |                              | `LevelRecord`           | the shard's cluster version, if above 1 |
 
 mod deletion;
+mod devices;
 mod erasure;
 mod management;
 mod message;
@@ -106,6 +110,7 @@ use throng_protocol::ids::{
 };
 
 pub use deletion::*;
+pub use devices::*;
 pub use erasure::*;
 pub use management::*;
 pub use message::*;

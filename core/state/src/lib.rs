@@ -7,6 +7,7 @@
 
 pub mod codec;
 pub mod command;
+pub mod devices;
 pub mod digest;
 pub mod effect;
 pub mod erasure;

@@ -17,6 +17,7 @@ use throng_protocol::model::Level;
 use throng_protocol::model::{ChannelInfo, Fence, KeptQuote, Retention};
 
 use crate::codec::DecodeError;
+use crate::devices::ownership::TokenMessage;
 use crate::effect::Effects;
 use crate::format::Stored as _;
 use crate::limits::{OUTBOX_ACKED_MAX, OUTBOX_PENDING_MAX};
@@ -219,6 +220,9 @@ pub enum Delivery {
         /// The version of the group that the change made, its last.
         version: u64,
     },
+    /// Between session shards, from the third level on: the ownership of push tokens. A stored record has one message; a delivery
+    /// has those of [consecutive records](crate::query::coalesce), under the number of the first.
+    Tokens(Vec<TokenMessage>),
 }
 
 impl Delivery {
@@ -256,7 +260,8 @@ impl Delivery {
             | Self::Quoted { .. }
             | Self::Unquotes { .. }
             | Self::Mention { .. }
-            | Self::Unmention { .. } => None,
+            | Self::Unmention { .. }
+            | Self::Tokens(_) => None,
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod access;
 mod deletion;
+mod devices;
 mod erasure;
 mod feed;
 mod forecast;
@@ -36,6 +37,7 @@ pub use access::{
     open_channels, user_group_members, user_groups,
 };
 pub use deletion::{deleted_channels, forgetting, is_deleting, issued_channels, kept_channels};
+pub use devices::{DeviceState, all_devices, claimed_tokens, device, devices, signed_out_ms};
 pub use erasure::{erasure_jobs, erasure_notices, erasure_status};
 pub use feed::{FeedPosition, FeedStep, feed_step, fence_table};
 pub use forecast::{Forecast, forecast};
@@ -56,7 +58,7 @@ pub(crate) use meta::app_history;
 pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms};
 pub use news::{ChannelNews, channel_news, gone_since};
 pub use outbox::{
-    OutboxStatus, Pending, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,
+    OutboxStatus, Pending, coalesce, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,
 };
 pub use past_nodes::past_nodes;
 pub use profile::{

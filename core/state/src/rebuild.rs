@@ -9,6 +9,7 @@
 //! absolute values, so it can be repeated after an interruption.
 
 pub mod incarnation;
+mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,7 @@ use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey, Plane};
 
 use self::incarnation::{ClockError, HighWater, Incarnation};
+use self::tokens::Tokens;
 use crate::codec::DecodeError;
 use crate::command::{ClusterKey, MessageCommand};
 use crate::effect::Effects;
@@ -93,6 +95,7 @@ pub struct Remains {
     logs: BTreeSet<ChannelNumber>,
     /// When the newest message was sent, Unix milliseconds.
     newest_ms: u64,
+    tokens: Tokens,
 }
 
 impl Remains {
@@ -148,6 +151,7 @@ impl Remains {
                         .insert((shard, target), OutboxRecord::decode(key, value)?);
                 }
             }
+            keys::DEVICE | keys::TOKEN_OWNER => self.tokens.add(shard, key, value)?,
             keys::INBOX => {
                 if let Some(source) = keys::inbox_source(key) {
                     self.inboxes
@@ -231,6 +235,7 @@ impl Remains {
             unmanaged: self.heard_of.difference(&self.managed).cloned().collect(),
             logs: self.logs,
             begun: Vec::new(),
+            tokens: self.tokens,
         };
         rebuild.reconcile();
         Some(rebuild)
@@ -258,6 +263,7 @@ pub struct Rebuild {
     logs: BTreeSet<ChannelNumber>,
     /// Channels whose log is lost as a whole, and begins anew.
     begun: Vec<ChannelRecord>,
+    tokens: Tokens,
 }
 
 impl Rebuild {
@@ -286,6 +292,16 @@ impl Rebuild {
 
     /// Has both ends of each way between shards agree on what was told.
     fn reconcile(&mut self) {
+        for ((source, _), outbox) in &mut self.outboxes {
+            // Session shards send only messages about push tokens, whose owners are decided anew.
+            if self
+                .map
+                .shard(*source)
+                .is_some_and(|shard| shard.plane == Plane::Session)
+            {
+                outbox.acked = outbox.last;
+            }
+        }
         for (way, last) in &mut self.inboxes {
             let outbox = self
                 .outboxes
@@ -356,6 +372,7 @@ impl Rebuild {
                 put.put(key, &LogRecord { epoch, ..log });
             }
             keys::FENCES => put.put(key, &self.all_void()),
+            keys::DEVICE | keys::TOKEN_OWNER => self.tokens.rewrite(key, value, put)?,
             // The session shard may be ahead of a message shard that has lost the deletion.
             keys::FORGOTTEN_CHANNEL
                 if keys::forgotten_channel_of(key).is_some_and(|of| self.logs.contains(&of)) =>

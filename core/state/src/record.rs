@@ -5,6 +5,7 @@
 //! [`keys`]: crate::keys
 
 mod deletion;
+mod devices;
 mod erasure;
 mod management;
 mod message;
@@ -28,6 +29,7 @@ use throng_protocol::model::{
 use throng_protocol::placement::ClusterMap;
 
 pub use deletion::*;
+pub use devices::*;
 pub use erasure::*;
 pub use management::*;
 pub use message::*;

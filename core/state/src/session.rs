@@ -17,7 +17,7 @@ use crate::effect::Effects;
 use crate::limits::Bounds;
 use crate::outbox::{self, Delivery};
 use crate::outcome::{Outcome, Stop};
-use crate::{Reply, View};
+use crate::{Reply, View, devices};
 use mentions::Inbox;
 
 /// Applies a command to a session shard.
@@ -29,6 +29,15 @@ pub(crate) fn apply(
     effects: &mut Effects,
 ) -> Outcome {
     match command {
+        SessionCommand::Deliver {
+            source,
+            number,
+            delivery: Delivery::Tokens(messages),
+        } => devices::ownership::deliver(view, *source, *number, messages, effects),
+        SessionCommand::Device(command) => devices::apply(view, index, command, effects),
+        SessionCommand::OutboxAcked { target, through } => {
+            outbox::acknowledge(view, *target, *through, effects)
+        }
         SessionCommand::Deliver {
             source,
             number,
@@ -110,7 +119,7 @@ fn deliver(
             }
         }
         _ => {
-            let text = "a session shard is told of mentions alone";
+            let text = "a session shard accepts only mentions and push tokens";
             return Err(Stop::refused(Code::Internal, text));
         }
     }

@@ -25,13 +25,14 @@ use crate::limits::{
 use crate::shard::replica::Replica;
 use crate::shard::while_leading;
 
-/// The tasks that end a user's rights and drain the mentions that are on their way to the user's inbox.
-const REVOKE: [(Task, Plane); 5] = [
+/// The tasks that end a user's rights, release the user's push tokens, and drain the mentions that are on their way to the user's inbox.
+const REVOKE: [(Task, Plane); 6] = [
     (Task::Leave, Plane::Management),
     (Task::Flush, Plane::Management),
     (Task::Mark, Plane::Session),
     (Task::Mark, Plane::Message),
     (Task::Flush, Plane::Message),
+    (Task::Flush, Plane::Session),
 ];
 
 /// The tasks that free the name, once no edge has a session of the user.

@@ -9,6 +9,7 @@ use crate::effect::Effects;
 use crate::keys::Key;
 use crate::limits::{ERASURE_SCAN_BYTES_MAX, ERASURE_SCAN_MAX, ERASURE_WRITES_MAX, PAGE_SCAN_ENTRIES};
 use crate::outcome::Outcome;
+use crate::record::Record;
 use crate::{Effect, View, ViewError};
 
 /// The state before a command, with the writes of the command so far.
@@ -49,6 +50,14 @@ impl<'a> Batch<'a> {
             self.effects.push(effect);
         }
         Ok(value)
+    }
+
+    /// Writes a record.
+    pub(crate) fn put(&mut self, key: &[u8], record: &impl Record) -> Outcome<()> {
+        self.run(|_, effects| {
+            effects.put(key, record);
+            Ok(())
+        })
     }
 
     /// Removes a record.

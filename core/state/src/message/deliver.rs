@@ -52,6 +52,7 @@ pub(super) fn deliver(
         Delivery::Mention { .. } | Delivery::Unmention { .. } => {
             return Err(Stop::refused(Code::Internal, "mentions are for session shards"));
         }
+        Delivery::Tokens(_) => return Err(Stop::refused(Code::Internal, "tokens are for session shards")),
     }
     Ok(outbox::taken(source, number, effects))
 }

@@ -30,6 +30,28 @@ pub struct Pending {
     pub delivery: Delivery,
 }
 
+impl Pending {
+    /// The number of its last record, which is above `number` after [`coalesce`].
+    pub fn through(&self) -> u64 {
+        match &self.delivery {
+            Delivery::Tokens(messages) => self.number + (messages.len() as u64).saturating_sub(1),
+            _ => self.number,
+        }
+    }
+}
+
+/// Merges consecutive records about push tokens into one delivery, which costs its target one commit.
+pub fn coalesce(mut pending: Vec<Pending>) -> Vec<Pending> {
+    pending.dedup_by(|next, kept| match (&mut kept.delivery, &mut next.delivery) {
+        (Delivery::Tokens(messages), Delivery::Tokens(more)) => {
+            messages.append(more);
+            true
+        }
+        _ => false,
+    });
+    pending
+}
+
 /// All outboxes of this shard, at most `limit`, ascending by target; what a new leader starts from.
 pub fn outboxes(view: &dyn View, limit: usize) -> Result<Vec<OutboxStatus>, ApplyError> {
     let (from, to) = keys::outboxes();

@@ -5,6 +5,7 @@
 
 mod commands;
 mod deliveries;
+mod devices;
 mod erasure;
 mod profiles;
 mod rate_limits;

@@ -31,6 +31,8 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Forget(ForgetStep::Index)) => "session forget index".to_owned(),
         Command::Session(SessionCommand::Forget(ForgetStep::Checked)) => "session forget checked".to_owned(),
         Command::Session(SessionCommand::Forget(_)) => "session forget channels".to_owned(),
+        Command::Session(SessionCommand::Device(command)) => super::devices::name(command).to_owned(),
+        Command::Session(SessionCommand::OutboxAcked { .. }) => "session outbox acked".to_owned(),
         Command::Raise { .. } => "raise".to_owned(),
         Command::Digest => "digest".to_owned(),
         Command::Erase(step) => format!("erase {:?}", step.task).to_lowercase(),
@@ -138,6 +140,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([Command::Raise { level: 2 }]);
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup]);
+    let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
     let commands = commands.chain(super::profiles::commands());
     let commands = commands.chain([super::rate_limits::command()]);

@@ -26,11 +26,13 @@ fn name(delivery: &Delivery) -> &'static str {
         Delivery::Delete { .. } => "delete",
         Delivery::Unquotes { .. } => "unquotes",
         Delivery::DeleteGroup { .. } => "delete group",
+        Delivery::Tokens(_) => "tokens",
     }
 }
 
 pub fn all() -> Vec<(&'static str, Delivery)> {
     let deliveries = about_rights().into_iter().chain(about_messages());
+    let deliveries = deliveries.chain([super::devices::delivery()]);
     deliveries.map(|delivery| (name(&delivery), delivery)).collect()
 }
 

@@ -70,6 +70,7 @@ fn samples() -> Vec<Sample> {
     all.extend(of_logs());
     all.extend(of_messages());
     all.extend(of_fences());
+    all.extend(super::devices::records());
     all.extend(super::erasure::records());
     all.extend(super::profiles::records());
     all.extend(super::rate_limits::records());

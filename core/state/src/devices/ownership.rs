@@ -1,0 +1,186 @@
+//! Exclusive ownership of push tokens: a lock with revocation, run over the outboxes of session shards.
+//!
+//! A token's digest selects its *registry*, the session shard that records its owner. The registry grants a claim only after the previous
+//! holder's shard has removed its device and released the token, so two devices are never active with one token. The latest claim wins.
+//! Outboxes deliver exactly once and in order, so a transfer completes after any crash.
+//!
+//! | message | to | effect |
+//! |---|---|---|
+//! | `Claim` | the registry | grants a free token; otherwise queues the claim, and revokes the holder and any claim queued before |
+//! | `Grant` | the user's shard | activates the device |
+//! | `Revoke` | the user's shard | removes the device |
+//! | `Release` | the registry | follows every removal of a device; grants the queued claim, if there is one |
+//!
+//! Only a `Claim` is refused when its outbox is full. Each claim causes at most one message of every other kind, which bounds those.
+
+use serde::{Deserialize, Serialize};
+use throng_planted::planted;
+use throng_protocol::code::Code;
+use throng_protocol::device::TokenDigest;
+use throng_protocol::ids::{ShardId, UserNumber};
+
+use crate::effect::Effects;
+use crate::erasure::Batch;
+use crate::limits::OUTBOX_PENDING_MAX;
+use crate::outbox::{self, Delivery};
+use crate::outcome::{Outcome, Stop};
+use crate::record::{Claimant, TokenClaim, TokenOwnerRecord, read};
+use crate::{Reply, View, keys, query};
+
+/// A message about one claim, between a user's shard and a registry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenMessage {
+    /// The step of the protocol.
+    pub step: TokenStep,
+    /// The token.
+    pub digest: TokenDigest,
+    /// The claiming user.
+    pub user: UserNumber,
+    /// [`TokenClaim::index`].
+    pub index: u64,
+}
+
+/// The kind of a [`TokenMessage`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TokenStep {
+    /// A pending device requests the token.
+    Claim,
+    /// The device owns the token.
+    Grant,
+    /// A later claim has displaced the device.
+    Revoke,
+    /// The device was removed.
+    Release,
+}
+
+/// Requests a token for a new device.
+pub(super) fn claim(batch: &mut Batch<'_>, user: UserNumber, claim: TokenClaim) -> Outcome<()> {
+    send_to_registry(batch, TokenStep::Claim, user, claim)
+}
+
+/// Gives up the token of a removed device.
+pub(super) fn release(batch: &mut Batch<'_>, user: UserNumber, claim: TokenClaim) -> Outcome<()> {
+    send_to_registry(batch, TokenStep::Release, user, claim)
+}
+
+/// Applies consecutive outbox records of `source`, from number `first` on, and skips those that were applied before.
+pub(crate) fn deliver(
+    view: &dyn View,
+    source: ShardId,
+    first: u64,
+    messages: &[TokenMessage],
+    effects: &mut Effects,
+) -> Outcome {
+    let applied = query::inbox_position(view, source)?;
+    let numbered = (first..=u64::MAX).zip(messages);
+    let mut batch = Batch::new(view, effects);
+    for (number, message) in numbered.filter(|(number, _)| *number > applied) {
+        outbox::await_turn(&batch, source, number)?;
+        let claimant = Claimant {
+            shard: source,
+            user: message.user,
+            index: message.index,
+        };
+        match message.step {
+            TokenStep::Claim => on_claim(&mut batch, message.digest, claimant)?,
+            TokenStep::Release => on_release(&mut batch, message.digest, claimant)?,
+            TokenStep::Grant | TokenStep::Revoke => on_decision(&mut batch, message)?,
+        }
+        batch.run(|_, effects| Ok(outbox::taken(source, number, effects)))?;
+    }
+    Ok(Reply::Done)
+}
+
+fn on_claim(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> Outcome<()> {
+    let key = keys::token_owner(digest);
+    let owner = read::<TokenOwnerRecord>(batch, &key)?;
+    let Some(mut owner) = owner.filter(|_| !planted!("token_has_two_owners")) else {
+        return grant(batch, digest, claimant);
+    };
+    let holder = (!owner.revoked).then_some(owner.holder);
+    for displaced in holder.into_iter().chain(owner.next) {
+        send_to_claimant(batch, TokenStep::Revoke, digest, displaced)?;
+    }
+    (owner.revoked, owner.next) = (true, Some(claimant));
+    batch.put(&key, &owner)
+}
+
+fn on_release(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> Outcome<()> {
+    let key = keys::token_owner(digest);
+    match read::<TokenOwnerRecord>(batch, &key)? {
+        Some(owner) if owner.holder == claimant => match owner.next {
+            Some(next) => grant(batch, digest, next),
+            None => batch.delete(&key),
+        },
+        Some(owner) if owner.next == Some(claimant) => {
+            batch.put(&key, &TokenOwnerRecord { next: None, ..owner })
+        }
+        // The claim was displaced while it was queued.
+        _ => Ok(()),
+    }
+}
+
+fn grant(batch: &mut Batch<'_>, digest: TokenDigest, claimant: Claimant) -> Outcome<()> {
+    batch.put(&keys::token_owner(digest), &TokenOwnerRecord::held_by(claimant))?;
+    send_to_claimant(batch, TokenStep::Grant, digest, claimant)
+}
+
+/// Applies a grant or a revocation. If the device is gone, its release is already in the outbox.
+fn on_decision(batch: &mut Batch<'_>, message: &TokenMessage) -> Outcome<()> {
+    for (name, mut record) in query::devices(batch, message.user)? {
+        let Some(claim) = record.claim.as_mut().filter(|claim| claim.index == message.index) else {
+            continue;
+        };
+        if message.step == TokenStep::Revoke {
+            return super::remove(batch, message.user, &name, &record);
+        }
+        claim.granted = true;
+        return batch.put(&keys::device(message.user, &name), &record);
+    }
+    Ok(())
+}
+
+fn send_to_registry(
+    batch: &mut Batch<'_>,
+    step: TokenStep,
+    user: UserNumber,
+    claim: TokenClaim,
+) -> Outcome<()> {
+    let message = TokenMessage {
+        step,
+        digest: claim.digest,
+        user,
+        index: claim.index,
+    };
+    send(batch, claim.registry, message)
+}
+
+fn send_to_claimant(
+    batch: &mut Batch<'_>,
+    step: TokenStep,
+    digest: TokenDigest,
+    to: Claimant,
+) -> Outcome<()> {
+    let message = TokenMessage {
+        step,
+        digest,
+        user: to.user,
+        index: to.index,
+    };
+    send(batch, to.shard, message)
+}
+
+fn send(batch: &mut Batch<'_>, target: ShardId, message: TokenMessage) -> Outcome<()> {
+    let pending_max = match message.step {
+        TokenStep::Claim => OUTBOX_PENDING_MAX,
+        TokenStep::Grant | TokenStep::Revoke | TokenStep::Release => u64::MAX,
+    };
+    batch.run(|view, effects| {
+        let Some(slot) = outbox::reserve_within(view, target, pending_max)? else {
+            let text = format!("too many push tokens are waiting for shard {target}; retry later");
+            return Err(Stop::refused(Code::Unavailable, text));
+        };
+        slot.fill(Delivery::Tokens(vec![message]), effects);
+        Ok(())
+    })
+}
