@@ -115,6 +115,7 @@ bugs_tests() (
         unnoticed "$mistake" "^test .*$name .*FAILED" "${tests[@]}" "$name"
     done <<'END'
 inbox_repeat_applied throng-state a_repeated_opening_does_not_empty_a_log
+token_has_two_owners throng-state a_token_never_has_two_owners_and_leaves_no_records
 rights_lost_unheard throng-state grants_from_before_a_loss_act_no_more_and_read_on
 signal_not_judged throng-state who_is_muted_or_has_no_permission_to_send_signals_nothing
 group_limits_ignored throng-state what_is_over_a_limit_of_its_group_is_refused

@@ -10,6 +10,8 @@ mod changes;
 mod clocks;
 mod decoding;
 mod deletion;
+mod device_model;
+mod devices;
 mod end;
 mod erasure;
 mod fence_model;

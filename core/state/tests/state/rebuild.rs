@@ -43,7 +43,7 @@ const TODAY: u64 = 1_800_000_000_000;
 
 const YEAR: u64 = 365 * 86_400_000;
 
-fn rebuild(shards: &mut [(ShardId, &mut MapView)]) {
+pub fn rebuild(shards: &mut [(ShardId, &mut MapView)]) {
     recover(shards, &Recovery::new(TODAY, [2; 32])).expect("the clock is right");
 }
 

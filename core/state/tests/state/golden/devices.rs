@@ -33,7 +33,7 @@ pub fn name(command: &DeviceCommand) -> &'static str {
 }
 
 pub fn commands() -> Vec<Command> {
-    let name = DeviceId::new("phone").unwrap();
+    let name = DeviceId::new("phone").expect("a valid name");
     let register = DeviceChange::Register(Box::new(Registration {
         name: name.clone(),
         device: device(),
