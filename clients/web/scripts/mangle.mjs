@@ -1,10 +1,11 @@
-// An esbuild plugin that shortens the names of private members. Every module gets the same few letters, which compress well.
-import { readFileSync } from 'node:fs';
+// Shortens the names of members that no user of the package can name: private ones, and those of classes that it does not export.
+import { readdirSync, readFileSync } from 'node:fs';
 import { transform } from 'esbuild';
 
 const TRANSFORM = { loader: 'ts', target: 'es2022', tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } } };
 /** Roughly in the order of their frequency in the output. No class has a member with a one-letter name. */
 const LETTERS = 'etsinraohcldupmgfybwvkqxjzETSINRAOHCLDUPMGFYBWVKQXJZ';
+const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:?! ]/gm;
 
 /** Compiles a source, and renames these properties. */
 async function renamed(source, names, rename, options) {
@@ -15,7 +16,7 @@ async function renamed(source, names, rename, options) {
 /** The private members of a module, most frequent first, except names that it also uses for another property. */
 async function privateNames(source) {
   const declared = (pattern) => [...source.matchAll(pattern)].map(([, name]) => name);
-  const members = declared(/^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:?! ]/gm);
+  const members = declared(MEMBER);
   const names = [...new Set(declared(/\bprivate (?:readonly |async |get )*(\w+)/g))];
   // With several classes in a module, the name may be public in another one.
   const hasOneClass = declared(/\bclass (\w+).*\{$/gm).length === 1;
@@ -26,6 +27,33 @@ async function privateNames(source) {
   return names.filter(isOnlyPrivate).sort((one, other) => uses(other) - uses(one));
 }
 
+/**
+ * A pattern of the members of the classes that index.ts does not export. It omits a name that has any other declaration or is in a string, since
+ * it may be public, stored or on the wire, and one that another entry point uses.
+ */
+export function internalMembers() {
+  const read = (file) => readFileSync(`src/${file}`, 'utf8').replace(/\/\*.*?\*\/|(^| )\/\/[^\n]*/gms, '');
+  const exported = new Set(read('index.ts').match(/\w+/g));
+  const [members, reserved] = [new Set(), []];
+  const withoutInternals = (body, name) => {
+    if (exported.has(name)) return body;
+    for (const [, member] of body.matchAll(MEMBER)) members.add(member);
+    return body.match(/'.*?'/g)?.join(' ') ?? '';
+  };
+  for (const file of readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'))) {
+    const isOtherEntry = /^(notifications|react)\b/.test(file);
+    const words = isOtherEntry
+      ? read(file).match(/\w+/g)
+      : read(file)
+          .replace(/^(?:export )?class (\w+).*?^\}/gms, withoutInternals)
+          .match(/(?<![.\w])\w+/g);
+    reserved.push(...(words ?? []));
+  }
+  for (const word of reserved) members.delete(word);
+  return new RegExp(`^(${[...members].join('|')})$`);
+}
+
+/** An esbuild plugin for private members. Every module gets the same few letters, which compress well. */
 export const manglePrivate = {
   name: 'mangle-private',
   setup(build) {

@@ -1,21 +1,32 @@
-// `node scripts/minify.mjs DIRECTORY` writes index.js and worker.js: self-contained and minified, so that a page can also load them without a bundler.
+// `node scripts/minify.mjs DIRECTORY` writes the minified bundles. index.js and worker.js are self-contained, so that a page can also load them without a bundler.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { minify } from 'terser';
-import { manglePrivate } from './mangle.mjs';
+import { internalMembers, manglePrivate } from './mangle.mjs';
 
 const [directory] = process.argv.slice(2);
 const shrink = { minifySyntax: true, minifyIdentifiers: true, plugins: [manglePrivate], define: { 'Number.POSITIVE_INFINITY': 'Infinity' } };
+/** An add-on throws the client's own `ThrongError`, so that `instanceof` holds. */
+const sharedErrors = {
+  name: 'shared-errors',
+  setup: (build) => build.onResolve({ filter: /\/errors\.ts$/ }, () => ({ path: '@throng/client', external: true })),
+};
+const ENTRIES = {
+  index: { entryPoints: ['src/index.ts'] },
+  worker: { entryPoints: ['src/worker.ts'] },
+  notifications: { entryPoints: ['src/notifications/index.ts'], plugins: [manglePrivate, sharedErrors] },
+};
+const properties = { regex: internalMembers() };
 mkdirSync(directory, { recursive: true });
-for (const name of ['index', 'worker']) {
+for (const [name, entry] of Object.entries(ENTRIES)) {
   const file = `${name}.js`;
   const bundle = { bundle: true, format: 'esm', target: 'es2022', ...shrink, sourcemap: 'external', outdir: 'dist', write: false };
-  const { outputFiles } = await build({ ...bundle, entryPoints: [`src/${name}.ts`] });
+  const { outputFiles } = await build({ ...bundle, ...entry });
   const output = (suffix) => outputFiles.find(({ path }) => path.endsWith(suffix)).text;
   // Gzipped, Terser's output is 4% smaller than esbuild's.
   const sourceMap = { content: output('.map'), url: `${file}.map`, includeSources: true };
-  const { code, map } = await minify(output('.js'), { module: true, ecma: 2022, compress: { passes: 2 }, sourceMap });
+  const { code, map } = await minify(output('.js'), { module: true, ecma: 2022, compress: { passes: 2 }, mangle: { properties }, sourceMap });
   writeFileSync(join(directory, file), code);
   writeFileSync(join(directory, `${file}.map`), map);
 }

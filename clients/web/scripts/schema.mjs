@@ -22,16 +22,18 @@ export function made(path) {
       body.split(',').map((value) => value.split('=')[0].trim()),
     );
   }
-  const layout = [];
+  const [frames, nested] = [[], []];
   const types = [];
   for (const [, name, body] of plain.matchAll(/table (\w+) \{(.*?)\}/gs)) {
     const fields = [...body.matchAll(/(\w+): (\[?)(\w+)\]?;/g)].map(([, field, list, type]) => {
       const code = SCALARS[type] ?? (enums.has(type) ? `#${type}` : `@${type}`);
       const known = TYPES[code] ?? type;
       const one = list && code === 'y' ? 'Uint8Array' : list ? `${known}[]` : code[0] === '@' ? `${known} | null` : known;
-      return { text: `${field}:${list}${code}`, type: `  ${field}: ${one};` };
+      return { text: `${field}:${list}${code}`.replace(/:l$/, ''), type: `  ${field}: ${one};` };
     });
-    layout.push(`${name}${kinds.has(name) ? `=${kinds.get(name)}` : ''}|${fields.map((field) => field.text).join(',')}`);
+    const layout = [name, ...fields.map((field) => field.text)].join(',');
+    if (kinds.has(name)) frames[kinds.get(name)] = layout;
+    else nested.push(layout);
     types.push(
       fields.length > 0 ? `export interface ${name} {\n${fields.map((field) => field.type).join('\n')}\n}` : `export type ${name} = Record<string, never>;`,
     );
@@ -62,9 +64,10 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntries(enums))};
 
-/** Each table: its name, its frame type if it has one, and its fields with their types. */
-export const TABLES = \`
-${layout.join('\n')}
-\`;
+/** The table of each frame type, on the line with its number: the name, and the fields with their types. A field without a type is a ulong. */
+export const FRAMES = \`${frames.join('\n')}\`;
+
+/** The tables that occur only within others. */
+export const NESTED = \`${nested.join('\n')}\`;
 `;
 }

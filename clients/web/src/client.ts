@@ -5,6 +5,7 @@ import { arrayOf } from './arguments.ts';
 import { Channel } from './channel.ts';
 import { Chat } from './chat.ts';
 import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
+import { defaultDevice } from './device.ts';
 import { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
 import type { Follower } from './follow.ts';
 import { Follows } from './follows.ts';
@@ -35,7 +36,7 @@ export interface Options {
   addresses: AddressOptions | (() => AddressOptions | Promise<AddressOptions>);
   /** Fetches a fresh token from the app's back end. Called before each connection. */
   token: () => string | Promise<string>;
-  /** The name of this installation. */
+  /** The name of this installation among the user's devices. By default a random one that a browser keeps in `localStorage`, and `web` in Node. */
   device?: string;
   /** Persists pending messages and loaded data. Defaults to an in-memory store. */
   store?: Store;
@@ -85,6 +86,8 @@ export class Client {
   user = '';
   /** The user's number, as in {@link Entry.senderNumber}. */
   userNumber = 0n;
+  /** The name of this device; see {@link Options.device}. */
+  readonly device: string;
   /** The user's channel list, updated live. */
   readonly list = new ChannelList();
   /** The pending messages of all channels. */
@@ -109,7 +112,8 @@ export class Client {
   constructor(options: Options) {
     this.host = options.worker ? inWorker(options.worker, (why) => this.warn(why)) : here(options.ca);
     this.store = options.store ?? memoryStore();
-    this.connection = new Connection(options, this.host, this.hooks());
+    this.device = options.device ?? defaultDevice();
+    this.connection = new Connection(options, this.device, this.host, this.hooks());
     this.follows = new Follows(this.host, this.connection);
     this.listing = new Listing(this, () => this.emit('list', this.list));
     this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.outgoingChanged());

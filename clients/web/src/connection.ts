@@ -56,6 +56,8 @@ export class Connection {
   private unserved: Session | undefined;
   /** The connection cap, while it is the reason for `connecting`. */
   private cap: RateLimit | undefined;
+  /** The token of the last session that the edge has ended with `token_invalid`, as after a sign-out. */
+  private revoked: { token: string; why: ThrongError } | undefined;
   /** Requests that wait for a session. */
   private readonly waiters = new Set<() => void>();
   /** Retries that wait for their backoff. */
@@ -64,6 +66,7 @@ export class Connection {
 
   constructor(
     private readonly options: Options,
+    private readonly device: string,
     private readonly host: Host,
     private readonly hooks: Hooks,
   ) {}
@@ -211,6 +214,8 @@ export class Connection {
       try {
         const { addresses } = this.options;
         const [token, where] = await Promise.all([this.fetchToken(), typeof addresses === 'function' ? addresses() : addresses]);
+        // An edge would admit it again for a moment.
+        if (this.revoked && token === this.revoked.token) return this.close(this.revoked.why);
         await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
         tries = -1;
       } catch (error) {
@@ -237,7 +242,7 @@ export class Connection {
     const ended = new Promise<ThrongError>((resolve) => {
       over = resolve;
     });
-    const opening = { token, device: this.options.device ?? 'web', client: CLIENT, opens: hooks.opens() };
+    const opening = { token, device: this.device, client: CLIENT, opens: hooks.opens() };
     // Frames that arrive with the `Welcome` wait until the session is adopted.
     const early: Message[] = [];
     let receive = (message: Message): unknown => early.push(message);
@@ -265,6 +270,7 @@ export class Connection {
     for (const message of early) receive(message);
     const why = await ended;
     this.session = undefined;
+    if (why.code === 'token_invalid') this.revoked = { token, why };
     hooks.lost();
     if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why.code });
     if (!why.isTemporary && why.code !== 'token_expired') throw why;

@@ -26,6 +26,7 @@ export type {
 } from './groups.ts';
 export type { BlockVersions, HistoryOptions, HistoryPage, PageOptions } from './history.ts';
 export type { WebWorker } from './host.ts';
+export type { EffectiveLevel, Level, Rule } from './levels.ts';
 export { ChannelList, type Listed } from './list.ts';
 export { type Body, type Entry, type Hole, type Kind, type Mentions, type Position, type Quote, type StoredEntry, text } from './model.ts';
 export { type Original, Originals, type Wanted } from './originals.ts';
@@ -38,7 +39,7 @@ export { indexedStore, memoryStore, type Outgoing, type Store } from './store.ts
 export type { Stream } from './stream.ts';
 export type { SubscribeOptions, Subscription, SubscriptionEvent } from './subscription.ts';
 export type { Range, Timeline } from './timeline.ts';
-export type { LastMessage, Row } from './wire/rows.ts';
+export type { LastMessage, Row, RowLevel } from './wire/rows.ts';
 /** The frames of the protocol, for {@link Client.request}. */
 export type * as Wire from './wire/schema.ts';
 export type { Qualities, Signalled } from './wire/schema.ts';

@@ -1,16 +1,19 @@
 // The user's channel list (conversation list): a snapshot plus incremental updates (SPEC.md section 5.10).
 
 import { stable } from './collections.ts';
+import { DEFAULT_LEVEL, type EffectiveLevel, levelOf } from './levels.ts';
 import { text } from './model.ts';
-import { type LastMessage, type NewsRow, type Row, unpack, unpackNews } from './wire/rows.ts';
-import type { List, ListNews, ListRead, NewsIndex } from './wire/schema.ts';
+import { type LastMessage, type NewsRow, type Row, type RowLevel, unpack, unpackNews } from './wire/rows.ts';
+import type { Fields, List, ListNews, ListRead, NewsIndex, ReadList } from './wire/schema.ts';
 
 /** A row of the channel list. It never changes; the list replaces it. */
-export interface Listed extends Omit<Row, 'last'> {
+export interface Listed extends Omit<Row, 'last'>, RowLevel {
   group: string;
   /** The group's title; empty if it has none. */
   groupTitle: string;
   last: LastMessage | undefined;
+  /** The row's share of {@link ChannelList.badge}: the unread messages that its level admits, or 0 if it is hidden. */
+  badge: number;
   /** @internal The last entry that the cluster has counted for the user. */
   counted: number;
   /** @internal Set while the channel is known from `ListNews` alone: no `List` has named it yet. */
@@ -36,6 +39,8 @@ export interface Kept {
   groups: Map<string, Map<string, Listed>>;
   /** The titles of groups. Absent if `version` covers no titles, as in the lists of older releases. */
   titles?: Map<string, string> | undefined;
+  /** The levels of groups. Absent if `version` covers no levels. */
+  levels?: Map<string, EffectiveLevel> | undefined;
 }
 
 /** The user's channel list. */
@@ -48,8 +53,9 @@ export class ChannelList {
   hasLost = false;
   private groups = new Map<string, Map<string, Listed>>();
   private titles: Kept['titles'];
-  /** How the request in flight relates to titles: it does without them, continues with them, or starts over to get them. */
-  private titling: 'without' | 'with' | 'restart' = 'without';
+  private levels: Kept['levels'];
+  /** The optional parts that the last request has asked for, and whether it starts over to get them. */
+  private asked = { titles: true, levels: true, isRestart: false };
   private visible: Listed[] = [];
   private isSorted = true;
   private heard = new Map<number, bigint>();
@@ -59,7 +65,7 @@ export class ChannelList {
 
   /** @internal The list as of the last response, for persistence. */
   get kept(): Kept {
-    return { version: this.version, groups: this.groups, titles: this.titles };
+    return { version: this.version, groups: this.groups, titles: this.titles, levels: this.levels };
   }
 
   /** @internal Restores a persisted list. */
@@ -67,33 +73,37 @@ export class ChannelList {
     this.version = kept.version;
     this.groups = kept.groups;
     this.titles = kept.titles;
-    for (const row of this.all) upgrade(row);
+    this.levels = kept.levels;
+    for (const row of this.all) this.put(upgrade(row));
     this.isSorted = false;
   }
 
   /** @internal The fields of a live `ReadList` that is about to be sent. Its answer may be older than updates that arrive first, so `apply` replays those. */
-  question(titles = false): { version: Uint8Array; live: true; titles: boolean } {
+  question(titles = false, levels = false): Fields<ReadList> {
     this.replay = [];
-    // Unchanged rows are not sent again, so a list without titles starts over (LI-5.10-S3). Its rows stay until the answer.
-    this.titling = !titles ? 'without' : this.titles ? 'with' : 'restart';
-    return { version: this.titling === 'restart' ? new Uint8Array() : this.version, live: true, titles };
+    // Unchanged rows are not sent again, so a list without titles or levels starts over (LI-5.10-S3). Its rows stay until the answer.
+    const isRestart = (titles && !this.titles) || (levels && !this.levels);
+    this.asked = { titles, levels, isRestart };
+    return { version: isRestart ? undefined : this.version, live: true, titles, levels };
   }
 
   /** @internal Applies a response. Returns whether to refetch immediately. */
   apply(said: List): boolean {
     const before = this.all;
-    if (this.titling === 'restart') this.groups.clear();
-    this.titles = this.titling === 'without' ? undefined : (this.titles ?? new Map());
+    if (this.asked.isRestart) this.groups.clear();
+    this.titles = this.asked.titles ? (this.titles ?? new Map()) : undefined;
+    this.levels = this.asked.levels ? (this.levels ?? new Map()) : undefined;
     if (said.others) for (const group of this.groups.keys()) if (!said.all.includes(group)) this.groups.delete(group);
     for (const told of said.groups) {
       const rows = (!told.whole && this.groups.get(told.group)) || new Map<string, Listed>();
       const { group, title: groupTitle } = told;
       for (const row of rows.values()) if (row.groupTitle !== groupTitle) rows.set(row.channel, { ...row, groupTitle });
-      for (const row of unpack(told.rows, Number(said.now_s))) rows.set(row.channel, { ...row, group, groupTitle, counted: row.head });
       this.groups.set(group, rows);
       this.titles?.set(group, groupTitle);
+      this.levels?.set(group, levelOf(told));
+      for (const row of unpack(told.rows, Number(said.now_s), levelOf(told))) this.put({ ...row, group, groupTitle, counted: row.head });
     }
-    for (const group of this.titles?.keys() ?? []) if (!this.groups.has(group)) this.titles?.delete(group);
+    for (const part of [this.titles, this.levels]) for (const group of part?.keys() ?? []) if (!this.groups.has(group)) part?.delete(group);
     this.isSorted = false;
     for (const row of before) {
       const now = this.get(row.group, row.channel);
@@ -137,12 +147,19 @@ export class ChannelList {
     if (!held || held.epoch !== epoch) {
       if (news.from > 0 || this.tombstones.some((one) => one.group === group && one.channel === channel && one.epoch >= epoch)) return 'now';
       const none = { private: false, pinned: false, hidden: false, draft: false, head: 0, unread: 0, mentions: 0, read: 0, generation: 0, counted: 0 };
+      const level = { ...(this.levels?.get(group) ?? DEFAULT_LEVEL), named: 0, badge: 0 };
       const titles = { title: '', groupTitle: this.titles?.get(group) ?? '' };
-      held = { ...none, ...titles, group, channel, epoch, oldest: news.oldest, last: undefined, unconfirmed: true };
+      held = { ...none, ...titles, ...level, group, channel, epoch, oldest: news.oldest, last: undefined, unconfirmed: true };
     }
     const [ask, row] = taken(held, news, user);
-    rows.set(channel, row);
+    if (row !== rows.get(channel)) this.put(row);
     return ask;
+  }
+
+  /** Stores a new row with its badge. */
+  private put(row: Omit<Listed, 'badge'>): void {
+    const admitted = { all: row.unread, mentions: row.mentions, named: Math.min(row.named, row.mentions), none: 0 };
+    this.groups.get(row.group)?.set(row.channel, { ...row, badge: row.hidden ? 0 : admitted[row.level] });
   }
 
   /** Replaces the row of a channel, if there is one, with a tombstone. */
@@ -157,7 +174,7 @@ export class ChannelList {
     if (!row || epoch !== row.epoch || Number(seq) < row.head) return;
     const isLater = generation > row.generation || (generation === row.generation && Number(seq) > row.read);
     if (!isLater) return;
-    this.groups.get(group)?.set(channel, { ...row, read: Number(seq), generation, unread: 0, mentions: 0 });
+    this.put({ ...row, read: Number(seq), generation, unread: 0, mentions: 0, named: 0 });
     this.isSorted = false;
   }
 
@@ -169,6 +186,11 @@ export class ChannelList {
   /** The row of a channel, also of a hidden one. */
   get(group: string, channel: string): Listed | undefined {
     return this.groups.get(group)?.get(channel);
+  }
+
+  /** The number for the app's icon: the unread messages of channels at the level `all`, plus the mentions that the level admits elsewhere. */
+  get badge(): number {
+    return this.all.reduce((sum, row) => sum + row.badge, 0);
   }
 
   /** All channels, unordered, in a new array. */
@@ -190,13 +212,12 @@ export class ChannelList {
   }
 }
 
-/** Adds the fields that a row stored by an older release lacks. A row that it has only updated keeps its titles, but not the rest. */
-function upgrade(row: Listed): void {
-  row.title ??= '';
-  row.groupTitle ??= '';
-  if (!row.last) return;
-  row.last.time = new Date(row.last.atS * 1_000);
-  if (row.last.content) row.last.content.text = text(row.last.content.body);
+/** Adds the fields that a row stored by an older release lacks. A row that it has only updated keeps its titles and level, but not the rest. */
+function upgrade(row: Omit<Listed, 'title' | 'groupTitle' | keyof RowLevel>): Listed {
+  const { last } = row;
+  if (last) last.time = new Date(last.atS * 1_000);
+  if (last?.content) last.content.text = text(last.content.body);
+  return { title: '', groupTitle: '', ...DEFAULT_LEVEL, named: 0, ...row };
 }
 
 function taken(held: Listed, news: NewsRow, user: bigint): [Ask, Listed] {

@@ -46,7 +46,8 @@ export class Listing {
     const { client } = this;
     let { version, news } = client.list;
     // Before the first list the user has seen none, and means everything that exists now.
-    for (let more = version.length === 0; more; ) ({ version, more } = await client.request('ReadList', { version, live: true, titles: true }, options));
+    for (let more = version.length === 0; more; )
+      ({ version, more } = await client.request('ReadList', { version, live: true, titles: true, levels: true }, options));
     await client.request('MarkAllRead', { version, news }, options);
   }
 
@@ -69,7 +70,7 @@ export class Listing {
 
   private async fetch(): Promise<void> {
     const { list, store, channels, connection, settings } = this.client;
-    const read = (session: Session) => session.ask('ReadList', list.question(session.supports('ReadGroupProfile')));
+    const read = (session: Session) => session.ask('ReadList', list.question(session.supports('ReadGroupProfile'), session.supports('ReadNotifications')));
     this.isAsking = true;
     try {
       await this.restored;

@@ -2,7 +2,7 @@
 import type { Addresses, Carrier } from './carriers.ts';
 import { codeName, codeNumber, refusal, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
-import { kinds } from './wire/flat.ts';
+import { names } from './wire/flat.ts';
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX, type Message, Refused } from './wire/frames.ts';
 import type { Fields, Intent, Messages, Responses, Welcome, Error as WireError } from './wire/schema.ts';
 
@@ -63,7 +63,7 @@ interface Waiting {
 
 /** An open session. */
 export class Session {
-  readonly waiting = new Map<bigint, Waiting>();
+  private readonly waiting = new Map<bigint, Waiting>();
   private queue: Waiting[] = [];
   private last = 0n;
   private nonce = 0n;
@@ -131,7 +131,7 @@ export class Session {
 
   /** Whether the edge knows a request. An older one would skip the frame and never answer. */
   supports(name: keyof Responses): boolean {
-    const kind = kinds.get(name) ?? 0;
+    const kind = names.indexOf(name);
     return kind <= BASE_KIND_MAX || this.capabilities.includes(kind);
   }
 

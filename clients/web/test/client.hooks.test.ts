@@ -40,7 +40,11 @@ function town(): { kick(isListed: boolean, code: number): void; rejoin(): void; 
     say = reply;
     if (name === 'ReadList') {
       const rows = isListed ? Uint8Array.of(0, 0, 1, 97, 1, 0, 1, 0, 0, 0, 0) : new Uint8Array();
-      say('List', { request: fields.request, version: Buffer.from('1'), groups: [{ group: 'town', title: '', whole: true, rows }] });
+      say('List', {
+        request: fields.request,
+        version: Buffer.from('1'),
+        groups: [{ level: 0, rule: 0, until_ms: 0n, group: 'town', title: '', whole: true, rows }],
+      });
     }
     if (name === 'ReadHidden') say('Hidden', { request: fields.request, epoch: 1 });
     if (name === 'ReadChannels')

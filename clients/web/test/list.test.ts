@@ -7,7 +7,7 @@ import { ANN, connect, edge, until } from './edge.ts';
 
 /** A list with the channel `a`, which ends at `head` and has no unread messages. */
 function list(head: number, version: string): List {
-  const groups = [{ group: 'town', title: '', whole: true, rows: Uint8Array.of(0, 0, 1, 97, 1, head, 1, 0, 0, 0, 0) }];
+  const groups = [{ group: 'town', title: '', level: 0, rule: 0, until_ms: 0n, whole: true, rows: Uint8Array.of(0, 0, 1, 97, 1, head, 1, 0, 0, 0, 0) }];
   return { request: 0n, version: Buffer.from(version), now_s: 0n, others: false, all: [], groups, more: false };
 }
 

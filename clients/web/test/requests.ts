@@ -1,17 +1,36 @@
 // The limits of the frames that a client sends. The vectors test these rules, and mock edges hold the SDK to them.
-import { areNames, EDGE_RULES, type Fields, hasControl, type Rules, seqsWrong } from '../src/wire/checks.ts';
+import { readFileSync } from 'node:fs';
+import { devicesWrong, hoursWrong, notificationsWrong } from '../src/notifications/checks.ts';
+import { areNames, check, common, type Fields, hasControl, invalid, isName, type Rules, seqsWrong, special, type Wrong } from '../src/wire/checks.ts';
 import { decodeFrame, type Message } from '../src/wire/frames.ts';
+import type { Devices, Notifications } from '../src/wire/schema.ts';
+
+const SCHEMA = readFileSync('../../protocol/schema/client.fbs', 'utf8');
+const CLIENT_FRAMES = new Set(Array.from(SCHEMA.matchAll(/\/\/ Frame \d+, client.*\n(?:\/\/.*\n)*table (\w+)/g), ([, name]) => name));
+/** Fields of requests that hold a name or nothing. */
+const OPTIONAL_NAMES = /^(after_name|name)$/;
+/** The requests in which a channel may be left out. */
+const NO_CHANNEL = /^(Signal|ReadMembers|SetGroupProfile|(Read|Set)Notifications)$/;
+const TEXTS: Record<string, number> = { token: 4_096, client: 1_024, since: 16_384, after: 32, cursor: 512 };
 
 const hasTsAndPlace = (place: Fields): boolean => place['ts'] !== 0n && Boolean(place['epoch'] || place['seq'] || place['anchor']);
 const isTwice = (all: string[]): boolean => new Set(all).size !== all.length;
 const noPlace = (epoch: unknown, seq: unknown): boolean => epoch === 0 || seq === 0n;
 /** Whether a text has no control character, line separator or bidirectional override. */
 const isLine = (text: string): boolean => !hasControl(text) && !/[\u2028-\u202e\u2066-\u2069]/.test(text);
+const isStray = ({ group, channel }: Fields): boolean => group === '' && channel !== '';
+
+function isBadDevice({ provider, token, p256dh, auth, language }: Fields): boolean {
+  const hasKeys = p256dh.length + auth.length > 0;
+  if (!/^[a-z\d_-]{0,32}$/.test(provider) || !/^[!-~]{0,2048}$/.test(token) || !/^[a-z\d-]{0,35}$/i.test(language)) return true;
+  if ((provider === '') !== (token === '') || (provider === '' && hasKeys)) return true;
+  if (provider === 'webpush' && !(hasKeys && token.startsWith('https://'))) return true;
+  return hasKeys && (p256dh.length !== 65 || p256dh[0] !== 4 || auth.length !== 16);
+}
 
 const RULES: Rules = {
-  ...EDGE_RULES,
   Hello: ({ versions }) => versions.length < 1 || versions.length > 16,
-  Authenticate: ({ opens }) => opens.length > 16,
+  Authenticate: ({ opens, device }) => opens.length > 16 || !isName(device),
   Resume: ({ places }) => places.length < 1 || places.length > 500 || places.some(hasTsAndPlace),
   Subscribe: hasTsAndPlace,
   Sync: hasTsAndPlace,
@@ -40,7 +59,37 @@ const RULES: Rules = {
     fields > 7 || !isLine(display_name + avatar_url) || !/^(https?:\/\/\P{White_Space}+)?$/u.test(avatar_url),
   ReadGroupProfile: ({ channels }) => !areNames(channels, 100),
   SetGroupProfile: ({ fields, title, topic }) => fields > 3 || !isLine(title + topic.replace(/[\n\t]/g, '')),
+  ReadNotifications: isStray,
+  SetNotifications: (fields) => {
+    const { group, level, until_ms, as_default } = fields;
+    return isStray(fields) || level > 4 || (as_default && group === '') || (until_ms !== 0n && (as_default || level === 0));
+  },
+  SetQuietHours: ({ hours }) => hoursWrong(hours),
+  RegisterDevice: isBadDevice,
 };
 
+/** The responses that `@throng/client/notifications` checks. */
+const OPTIONAL_RULES: Rules = {
+  Notifications: (fields) => notificationsWrong(fields as Notifications),
+  Devices: (fields) => devicesWrong(fields as Devices),
+};
+
+/** Checks the fields that only requests have, and then the others like those of any frame. */
+function checkRequest(name: string, fields: Fields): Wrong {
+  if (fields['request'] === 0n) return invalid('request 0');
+  const shared = { ...fields };
+  for (const [field, value] of Object.entries(fields)) {
+    if (field === 'limit' && value > 300) return invalid(field);
+    if (typeof value !== 'string') continue;
+    if (Buffer.byteLength(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return invalid(field);
+    if (OPTIONAL_NAMES.test(field) && value !== '' && !isName(value)) return invalid(field);
+    const isOptional = field === 'channel' ? NO_CHANNEL.test(name) : field === 'group' && name.endsWith('Notifications');
+    if (isOptional && value === '') delete shared[field];
+  }
+  if (name === 'Authenticate') shared['opens'] = fields['opens'].map(({ group, channel }: Fields) => (channel ? { group, channel } : { group }));
+  return common(name, shared) ?? special(name, fields, RULES);
+}
+
 /** Decodes and validates a frame of either side. */
-export const decodeAny = (frame: Uint8Array): Message | undefined => decodeFrame(frame, RULES);
+export const decodeAny = (frame: Uint8Array): Message | undefined =>
+  decodeFrame(frame, (name, fields) => (CLIENT_FRAMES.has(name) ? checkRequest(name, fields) : (check(name, fields) ?? special(name, fields, OPTIONAL_RULES))));

@@ -9,6 +9,8 @@ import { gzipSync } from 'node:zlib';
 
 /** The most bytes, gzipped, of the package's client with its worker. */
 const BYTES_MAX = 35_000;
+/** The same for the optional entry point `@throng/client/notifications`. */
+const NOTIFICATIONS_BYTES_MAX = 4_000;
 /** The same for the files that the web app loads before it shows a message. */
 const APP_BYTES_MAX = 150_000;
 
@@ -16,10 +18,12 @@ test('the client is small', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'throng-size-'));
   t.after(() => rmSync(directory, { recursive: true }));
   execFileSync(process.execPath, ['scripts/minify.mjs', directory]);
-  const sizes = ['index.js', 'worker.js'].map((file) => gzipSync(readFileSync(join(directory, file)), { level: 9 }).length);
+  const sizeOf = (file: string): number => gzipSync(readFileSync(join(directory, file)), { level: 9 }).length;
+  const [sizes, optional] = [['index.js', 'worker.js'].map(sizeOf), sizeOf('notifications.js')];
   const bytes = sizes.reduce((sum, size) => sum + size, 0);
-  console.log(`${bytes} bytes: ${sizes.join(' + ')}`);
+  console.log(`${bytes} bytes: ${sizes.join(' + ')}; notifications: ${optional} bytes`);
   assert.ok(bytes > 1_000 && bytes <= BYTES_MAX, `${bytes} bytes`);
+  assert.ok(optional > 1_000 && optional <= NOTIFICATIONS_BYTES_MAX, `notifications: ${optional} bytes`);
 });
 
 test('the web app is small', () => {

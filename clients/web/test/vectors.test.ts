@@ -3,13 +3,17 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import type { EffectiveLevel } from '../src/levels.ts';
 import { ChannelList } from '../src/list.ts';
 import { entriesOf } from '../src/model.ts';
+import { decide, effectiveLevel } from '../src/notifications/index.ts';
+import { settingsFromWire } from '../src/notifications/settings.ts';
 import { Originals, type Wanted } from '../src/originals.ts';
 import { Receiver, type Told } from '../src/receiving.ts';
 import { Timeline } from '../src/timeline.ts';
 import { names } from '../src/wire/flat.ts';
 import { encodeFrame, FrameReader, type Message, Refused } from '../src/wire/frames.ts';
+import type { List, Notifications } from '../src/wire/schema.ts';
 import { decodeAny } from './requests.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: vectors are JSON
@@ -45,7 +49,7 @@ function judged(part: string, judge: (vector: Json) => void): void {
 
 judged('messages', (vector) => {
   const message = frame(unhex(vector.hex)) as Message;
-  assert.equal(names.get(vector.kind), message.name);
+  assert.equal(names[vector.kind], message.name);
   assert.deepEqual(plain(message.fields), vector.fields);
   // biome-ignore lint/suspicious/noExplicitAny: of whatever type it is
   assert.deepEqual(frame(encodeFrame(message.name, message.fields as any)), message);
@@ -171,3 +175,21 @@ judged('lists', ({ steps, user }) => {
     assert.deepEqual({ ask, rows: known }, step.known, `after step ${number}`);
   });
 });
+
+function judgeDecision({ hex, now_ms, day, minute, message, effective, current, notify, rule }: Json): void {
+  const settings = settingsFromWire(frame(unhex(hex))?.fields as Notifications);
+  const [now, local] = [new Date(Number(now_ms)), { day, minute }];
+  const plainLevel = ({ until, ...level }: EffectiveLevel): Json => ({ ...level, until_ms: String(until?.getTime() ?? 0) });
+  assert.deepEqual(plainLevel(effectiveLevel(settings, now)), effective);
+  assert.deepEqual(plainLevel(effectiveLevel(settings, now, local)), current);
+  assert.deepEqual(decide(settings, message, now, local), { notify, rule });
+}
+
+function judgeBadge(vector: Json): void {
+  const list = new ChannelList();
+  list.apply(frame(unhex(vector.hex))?.fields as List);
+  const rows = list.all.map(({ channel, level, rule, badge }) => ({ channel, level, rule, badge: String(badge) }));
+  assert.deepEqual([rows, String(list.badge)], [vector.rows, vector.badge]);
+}
+
+judged('notifications', (vector) => ('badge' in vector ? judgeBadge : judgeDecision)(vector));

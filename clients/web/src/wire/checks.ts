@@ -1,12 +1,14 @@
-// Validation of message fields (SPEC.md, sections 2 to 6 and Appendix C).
+// Validation of the frames that an edge sends (SPEC.md, sections 2 to 6 and Appendix C). Requests are the edge's to validate.
+import { levelOf } from '../levels.ts';
 import { bytes } from './flat.ts';
 import { unpack, unpackNews } from './rows.ts';
+import type { ListGroup } from './schema.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: fields are looked at by their names
 export type Fields = Record<string, any>;
 /** Per frame type, a function that returns `true` or a reason if a message violates its limits. */
 export type Rules = Record<string, (fields: Fields) => boolean | string | undefined>;
-type Wrong = [code: string, text: string] | undefined;
+export type Wrong = [code: string, text: string] | undefined;
 
 const NAME_BYTES_MAX = 64;
 const BODY_BYTES_MAX = 131_072;
@@ -17,24 +19,13 @@ const MEMBERS_CURSOR_BYTES_MAX = 512;
 const LINE_BYTES_MAX = 256;
 const SEQS_MAX = 300;
 
-const NOT_REQUESTS =
-  'Done Ack Subscribed Page Error Fenced Ended Expansion Mentioned Versions Hidden Channels Rights Groups ReadUpTo Unread Totals List KeptDraft Members Profiles GroupProfile'.split(
-    ' ',
-  );
-const NAMES = ['group', 'channel', 'channel_name', 'user', 'sender', 'device'];
-/** Where a channel may be left out. */
-const NO_CHANNEL = ['Signal', 'Signalled', 'Quote', 'Intent', 'ReadMembers', 'SetGroupProfile'];
+const NAMES = ['group', 'channel', 'channel_name', 'default_channel', 'user', 'sender'];
 const TEXTS: Record<string, number> = {
-  token: 4_096,
-  client: TEXT_BYTES_MAX,
   edge: TEXT_BYTES_MAX,
   reason: TEXT_BYTES_MAX,
   message: TEXT_BYTES_MAX,
-  since: CURSOR_BYTES_MAX,
   next: CURSOR_BYTES_MAX,
   content_type: 64,
-  after: KEY_BYTES_MAX,
-  cursor: MEMBERS_CURSOR_BYTES_MAX,
   display_name: LINE_BYTES_MAX,
   avatar_url: TEXT_BYTES_MAX,
   data: TEXT_BYTES_MAX,
@@ -61,26 +52,22 @@ export function compare(one: Uint8Array, other: Uint8Array): number {
   return place < 0 ? one.length - other.length : (one[place] as number) - (other[place] ?? -1);
 }
 
-const invalid = (text: string): Wrong => ['invalid_field', text];
+export const invalid = (text: string): Wrong => ['invalid_field', text];
 
 /** What is wrong with a message; `undefined` for nothing. */
-export function check(name: string, fields: Fields, rules: Rules): Wrong {
-  if (fields['request'] === 0n && !NOT_REQUESTS.includes(name)) return invalid('request 0');
-  return common(name, fields) ?? special(name, fields, rules);
+export function check(name: string, fields: Fields): Wrong {
+  return common(name, fields) ?? special(name, fields, EDGE_RULES);
 }
 
 /** What holds for fields of a name, wherever they are. */
-function common(table: string, fields: Fields): Wrong {
+export function common(table: string, fields: Fields): Wrong {
   for (const [field, value] of Object.entries(fields)) {
     if (typeof value === 'string') {
-      const mayLack = field === 'channel' && NO_CHANNEL.includes(table);
+      const mayLack = field === 'default_channel' || (field === 'channel' && table === 'Signalled');
       if (NAMES.includes(field) && !(mayLack && value === '') && !isName(value)) return invalid(field);
       if (size(value) > (TEXTS[field] ?? Number.POSITIVE_INFINITY)) return invalid(field);
-      if (/^(after_name|default_channel)$/.test(field) && value !== '' && !isName(value)) return invalid(field);
     } else if (field === 'body' && value.length > (table.startsWith('Signal') ? TEXT_BYTES_MAX : BODY_BYTES_MAX)) {
       return ['message_too_large', 'the body is too long'];
-    } else if (field === 'limit' && value > 300) {
-      return invalid(field);
     } else if (Array.isArray(value)) {
       const wrong = list(field, value);
       if (wrong) return wrong;
@@ -95,9 +82,8 @@ function list(field: string, all: unknown[]): Wrong {
   if (/^(pending|all|roles|users|targets|mentioned_\w+)$/.test(field) && typeof all[0] === 'string' && !all.every((name) => isName(name as string)))
     return invalid(field);
   if (field === 'edges' && all.some((edge) => size(edge as string) > TEXT_BYTES_MAX)) return invalid(field);
-  const inner: Record<string, string> = { opens: 'Intent', places: 'Place', entries: 'Entry', mentions: 'Mention', channels: 'Channel', groups: 'Group' };
   for (const one of all) {
-    const wrong = typeof one === 'object' && one !== null ? common(inner[field] ?? field, one) : undefined;
+    const wrong = typeof one === 'object' && one !== null ? common(field, one) : undefined;
     if (wrong) return wrong;
   }
   return undefined;
@@ -118,50 +104,38 @@ function qualities(said: Fields | null | undefined): Wrong {
 }
 
 /** Limits of single messages. */
-function special(name: string, fields: Fields, rules: Rules): Wrong {
+export function special(name: string, fields: Fields, rules: Rules): Wrong {
   const says = rules[name]?.(fields);
   return says === undefined || says === false ? undefined : invalid(typeof says === 'string' ? says : name);
 }
 
 export const seqsWrong = ({ seqs, epoch }: Fields, least: number): boolean =>
   seqs.length < least || seqs.length > SEQS_MAX || seqs[0] === 0n || !ascends(seqs) || (least > 0 && epoch === 0);
-const sorted = (names: string[], most: number): boolean => names.length <= most && names.every(isName) && ascends(names.map(bytes));
+const column = <T>(all: Fields[], field: string): T[] => all.map((one) => one[field]);
+const sorted = (names: string[]): boolean => areNames(names, 100) && ascends(names.map(bytes));
 export const areNames = (names: string[], most: number): boolean => names.length <= most && names.every(isName);
 
-/** The rules of the frames that an edge sends. Those of requests are the edge's to enforce. */
-export const EDGE_RULES: Rules = {
+const EDGE_RULES: Rules = {
   Subscribed: ({ start }) => typeof start === 'number',
   Fenced: ({ pending }) => pending.length > 100,
   Mentioned: ({ mentions }) => mentions.length > 50,
   Versions: ({ blocks, versions }) => blocks.length !== versions.length || blocks.length > 1_000 || !ascends(blocks),
   Hidden: (fields) => seqsWrong(fields, 0),
   ListRead: ({ epoch }) => epoch === 0,
-  Channels: ({ channels }) =>
-    !sorted(
-      channels.map((one: Fields) => one['channel']),
-      100,
-    ),
-  Unread: ({ channels }) =>
-    !sorted(
-      channels.map((one: Fields) => one['channel']),
-      100,
-    ),
-  Totals: ({ groups }) =>
-    !sorted(
-      groups.map((one: Fields) => one['group']),
-      100,
-    ),
-  Groups: ({ groups }) => !sorted(groups, 100),
+  Channels: ({ channels }) => !sorted(column(channels, 'channel')),
+  Unread: ({ channels }) => !sorted(column(channels, 'channel')),
+  Totals: ({ groups }) => !sorted(column(groups, 'group')),
+  Groups: ({ groups }) => !sorted(groups),
   Rights: ({ permissions, roles }) => permissions.length > 32 || roles.length > 32 || permissions.some((one: string) => size(one) > 64),
-  List: ({ groups, now_s }) => groups.map((told: Fields) => reason(() => unpack(told['rows'], Number(now_s)))).find(Boolean),
+  List: ({ groups, now_s }) => groups.map((told: ListGroup) => reason(() => unpack(told.rows, Number(now_s), levelOf(told)))).find(Boolean),
   ListNews: ({ rows, now_s }) => reason(() => unpackNews(rows, Number(now_s))),
   Capabilities: ({ requests }) => requests.length > 256,
   Members: ({ members, next }) => members.length > 100 || size(next) > MEMBERS_CURSOR_BYTES_MAX || members.some((one: Fields) => one['roles'].length > 32),
   Profiles: ({ profiles }) => profiles.length > 64,
   GroupProfile: ({ channels }) => channels.length > 100,
   ProfilesChanged: ({ users, groups }) => users.length > 100 || !areNames(groups, 100),
-  Deliver: ({ entries, prev }) => entries.length === 0 || !ascends(entries.map((one: Fields) => one['seq'])) || entries[0].seq <= prev,
-  Page: ({ entries }) => !ascends(entries.map((one: Fields) => one['seq'])),
+  Deliver: ({ entries, prev }) => entries.length === 0 || !ascends(column<bigint>(entries, 'seq')) || entries[0].seq <= prev,
+  Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 
 function reason(read: () => unknown): string | undefined {

@@ -1,5 +1,5 @@
 // A schema-driven FlatBuffers reader and writer. Payloads are untrusted, so every read is verified first.
-import { ENUMS, TABLES } from './schema.ts';
+import { ENUMS, FRAMES, NESTED } from './schema.ts';
 
 /** A payload is not the table that it should be. */
 export class Malformed extends Error {}
@@ -15,24 +15,16 @@ const DEPTH_MAX = 8;
 const TABLES_MAX = 1024;
 const SIZES: Record<string, number> = { b: 1, y: 1, h: 2, i: 4, l: 8, '#': 1 };
 
-const tables = new Map<string, Field[]>();
-/** The numbers of frame types, and their names. */
-export const kinds = new Map<string, number>();
-export const names = new Map<number, string>();
+const rowsOf = (text: string): [name: string, ...fields: string[]][] => text.split('\n').map((line) => line.split(',') as [string]);
 
-for (const line of TABLES.trim().split('\n')) {
-  const [head, fields] = line.split('|') as [string, string];
-  const [name, kind] = head.split('=') as [string, string?];
-  const parsed = fields ? fields.split(',').map((field) => field.split(':') as [string, string]) : [];
-  tables.set(
-    name,
-    parsed.map(([field, type]) => ({ name: field, type })),
-  );
-  if (kind) {
-    kinds.set(name, Number(kind));
-    names.set(Number(kind), name);
-  }
+function fieldOf(text: string): Field {
+  const [name, type = 'l'] = text.split(':') as [string, string?];
+  return { name, type };
 }
+
+const tables = new Map([FRAMES, NESTED].flatMap(rowsOf).map(([name, ...fields]) => [name, fields.map(fieldOf)]));
+/** The names of the frame types, by number; empty for one that is not assigned. */
+export const names = rowsOf(FRAMES).map(([name]) => name);
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
@@ -133,7 +125,7 @@ function absent(type: string): Value {
   if (type === '[y') return new Uint8Array();
   if (type[0] === '[') return [];
   if (type[0] === '#') return ENUMS[type.slice(1)]?.[0];
-  return { b: false, l: 0n, s: '', '@': null }[type[0] as string] ?? (type[0] === '@' ? null : 0);
+  return { b: false, l: 0n, s: '' }[type] ?? (type[0] === '@' ? null : 0);
 }
 
 /** The fields of a payload. */

@@ -1,6 +1,6 @@
 // Framing: payload length, frame type, payload.
-import { check, EDGE_RULES, type Fields } from './checks.ts';
-import { decode, encode, kinds, Malformed, names } from './flat.ts';
+import { check, type Fields } from './checks.ts';
+import { decode, encode, Malformed, names } from './flat.ts';
 import type { Fields as Input, Messages } from './schema.ts';
 
 export const FRAME_BYTES_MAX = 196_608;
@@ -26,7 +26,7 @@ export function encodeFrame<Name extends keyof Messages>(name: Name, fields: Inp
   const header = [];
   let rest = payload.length;
   for (; rest >= 0x80; rest >>= 7) header.push((rest & 0x7f) | 0x80);
-  header.push(rest, kinds.get(name) as number);
+  header.push(rest, names.indexOf(name));
   const frame = new Uint8Array(header.length + payload.length);
   frame.set(header);
   frame.set(payload, header.length);
@@ -74,12 +74,12 @@ function frameLength(data: Uint8Array, at: number): number | undefined {
   throw new Refused('malformed_frame', 'the length has more than three bytes');
 }
 
-/** The message of a whole frame; `undefined` for one that is skipped. */
-export function decodeFrame(frame: Uint8Array, rules = EDGE_RULES): Message | undefined {
+/** The message of a whole frame; `undefined` for one that is skipped. By default it is validated as a frame from an edge. */
+export function decodeFrame(frame: Uint8Array, validate = check): Message | undefined {
   const header = frame.findIndex((byte) => byte < 0x80) + 2;
   const kind = frame[header - 1] as number;
-  const name = names.get(kind) as keyof Messages | undefined;
-  if (name === undefined) {
+  const name = names[kind] as keyof Messages | undefined;
+  if (!name) {
     if (kind >= 128) throw new Refused('unknown_critical_frame', `frame type ${kind}`);
     return undefined;
   }
@@ -89,7 +89,7 @@ export function decodeFrame(frame: Uint8Array, rules = EDGE_RULES): Message | un
   } catch (error) {
     throw error instanceof Malformed ? new Refused('malformed_frame', `${name}: ${error.message}`) : error;
   }
-  const wrong = check(name, fields, rules);
+  const wrong = validate(name, fields);
   if (wrong) throw new Refused(wrong[0], `${name}: ${wrong[1]}`, (fields['request'] as bigint | undefined) ?? 0n);
   // A class that is unknown is fatal (ER-8.1-M2).
   if (typeof fields['class'] === 'number') fields['class'] = 'Fatal';

@@ -1,4 +1,5 @@
 // Decodes the packed rows of the channel list and of its updates (SPEC.md section 5.10).
+import { DEFAULT_LEVEL, type EffectiveLevel, effectiveOf } from '../levels.ts';
 
 const ROWS_MAX = 10_000;
 const ITEMS_MAX = 1_000;
@@ -44,6 +45,12 @@ export interface Row {
   read: number;
   generation: number;
   last: LastMessage | undefined;
+}
+
+/** The notification level of a row, without quiet hours. */
+export interface RowLevel extends EffectiveLevel {
+  /** At the level `named`, the number of unread messages that mention the user by name; otherwise 0. */
+  named: number;
 }
 
 /** A list update for one channel. */
@@ -136,8 +143,8 @@ function all<T>(data: Uint8Array, one: (packed: Packed, before: Uint8Array) => [
   return rows;
 }
 
-/** Decodes the rows of a group. */
-export function unpack(data: Uint8Array, nowS: number): Row[] {
+/** Decodes the rows of a group. Those without a level of their own have the group's. */
+export function unpack(data: Uint8Array, nowS: number, groupLevel = DEFAULT_LEVEL): (Row & RowLevel)[] {
   return all(data, (packed, before) => {
     const flags = packed.number();
     const is = (place: number): boolean => (flags & (1 << place)) !== 0;
@@ -154,9 +161,11 @@ export function unpack(data: Uint8Array, nowS: number): Row[] {
     const read = behind > 0 ? head - behind + 1 : 0;
     const last = is(4) ? packed.last(head, nowS, is(5), is(6)) : undefined;
     const title = is(7) ? packed.text(TITLE_BYTES_MAX) : '';
+    const level = is(8) ? effectiveOf(packed.number(), packed.number(), packed.number()) : groupLevel;
+    const named = is(8) ? packed.number() : 0;
     if (read < 0) throw new Error('a position precedes the log');
     const kept = { private: is(0), pinned: is(1), hidden: is(2), draft: is(3) };
-    return [name, { channel: utf8.decode(name), title, ...kept, epoch, head, oldest, unread, mentions, read, generation, last }];
+    return [name, { channel: utf8.decode(name), title, ...kept, epoch, head, oldest, unread, mentions, read, generation, last, ...level, named }];
   });
 }
 

@@ -532,6 +532,7 @@ export interface ReadList {
   version: Uint8Array;
   live: boolean;
   titles: boolean;
+  levels: boolean;
 }
 
 export interface ListGroup {
@@ -539,6 +540,9 @@ export interface ListGroup {
   whole: boolean;
   rows: Uint8Array;
   title: string;
+  level: number;
+  rule: number;
+  until_ms: bigint;
 }
 
 export interface List {
@@ -693,6 +697,91 @@ export interface ProfilesChanged {
   all: boolean;
 }
 
+export interface QuietHours {
+  days: number;
+  start: number;
+  end: number;
+  zone: string;
+  level: number;
+}
+
+export interface ReadNotifications {
+  request: bigint;
+  group: string;
+  channel: string;
+}
+
+export interface Notifications {
+  request: bigint;
+  channel_level: number;
+  channel_until_ms: bigint;
+  group_level: number;
+  group_until_ms: bigint;
+  channel_default: number;
+  group_default: number;
+  app_default: number;
+  large_group: boolean;
+  global_level: number;
+  global_until_ms: bigint;
+  quiet_hours: QuietHours | null;
+  level: number;
+  rule: number;
+  until_ms: bigint;
+}
+
+export interface SetNotifications {
+  request: bigint;
+  group: string;
+  channel: string;
+  level: number;
+  until_ms: bigint;
+  as_default: boolean;
+}
+
+export interface SetQuietHours {
+  request: bigint;
+  hours: QuietHours | null;
+}
+
+export interface RegisterDevice {
+  request: bigint;
+  name: string;
+  provider: string;
+  token: string;
+  p256dh: Uint8Array;
+  auth: Uint8Array;
+  language: string;
+  hide_previews: boolean;
+}
+
+export interface ReadDevices {
+  request: bigint;
+}
+
+export interface ListedDevice {
+  name: string;
+  provider: string;
+  token_hint: string;
+  language: string;
+  hide_previews: boolean;
+  seen_ms: bigint;
+}
+
+export interface Devices {
+  request: bigint;
+  devices: ListedDevice[];
+}
+
+export interface RemoveDevice {
+  request: bigint;
+  name: string;
+}
+
+export interface SetActivity {
+  request: bigint;
+  active: boolean;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -771,6 +860,15 @@ export interface Messages {
   GroupProfile: GroupProfile;
   SetGroupProfile: SetGroupProfile;
   ProfilesChanged: ProfilesChanged;
+  ReadNotifications: ReadNotifications;
+  Notifications: Notifications;
+  SetNotifications: SetNotifications;
+  SetQuietHours: SetQuietHours;
+  RegisterDevice: RegisterDevice;
+  ReadDevices: ReadDevices;
+  Devices: Devices;
+  RemoveDevice: RemoveDevice;
+  SetActivity: SetActivity;
 }
 
 /** The requests that have one response, with its type. */
@@ -812,6 +910,13 @@ export interface Responses {
   SetProfile: Done;
   ReadGroupProfile: GroupProfile;
   SetGroupProfile: Done;
+  ReadNotifications: Notifications;
+  SetNotifications: Done;
+  SetQuietHours: Done;
+  RegisterDevice: Done;
+  ReadDevices: Devices;
+  RemoveDevice: Done;
+  SetActivity: Done;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -821,96 +926,109 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 /** The values of enums, in order. */
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
 
-/** Each table: its name, its frame type if it has one, and its fields with their types. */
-export const TABLES = `
-Hello=1|versions:[h,client:s
-HelloOk=2|version:h,edge:s,server_time_ms:l
-Intent|group:s,channel:s
-Authenticate=3|token:s,device:s,opens:[@Intent,capabilities:b
-Welcome=4|session:l,user:s,user_number:l,server_time_ms:l,token_expires_ms:l,idempotency_window_ms:l,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i
-CreateGroup=5|request:l,group:s
-CreateChannel=6|request:l,group:s,channel:s
-Join=7|request:l,group:s
-Leave=8|request:l,group:s
-Done=9|request:l
-Quote|channel:s,number:l,epoch:i,seq:l
-Qualities|content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y
-Send=10|request:l,group:s,channel:s,client_message_id:l,first_attempt_ms:l,body:[y,qualities:@Qualities,keys:[s,values:[s
-Ack=11|request:l,channel:l,epoch:i,seq:l,ts:l,repeat:b,before:l
-Subscribe=12|request:l,group:s,channel:s,epoch:i,seq:l,ts:l
-Subscribed=13|request:l,group:s,channel_name:s,channel:l,epoch:i,seq:l,head:l,start:#Start,ts:l
-Unsubscribe=14|request:l,channel:l
-Entry|seq:l,ts:l,kind:y,sender:s,sender_number:l,client_message_id:l,body:[y,target:l,version:l,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted:l,qualities:@Qualities
-Deliver=15|channel:l,epoch:i,prev:l,entries:[@Entry,oldest:l
-ClientAck=16|channel:l,epoch:i,seq:l
-Sync=17|request:l,group:s,channel:s,epoch:i,seq:l,limit:i,ts:l
-History=18|request:l,group:s,channel:s,anchor:l,direction:#Direction,limit:i,ts:l
-Page=19|request:l,channel:l,epoch:i,prev:l,head:l,entries:[@Entry,oldest:l
-Ping=20|nonce:l
-Pong=21|nonce:l,time_ms:l
-Drain=22|deadline_ms:i,reason:s,edges:[s
-Error=23|request:l,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i
-Place|group:s,channel:s,epoch:i,seq:l,ts:l
-Resume=24|request:l,places:[@Place
-Kick=25|request:l,group:s,user:s
-Mute=26|request:l,group:s,user:s,until_ms:l
-Fenced=27|request:l,version:l,pending:[s,more:i
-Ended=28|request:l,channel:l,epoch:i,seq:l,code:h,message:s
-Change=29|request:l,group:s,channel:s,client_message_id:l,first_attempt_ms:l,epoch:i,target:l,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities
-Changes=30|request:l,group:s,channel:s,epoch:i,from:l,to:l,since:l
-ReadExpansion=31|request:l,group:s,channel:s,epoch:i,seq:l,after:s
-Expansion=32|request:l,channel:l,epoch:i,seq:l,version:l,keys:[s,values:[s,more:b
-QuerySend=34|request:l,group:s,channel:s,client_message_id:l
-ReadMessages=33|request:l,group:s,channel:s,epoch:i,seqs:[l
-Signal=36|request:l,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y
-Signalled=37|group:s,channel:s,sender:s,sender_number:l,sent_ms:l,content_type:s,body:[y
-ReadMentions=38|request:l,group:s,since:s,newer:b,limit:i
-Mention|channel:s,number:l,epoch:i,seq:l,ts:l,sender:s,sender_number:l,all:b,role:b,user_group:b,user:b
-Mentioned=39|request:l,mentions:[@Mention,next:s,more:b,missing:i
-ReadVersions=43|request:l,group:s,channel:s,epoch:i,from:l,to:l,since:l
-Versions=44|request:l,channel:l,epoch:i,head:l,oldest:l,through:l,blocks:[l,versions:[l
-Hide=40|request:l,group:s,channel:s,epoch:i,seqs:[l
-ReadHidden=41|request:l,group:s,channel:s,after:l
-Hidden=42|request:l,channel:l,epoch:i,seqs:[l,more:b
-ReadChannels=45|request:l,group:s,after_name:s
-ListedChannel|channel:s,number:l,private:b,archived:b
-Channels=46|request:l,channels:[@ListedChannel,default_channel:s,more:b
-Service=47|serves:b,reason:s,edges:[s
-ReadRights=48|request:l,group:s
-Rights=49|request:l,permissions:[s,roles:[s,muted_until_ms:l
-ReadGroups=50|request:l,after_name:s
-Groups=51|request:l,groups:[s,more:b
-MarkRead=52|request:l,group:s,channel:s,epoch:i,seq:l,generation:i,back:b
-ReadUpTo=53|request:l,epoch:i,seq:l,generation:i
-ReadUnread=54|request:l,group:s,after_name:s
-UnreadChannel|channel:s,number:l,epoch:i,head:l,oldest:l,unread:l,read_epoch:i,read_seq:l,generation:i,mentions:l
-Unread=55|request:l,channels:[@UnreadChannel,more:b
-ReadTotals=56|request:l,after_name:s
-GroupTotal|group:s,unread:l,mentions:l
-Totals=57|request:l,groups:[@GroupTotal,more:b
-ReadList=58|request:l,version:[y,live:b,titles:b
-ListGroup|group:s,whole:b,rows:[y,title:s
-List=59|request:l,version:[y,now_s:l,others:b,all:[s,groups:[@ListGroup,more:b
-KeepChannel=60|request:l,group:s,channel:s,change:y,epoch:i,seq:l,draft:[y
-ReadDraft=61|request:l,group:s,channel:s
-KeptDraft=62|request:l,draft:[y
-NewsIndex|shard:i,index:l
-MarkAllRead=63|request:l,version:[y,news:[@NewsIndex
-ListChanged=64|
-ListNews=65|group:s,now_s:l,shard:i,index:l,rows:[y
-ListRead=66|group:s,channel:s,epoch:i,seq:l,generation:i
-Capabilities=67|requests:[h
-ReadMembers=68|request:l,group:s,channel:s,cursor:s,limit:i
-Member|user:s,number:l,roles:[s
-Members=69|request:l,members:[@Member,next:s,count:l
-FindMembers=70|request:l,group:s,users:[s
-ReadProfiles=71|request:l,users:[s,watch:b
-Profile|user:s,display_name:s,avatar_url:s,data:s
-Profiles=72|request:l,profiles:[@Profile
-SetProfile=73|request:l,fields:y,display_name:s,avatar_url:s,data:s
-ReadGroupProfile=74|request:l,group:s,channels:[s,watch:b
-ChannelProfile|channel:s,title:s,topic:s
-GroupProfile=75|request:l,title:s,topic:s,channels:[@ChannelProfile
-SetGroupProfile=76|request:l,group:s,channel:s,fields:y,title:s,topic:s
-ProfilesChanged=77|users:[s,groups:[s,all:b
-`;
+/** The table of each frame type, on the line with its number: the name, and the fields with their types. A field without a type is a ulong. */
+export const FRAMES = `
+Hello,versions:[h,client:s
+HelloOk,version:h,edge:s,server_time_ms
+Authenticate,token:s,device:s,opens:[@Intent,capabilities:b
+Welcome,session,user:s,user_number,server_time_ms,token_expires_ms,idempotency_window_ms,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i
+CreateGroup,request,group:s
+CreateChannel,request,group:s,channel:s
+Join,request,group:s
+Leave,request,group:s
+Done,request
+Send,request,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s
+Ack,request,channel,epoch:i,seq,ts,repeat:b,before
+Subscribe,request,group:s,channel:s,epoch:i,seq,ts
+Subscribed,request,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts
+Unsubscribe,request,channel
+Deliver,channel,epoch:i,prev,entries:[@Entry,oldest
+ClientAck,channel,epoch:i,seq
+Sync,request,group:s,channel:s,epoch:i,seq,limit:i,ts
+History,request,group:s,channel:s,anchor,direction:#Direction,limit:i,ts
+Page,request,channel,epoch:i,prev,head,entries:[@Entry,oldest
+Ping,nonce
+Pong,nonce,time_ms
+Drain,deadline_ms:i,reason:s,edges:[s
+Error,request,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i
+Resume,request,places:[@Place
+Kick,request,group:s,user:s
+Mute,request,group:s,user:s,until_ms
+Fenced,request,version,pending:[s,more:i
+Ended,request,channel,epoch:i,seq,code:h,message:s
+Change,request,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities
+Changes,request,group:s,channel:s,epoch:i,from,to,since
+ReadExpansion,request,group:s,channel:s,epoch:i,seq,after:s
+Expansion,request,channel,epoch:i,seq,version,keys:[s,values:[s,more:b
+ReadMessages,request,group:s,channel:s,epoch:i,seqs:[l
+QuerySend,request,group:s,channel:s,client_message_id
+
+Signal,request,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y
+Signalled,group:s,channel:s,sender:s,sender_number,sent_ms,content_type:s,body:[y
+ReadMentions,request,group:s,since:s,newer:b,limit:i
+Mentioned,request,mentions:[@Mention,next:s,more:b,missing:i
+Hide,request,group:s,channel:s,epoch:i,seqs:[l
+ReadHidden,request,group:s,channel:s,after
+Hidden,request,channel,epoch:i,seqs:[l,more:b
+ReadVersions,request,group:s,channel:s,epoch:i,from,to,since
+Versions,request,channel,epoch:i,head,oldest,through,blocks:[l,versions:[l
+ReadChannels,request,group:s,after_name:s
+Channels,request,channels:[@ListedChannel,default_channel:s,more:b
+Service,serves:b,reason:s,edges:[s
+ReadRights,request,group:s
+Rights,request,permissions:[s,roles:[s,muted_until_ms
+ReadGroups,request,after_name:s
+Groups,request,groups:[s,more:b
+MarkRead,request,group:s,channel:s,epoch:i,seq,generation:i,back:b
+ReadUpTo,request,epoch:i,seq,generation:i
+ReadUnread,request,group:s,after_name:s
+Unread,request,channels:[@UnreadChannel,more:b
+ReadTotals,request,after_name:s
+Totals,request,groups:[@GroupTotal,more:b
+ReadList,request,version:[y,live:b,titles:b,levels:b
+List,request,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b
+KeepChannel,request,group:s,channel:s,change:y,epoch:i,seq,draft:[y
+ReadDraft,request,group:s,channel:s
+KeptDraft,request,draft:[y
+MarkAllRead,request,version:[y,news:[@NewsIndex
+ListChanged
+ListNews,group:s,now_s,shard:i,index,rows:[y
+ListRead,group:s,channel:s,epoch:i,seq,generation:i
+Capabilities,requests:[h
+ReadMembers,request,group:s,channel:s,cursor:s,limit:i
+Members,request,members:[@Member,next:s,count
+FindMembers,request,group:s,users:[s
+ReadProfiles,request,users:[s,watch:b
+Profiles,request,profiles:[@Profile
+SetProfile,request,fields:y,display_name:s,avatar_url:s,data:s
+ReadGroupProfile,request,group:s,channels:[s,watch:b
+GroupProfile,request,title:s,topic:s,channels:[@ChannelProfile
+SetGroupProfile,request,group:s,channel:s,fields:y,title:s,topic:s
+ProfilesChanged,users:[s,groups:[s,all:b
+ReadNotifications,request,group:s,channel:s
+Notifications,request,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms
+SetNotifications,request,group:s,channel:s,level:y,until_ms,as_default:b
+SetQuietHours,request,hours:@QuietHours
+RegisterDevice,request,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b
+ReadDevices,request
+Devices,request,devices:[@ListedDevice
+RemoveDevice,request,name:s
+SetActivity,request,active:b`;
+
+/** The tables that occur only within others. */
+export const NESTED = `Intent,group:s,channel:s
+Quote,channel:s,number,epoch:i,seq
+Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y
+Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities
+Place,group:s,channel:s,epoch:i,seq,ts
+Mention,channel:s,number,epoch:i,seq,ts,sender:s,sender_number,all:b,role:b,user_group:b,user:b
+ListedChannel,channel:s,number,private:b,archived:b
+UnreadChannel,channel:s,number,epoch:i,head,oldest,unread,read_epoch:i,read_seq,generation:i,mentions
+GroupTotal,group:s,unread,mentions
+ListGroup,group:s,whole:b,rows:[y,title:s,level:y,rule:y,until_ms
+NewsIndex,shard:i,index
+Member,user:s,number,roles:[s
+Profile,user:s,display_name:s,avatar_url:s,data:s
+ChannelProfile,channel:s,title:s,topic:s
+QuietHours,days:y,start:h,end:h,zone:s,level:y
+ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms`;

@@ -5,6 +5,7 @@ import {
   type Chat,
   Client,
   type Entry,
+  type Level,
   type Listed,
   type Member,
   type MentionPage,
@@ -17,6 +18,7 @@ import {
   type Subscription,
   ThrongError,
 } from '../../src/node.ts';
+import { type Day, type NotificationSettings, notifier, type Scope, type Setting } from '../../src/notifications/index.ts';
 
 /** The arguments of all operations. Each one reads its own. */
 interface Request {
@@ -58,12 +60,24 @@ interface Request {
   data?: string;
   title?: string;
   topic?: string;
+  level?: Level | null;
+  until_ms?: number;
+  hours?: { days: number[]; start: number; end: number; zone: string; level: Level } | null;
+  provider: string;
+  token: string;
+  language: string;
+  hide_previews: boolean;
+  p256dh?: number[];
+  auth?: number[];
+  name: string;
+  active: boolean;
 }
 
-const [path = '', , token = ''] = process.argv.slice(2);
+const [path = '', user = '', token = ''] = process.argv.slice(2);
 const cluster = JSON.parse(readFileSync(path, 'utf8')) as { web_sockets: string[]; ca_cert: string };
 const ca = process.env['THRONG_SYSTEM_CA'] ? undefined : readFileSync(cluster.ca_cert, 'utf8');
-const client = new Client({ addresses: { webSockets: cluster.web_sockets }, token: () => token, ca });
+const client = new Client({ addresses: { webSockets: cluster.web_sockets }, token: () => token, ca, device: user });
+const notifications = notifier(client);
 const subscriptions = new Map<string, Subscription>();
 const chats = new Map<string, Chat>();
 
@@ -109,11 +123,25 @@ const pageOf = ({ mentions, next, more }: MentionPage): object => ({
   more,
 });
 
-const rowOf = ({ group, channel, groupTitle, title, unread, mentions, pinned, draft, read, last }: Listed): object => ({
-  ...{ group, channel, title, unread, mentions, pinned, draft },
+const rowOf = ({ group, channel, groupTitle, title, unread, mentions, pinned, draft, read, last, level, rule, badge }: Listed): object => ({
+  ...{ group, channel, title, unread, mentions, pinned, draft, level, rule, badge },
   group_title: groupTitle,
   read_seq: read,
   last_text: last?.content?.text ?? null,
+});
+
+const DAYS: Day[] = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'];
+const clockOf = (minutes: number): string => `${Math.floor(minutes / 60)}:${String(minutes % 60).padStart(2, '0')}`;
+const minutesOf = (clock: string): number => Number(clock.slice(0, 2)) * 60 + Number(clock.slice(3));
+const scopeOf = ({ group, channel }: Request): Scope => (group ? { group, channel: channel ?? undefined } : 'global');
+const settingOf = (setting: Setting | undefined): object | null => (setting ? { level: setting.level, until_ms: setting.until?.getTime() ?? null } : null);
+
+const settingsOf = ({ current, quietHours: hours, ...all }: NotificationSettings): object => ({
+  ...settingOf(current),
+  rule: current.rule,
+  ...{ channel: settingOf(all.channel), group: settingOf(all.group), global: settingOf(all.global) },
+  ...{ channel_default: all.channelDefault ?? null, group_default: all.groupDefault ?? null, app_default: all.appDefault ?? null },
+  quiet_hours: hours ? { ...hours, days: hours.days.map((day) => DAYS.indexOf(day)), start: minutesOf(hours.start), end: minutesOf(hours.end) } : null,
 });
 
 function optionsOf(request: Request): SendOptions {
@@ -211,6 +239,26 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   channel_profile: (r) => client.channelProfile(r.group, r.channel),
   set_group_profile: (r) => client.setGroupProfile(r.group, { title: r.title, topic: r.topic }),
   set_channel_profile: (r) => client.setChannelProfile(r.group, r.channel, { title: r.title, topic: r.topic }),
+  notifications: (r) => notifications.notifications(scopeOf(r)).then(settingsOf),
+  set_notifications(r) {
+    const until = r.seconds ? r.seconds * 1_000 : dateOf(r.until_ms ?? undefined);
+    return notifications.setNotifications(scopeOf(r), r.level ? { level: r.level, until } : undefined);
+  },
+  set_default_notifications: (r) => notifications.setDefaultNotifications(r.group, r.channel ?? undefined, r.level ?? undefined),
+  set_quiet_hours: ({ hours }) =>
+    notifications.setQuietHours(
+      hours ? { ...hours, days: hours.days.map((day) => DAYS[day] as Day), start: clockOf(hours.start), end: clockOf(hours.end) } : undefined,
+    ),
+  register_device({ provider, token, language, hide_previews: hidePreviews, p256dh, auth }) {
+    const keys = p256dh && { p256dh: Uint8Array.from(p256dh), auth: Uint8Array.from(auth ?? []) };
+    return notifications.registerDevice({ provider, token, language, hidePreviews, keys });
+  },
+  devices: async () =>
+    (await notifications.devices()).map(({ tokenHint, hidePreviews, seen, ...device }) => ({ ...device, token_hint: tokenHint, hide_previews: hidePreviews })),
+  remove_device: (r) => notifications.removeDevice(r.name),
+  set_active: (r) => notifications.setActive(r.active),
+  sign_out: () => notifications.signOut(),
+  badge: () => client.list.badge,
 };
 
 /** Prints the refusal of a call. Any other exception is a bug, and ends the driver. */

@@ -1,0 +1,62 @@
+// The decision function (SPEC.md section 5.11). It is pure, so it also runs without a client, as in a service worker.
+import { DEFAULT_LEVEL, type EffectiveLevel, LEVELS, type Level, type Rule } from '../levels.ts';
+import { isQuiet, type LocalTime, localTime, type QuietHours } from './quiet.ts';
+
+/** A level that the user has chosen. */
+export interface Setting {
+  level: Level;
+  /** From this time on the setting counts as unset. */
+  until?: Date | undefined;
+}
+
+/** All settings that apply to one user in one channel, in the order of precedence. */
+export interface Preferences {
+  channel?: Setting | undefined;
+  group?: Setting | undefined;
+  channelDefault?: Level | undefined;
+  groupDefault?: Level | undefined;
+  appDefault?: Level | undefined;
+  /** Whether the group has ever had more than 500 members. */
+  largeGroup?: boolean | undefined;
+  /** An upper bound for all groups. */
+  global?: Setting | undefined;
+  quietHours?: QuietHours | undefined;
+}
+
+/** How a message concerns the user. The first that applies: it does not count as unread, mentions the user by name, mentions the user otherwise, or neither. */
+export type Relevance = 'uncounted' | 'named' | 'mention' | 'ordinary';
+
+/** Whether a message notifies, and the deciding rule. */
+export interface Decision {
+  notify: boolean;
+  rule: Rule;
+}
+
+const LOWEST_ADMITTING = { named: 'named', mention: 'mentions', ordinary: 'all' } as const;
+
+const isBelow = (level: Level, other: Level): boolean => LEVELS.indexOf(level) < LEVELS.indexOf(other);
+
+/** Decides whether a message notifies. `local` is `now` in the zone of the quiet hours, by default from {@link localTime}. */
+export function decide(preferences: Preferences, message: Relevance, now = new Date(), local?: LocalTime): Decision {
+  if (message === 'uncounted') return { notify: false, rule: 'uncounted' };
+  const { quietHours } = preferences;
+  const { level, rule } = effectiveLevel(preferences, now, local ?? (quietHours && localTime(quietHours.zone, now)));
+  return { notify: !isBelow(level, LOWEST_ADMITTING[message]), rule };
+}
+
+/** The effective level. Quiet hours apply only if `local` is given: list rows and badges ignore them. */
+export function effectiveLevel(preferences: Preferences, now = new Date(), local?: LocalTime): EffectiveLevel {
+  const fixed = (level: Level | undefined, rule: Rule): EffectiveLevel | undefined => level && { level, rule, until: undefined };
+  const chosen = (setting: Setting | undefined, rule: Rule): EffectiveLevel | undefined =>
+    setting && !(setting.until && setting.until <= now) ? { level: setting.level, rule, until: setting.until } : undefined;
+  const { quietHours } = preferences;
+  const base = chosen(preferences.channel, 'channel_setting') ??
+    chosen(preferences.group, 'group_setting') ??
+    fixed(preferences.channelDefault, 'channel_default') ??
+    fixed(preferences.groupDefault, 'group_default') ??
+    fixed(preferences.appDefault, 'app_default') ??
+    fixed(preferences.largeGroup ? 'mentions' : undefined, 'large_group') ?? { ...DEFAULT_LEVEL };
+  const quiet = quietHours && local && isQuiet(quietHours, local) ? fixed(quietHours.level, 'quiet_hours') : undefined;
+  const lower = (result: EffectiveLevel, bound: EffectiveLevel | undefined): EffectiveLevel => (bound && isBelow(bound.level, result.level) ? bound : result);
+  return lower(lower(base, chosen(preferences.global, 'global_level')), quiet);
+}
