@@ -5,13 +5,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::{
-    ChannelPlace, ChannelRead, ChannelUnread, Counted, KeepChange, ListVersion, Membership, ReadUpTo, Reply,
-    Request, Set, UserReads, UserRequest, group_asks, group_mark,
+    ChannelPlace, ChannelRead, ChannelUnread, Counted, KeepChange, ListVersion, Membership, Reply, Request,
+    Set, UserReads, UserRequest, group_asks, group_mark,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{GroupId, Position, Seq, ShardId};
+use throng_protocol::ids::{GroupId, Seq, ShardId};
 use throng_protocol::limits::{LIST_GROUPS_MAX, LIST_ROWS_MAX, LIST_VERSION_BYTES_MAX};
-use throng_protocol::listing::{LastMessage, ListRow, pack};
+use throng_protocol::listing::{ListRow, pack};
 use throng_protocol::message::{
     KeepChannel, KeptDraft, List, ListGroup, MarkAllRead, Message, ReadDraft, ReadList,
 };
@@ -371,34 +371,12 @@ fn row(place: &ChannelPlace, reads: &UserReads, number: usize, unread: &ChannelU
         .get(number)
         .map(|read| read.kept)
         .unwrap_or_default();
-    let last = unread.last.as_ref();
-    let last_seq = last.map_or(Seq(0), |last| last.seq);
-    let read = read_up_to(reads, number, unread);
-    ListRow {
-        channel: place.channel.clone(),
-        private: place.private,
-        pinned: kept.pinned,
-        hidden: kept.hidden.seq > Seq(0) && kept.hidden.epoch == unread.epoch && last_seq <= kept.hidden.seq,
-        draft: kept.draft,
-        epoch: unread.epoch,
-        head: unread.head,
-        oldest: unread.oldest,
-        unread: unread.count,
-        mentions: unread.mentions,
-        read: ReadUpTo {
-            // Of a log from before nothing is read of this one.
-            position: match read.position.epoch == unread.epoch && read.position.seq > Seq(0) {
-                true => read.position,
-                false => Position::default(),
-            },
-            ..read
-        },
-        last: last.cloned().map(LastMessage::from),
-    }
+    unread.list_row(place, kept, read_up_to(reads, number, unread))
 }
 
 #[cfg(test)]
 mod tests {
+    use throng_protocol::cluster::ReadUpTo;
     use throng_protocol::ids::{ChannelId, Epoch};
     use throng_protocol::limits::TITLE_BYTES_MAX;
 

@@ -9,7 +9,7 @@ use super::{ChannelPlace, Grant, Membership};
 use crate::encoding::Since;
 use crate::ids::{AppId, ChannelNumber, Epoch, Position, Seq, ShardId, Ts, UserId, UserNumber};
 use crate::limits::LIST_ROWS_MAX;
-use crate::listing::{LastContent, LastMessage};
+use crate::listing::{LastContent, LastMessage, ListRow};
 use crate::notify::UserSettings;
 
 /// Most places that one command takes note of: those that an edge has gathered in a second, some 100 bytes each.
@@ -167,6 +167,36 @@ pub struct ChannelUnread {
     /// How many of the mentions are by name.
     #[serde(with = "Since::<3>")]
     pub named: u64,
+}
+
+impl ChannelUnread {
+    /// The channel's row in the user's list. If the user has ever hidden the channel, the count must include the last message.
+    pub fn list_row(&self, place: &ChannelPlace, kept: KeptChannel, read: ReadUpTo) -> ListRow {
+        let last_seq = self.last.as_ref().map_or(Seq(0), |last| last.seq);
+        ListRow {
+            channel: place.channel.clone(),
+            private: place.private,
+            pinned: kept.pinned,
+            hidden: kept.hidden.seq > Seq(0)
+                && kept.hidden.epoch == self.epoch
+                && last_seq <= kept.hidden.seq,
+            draft: kept.draft,
+            epoch: self.epoch,
+            head: self.head,
+            oldest: self.oldest,
+            unread: self.count,
+            mentions: self.mentions,
+            read: ReadUpTo {
+                // A position in an earlier log does not count in this one.
+                position: match read.position.epoch == self.epoch && read.position.seq > Seq(0) {
+                    true => read.position,
+                    false => Position::default(),
+                },
+                ..read
+            },
+            last: self.last.clone().map(LastMessage::from),
+        }
+    }
 }
 
 /// The last message of a channel.
