@@ -82,6 +82,14 @@ impl ApiError {
         self
     }
 
+    /// Gives a shard's refusal of the form `FIELD: problem` the path of the field in the request. Other errors stay as they are.
+    pub fn within(mut self, parent: &str, field: &str) -> Self {
+        if let Some(problem) = self.text.strip_prefix(&format!("{field}: ")) {
+            self.text = format!("`{parent}.{field}`: {problem}");
+        }
+        self
+    }
+
     /// The API key is missing or invalid.
     pub fn unauthorized(text: impl Into<String>) -> Self {
         Self::new(Code::TokenInvalid, text)

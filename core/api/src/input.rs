@@ -65,11 +65,49 @@ impl<T: DeserializeOwned + Send> FromRequest<Api> for Input<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &Api) -> Result<Self, ApiError> {
-        Ok(Self(object(Text::of(request).await?.read()?)?))
+        Ok(Self(object(Text::of(request).await?.read()?, describe)?))
     }
 }
 
-fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
+/// A JSON body that contains secrets. Unlike those of [`Input`], its errors quote nothing from it, since back ends log them.
+pub struct SecretInput<T>(pub T);
+
+impl<T: DeserializeOwned + Send> FromRequest<Api> for SecretInput<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &Api) -> Result<Self, ApiError> {
+        Ok(Self(object(Text::of(request).await?.read()?, describe_redacted)?))
+    }
+}
+
+/// Formats a parser's message about the field at a path.
+type Describe = fn(&str, &str) -> String;
+
+fn describe(path: &str, message: &str) -> String {
+    match path {
+        // The top level, or a syntax error in one of its keys.
+        "." | "?" => message.to_owned(),
+        path => format!("`{path}`: {message}"),
+    }
+}
+
+/// serde quotes the input only in messages of the form `PROBLEM "VALUE", expected …`, and in the path of an unknown field.
+fn describe_redacted(path: &str, message: &str) -> String {
+    let Some((found, expected)) = message.rsplit_once(", expected ") else {
+        return describe(path, message);
+    };
+    let problem = found.split(['"', '`']).next().unwrap_or_default().trim_end();
+    let path = match found.strip_prefix("unknown field `") {
+        Some(name) => {
+            let parent = name.strip_suffix('`').and_then(|name| path.strip_suffix(name));
+            parent.and_then(|parent| parent.strip_suffix('.')).unwrap_or(".")
+        }
+        None => path,
+    };
+    describe(path, &format!("{problem}, expected {expected}"))
+}
+
+fn object<T: DeserializeOwned>(text: &str, describe: Describe) -> Result<T, ApiError> {
     if !text.starts_with('{') {
         return Err(ApiError::invalid(match text {
             "" => "the body is missing; expected a JSON object",
@@ -78,13 +116,8 @@ fn object<T: DeserializeOwned>(text: &str) -> Result<T, ApiError> {
     }
     let invalid = |why: &dyn fmt::Display| ApiError::invalid(format!("the body: {why}"));
     let mut parser = serde_json::Deserializer::from_str(text);
-    let object = serde_path_to_error::deserialize(Strict(&mut parser)).map_err(|error| {
-        match error.path().to_string().as_str() {
-            // The top level, or a syntax error in one of its keys.
-            "." | "?" => invalid(error.inner()),
-            path => invalid(&format_args!("`{path}`: {}", error.inner())),
-        }
-    })?;
+    let object = serde_path_to_error::deserialize(Strict(&mut parser))
+        .map_err(|error| invalid(&describe(&error.path().to_string(), &error.inner().to_string())))?;
     parser.end().map_err(|error| invalid(&error))?;
     Ok(object)
 }
@@ -99,7 +132,7 @@ impl<T: DeserializeOwned + Default + Send> FromRequest<Api> for Spoken<T> {
     async fn from_request(request: Request, _: &Api) -> Result<Self, ApiError> {
         match Text::of(request).await?.read()? {
             "" | "null" => Ok(Self(T::default())),
-            given => Ok(Self(object(given)?)),
+            given => Ok(Self(object(given, describe)?)),
         }
     }
 }

@@ -24,6 +24,7 @@ mod channels;
 mod content;
 mod deciding;
 mod deletion;
+mod devices;
 mod erasure;
 mod error;
 mod fields;
@@ -38,6 +39,7 @@ mod members;
 mod memberships;
 mod mentions;
 mod messages;
+mod notifications;
 mod objects;
 mod openapi;
 mod paging;
@@ -171,6 +173,8 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .routes(routes!(badges::count_unread))
         .merge(profile_routes())
         .merge(rate_limit_routes())
+        .merge(notifications::routes())
+        .merge(device_routes())
         .routes(routes!(openapi::read_document))
         .split_for_parts();
     let parameters = Arc::new(KnownParameters::of(&document));
@@ -204,6 +208,14 @@ fn profile_routes() -> OpenApiRouter<Api> {
             headings::update_channel_profile
         ))
         .routes(routes!(settings::get_settings, settings::update_settings))
+}
+
+/// The endpoints of devices and sign-out.
+fn device_routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(devices::list_devices))
+        .routes(routes!(devices::register_device, devices::remove_device))
+        .routes(routes!(devices::sign_out))
 }
 
 /// The endpoints of rate limits.

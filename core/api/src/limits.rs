@@ -62,3 +62,9 @@ pub const ERASURE_WAIT: Duration = Duration::from_secs(5);
 
 /// How often the job's status is read meanwhile.
 pub const ERASURE_POLL: Duration = Duration::from_millis(100);
+
+/// The longest that a sign-out waits for the next second by the shard leader's clock: that second, and as much for clock skew.
+pub const SIGN_OUT_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Maximum channels listed with a user's unread counts: at most 250 KB.
+pub const UNREAD_LISTED_MAX: usize = 1_000;

@@ -29,6 +29,8 @@ use crate::{Api, call_limit, parameters};
         (name = "access", description = "Access lists of private channels, and user groups"),
         (name = "messages", description = "Messages of channels"),
         (name = "profiles", description = "Profiles of users; titles and topics of groups and channels"),
+        (name = "notifications", description = "Notification levels of users, groups and channels; quiet hours"),
+        (name = "devices", description = "Devices of users and their push tokens; sign-out"),
         (name = "rate limits", description = "Rate limits of groups, channels and users; slow mode"),
         (name = "settings", description = "Settings of the app"),
         (name = "api", description = "This document"),

@@ -31,6 +31,18 @@ pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<U
     }
 }
 
+/// The number of a user who must exist.
+pub async fn existing_number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
+    let number = number_or_nobody(api, app, user).await?;
+    if number == UserNumber::default() {
+        return Err(ApiError::new(
+            Code::TargetUnknown,
+            format!("there is no user {user}"),
+        ));
+    }
+    Ok(number)
+}
+
 /// The number of a user who must be a member; a mistyped name does not create a user.
 pub async fn known_number(
     api: &Api,

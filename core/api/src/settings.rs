@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
 use crate::input::{Input, clearable};
+use crate::notifications::NotificationLevel;
 use crate::profiles::execute;
 use crate::{Api, unexpected};
 
@@ -19,6 +20,8 @@ pub struct Settings {
     clients_set_profiles: bool,
     /// Whether members with the permission `manage` may set titles and topics.
     clients_set_titles: bool,
+    /// The default notification level of all groups; `null` if there is none.
+    notification_level: Option<NotificationLevel>,
 }
 
 /// An update of the settings. An omitted field is kept; `null` restores its default.
@@ -31,6 +34,9 @@ pub struct SettingsPatch {
     /// Whether members with the permission `manage` may set titles and topics; default `false`.
     #[serde(default, deserialize_with = "clearable")]
     clients_set_titles: Option<bool>,
+    /// The default notification level of all groups. By default there is none, and a group's size decides.
+    #[serde(default, deserialize_with = "clearable")]
+    notification_level: Option<Option<NotificationLevel>>,
 }
 
 /// Get the settings of the app
@@ -68,7 +74,7 @@ pub async fn update_settings(
     let update = AppSettingsUpdate {
         clients_set_profiles: patch.clients_set_profiles,
         clients_set_titles: patch.clients_set_titles,
-        notification_level: None,
+        notification_level: patch.notification_level.map(|level| level.map(|level| level.0)),
     };
     settings(&api, ProfileRequest::SetSettings { app, update }).await
 }
@@ -78,6 +84,7 @@ async fn settings(api: &Api, request: ProfileRequest) -> Result<Json<Settings>, 
         ProfileReply::Settings(settings) => Ok(Json(Settings {
             clients_set_profiles: settings.clients_set_profiles,
             clients_set_titles: settings.clients_set_titles,
+            notification_level: settings.notification_level.map(NotificationLevel),
         })),
         other => Err(unexpected(&Reply::Profile(other))),
     }

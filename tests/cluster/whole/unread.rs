@@ -109,11 +109,11 @@ async fn all_groups_are_summed_up(phone: &Client, bob: &Client, folder: &Path) {
     let Some(back_end) = BackEnd::of(folder) else {
         return;
     };
-    let told = json!({"unread": 7, "mentions": 0, "groups": {"crew": 4, "town": 3}});
+    let told = json!({"unread": 7, "mentions": 0, "badge": 7, "groups": {"crew": 4, "town": 3}});
     assert_eq!(back_end.read("users/ann/unread"), told);
     assert_eq!(
         back_end.read("users/nobody/unread"),
-        json!({"unread": 0, "mentions": 0, "groups": {}})
+        json!({"unread": 0, "mentions": 0, "badge": 0, "groups": {}})
     );
 }
 

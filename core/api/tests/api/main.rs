@@ -5,8 +5,10 @@
 mod basics;
 mod call_limit;
 mod deletion;
+mod devices;
 mod document;
 mod http;
+mod notifications;
 mod paging;
 mod private;
 mod profiles;

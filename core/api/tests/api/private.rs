@@ -10,7 +10,7 @@ use crate::support::World;
 
 /// Every operation that takes a user who asks and a channel, with its body: `USER` is who asks, `CHANNEL` the channel. The rest is in the
 /// OpenAPI document.
-const ASKED: [(&str, &str); 14] = [
+const ASKED: [(&str, &str); 16] = [
     ("archive_channel", ""),
     ("delete_channel", ""),
     ("delete_message", ""),
@@ -20,9 +20,11 @@ const ASKED: [(&str, &str); 14] = [
     ("put_access", r#"{"private": false, "roles": ["nobody"]}"#),
     ("put_out", ""),
     ("recall_message", r#"{"by": "USER"}"#),
+    ("remove_channel_notification_default", ""),
     ("reopen_channel", ""),
     ("send_message", r#"{"sender": "USER", "text": "hello"}"#),
     ("send_signal", r#"{"sender": "USER", "channel": "CHANNEL"}"#),
+    ("set_channel_notification_default", r#"{"level": "none"}"#),
     ("set_default_channel", r#"{"channel": "CHANNEL"}"#),
     ("set_retention", r#"{"max_entries": 1000}"#),
 ];

@@ -23,7 +23,7 @@ use tower::ServiceExt as _;
 
 const CLUSTER: &str = "test";
 const ME: NodeId = NodeId(1);
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// A node that carries requests out, and what they were.
 #[derive(Debug)]
@@ -222,6 +222,16 @@ impl World {
         assert!(!status.is_success(), "{method} {path} {body}: {answer}");
         assert!(answer["error"]["text"].is_string(), "{answer}");
         (status.as_u16(), answer["error"]["code"].as_u64().unwrap())
+    }
+
+    /// The text of a 400 `invalid_field`.
+    pub async fn invalid(&self, method: &str, path: &str, body: Value) -> String {
+        let (status, answer) = self.ask(method, path, body).await;
+        assert!(
+            status == 400 && answer["error"]["name"] == "invalid_field",
+            "{method} {path}: {answer}"
+        );
+        answer["error"]["text"].as_str().unwrap().to_owned()
     }
 
     pub async fn send(&self, sender: &str, text: &str, key: &str) -> (StatusCode, Value) {

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use serde_json::{Map, Value, json};
 
+use crate::devices::{AUTH, P256DH};
 use crate::document::{Operation, document, operations};
 use crate::support::World;
 
@@ -26,6 +27,7 @@ fn path(operation: &Operation, wrong: &str, value: &str) -> String {
         "{group}" => "town",
         "{channel}" => "hall",
         "{user}" => "bob",
+        "{device}" => "phone",
         "{scope}" => "user",
         "{role}" => "mod",
         "{user_group}" => "staff",
@@ -56,6 +58,16 @@ fn valid_body(operation: &Operation) -> Value {
         "assign_roles" => json!({"roles": []}),
         "put_access" => json!({"private": false}),
         "set_policy" => json!({"join": "open"}),
+        "set_group_notifications"
+        | "set_channel_notifications"
+        | "set_group_notification_default"
+        | "set_channel_notification_default" => json!({"level": "all"}),
+        "update_user_notifications" => {
+            json!({"level": "all", "quiet_hours": {"start": "22:00", "end": "07:00", "zone": "UTC"}})
+        }
+        "register_device" => {
+            json!({"provider": "fcm", "token": "t", "keys": {"p256dh": P256DH, "auth": AUTH}})
+        }
         _ if operation.says["requestBody"].is_null() => Value::Null,
         _ => json!({}),
     }
@@ -180,8 +192,8 @@ async fn a_wrong_value_in_a_path_or_a_query_is_reported_with_its_name() {
         for parameter in operation.says["parameters"].as_array().into_iter().flatten() {
             let name = parameter["name"].as_str().unwrap();
             let mut values = vec!["%07", &long];
-            // This cluster's level is too low for these routes, which would wait if a value were valid.
-            if !["list_memberships", "count_unread"].contains(&operation.id()) {
+            // These routes would wait if a value were valid.
+            if !["list_memberships", "count_unread", "sign_out"].contains(&operation.id()) {
                 values.extend(["", "-1", "0", "0.5", "4000000000", "%FF"]);
             }
             for value in values {

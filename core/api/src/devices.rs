@@ -1,0 +1,273 @@
+//! The endpoints of a user's devices, and sign-out. No response contains a push token or a key.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{DeviceOperation, DeviceReply, DeviceRequest, Reply, Request};
+use throng_protocol::device::{self, ListedDevice, PushKeys};
+use throng_protocol::ids::{DeviceId, UserId};
+use tokio::time::sleep;
+use utoipa::ToSchema;
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Names, SecretInput};
+use crate::limits::SIGN_OUT_WAIT_MAX;
+use crate::people::{existing_number, number};
+use crate::{Api, now_ms, unexpected};
+
+/// A registered device.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Device {
+    /// The name, unique among the user's devices.
+    name: String,
+    /// The push provider; empty if the device receives no pushes.
+    provider: String,
+    /// The last four characters of the push token; empty if it has fewer than 16.
+    token_hint: String,
+    /// A BCP 47 language tag; empty if unknown.
+    language: String,
+    /// Whether notifications omit the message text.
+    hide_previews: bool,
+    /// The time of the last registration, to within a day, in Unix milliseconds.
+    seen_ms: u64,
+}
+
+impl From<ListedDevice> for Device {
+    fn from(device: ListedDevice) -> Self {
+        Self {
+            name: device.name.to_string(),
+            provider: device.provider,
+            token_hint: device.token_hint,
+            language: device.language,
+            hide_previews: device.hide_previews,
+            seen_ms: device.seen_ms,
+        }
+    }
+}
+
+/// A user's devices.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Devices {
+    /// At most 20, sorted by name.
+    devices: Vec<Device>,
+    /// Whether a connected client of the user has reported input within the last minute.
+    active: bool,
+}
+
+/// A device's registration.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewDevice {
+    /// The push provider, such as `apns`, `fcm` or `webpush`. Omit it for a device that receives no pushes.
+    #[schema(example = "fcm")]
+    provider: Option<String>,
+    /// With `provider`: the push token, at most 2,048 printable ASCII characters. For `webpush`, the subscription's endpoint.
+    token: Option<String>,
+    /// The keys that encrypt pushes (RFC 8291); required for `webpush`.
+    keys: Option<NewPushKeys>,
+    /// A BCP 47 language tag.
+    #[schema(example = "en-US")]
+    language: Option<String>,
+    /// Whether notifications omit the message text; default `false`.
+    hide_previews: Option<bool>,
+}
+
+/// The `keys` of a browser's `PushSubscription.toJSON()`: base64url, with or without padding.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewPushKeys {
+    /// An uncompressed P-256 public key, 65 bytes.
+    p256dh: String,
+    /// The authentication secret, 16 bytes.
+    auth: String,
+}
+
+impl NewDevice {
+    /// Validates everything but that the key is on the curve, which the user's shard checks.
+    fn check(self) -> Result<device::Device, ApiError> {
+        let decode = |field: &str, text: &str| {
+            let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
+            bytes.map_err(|_| ApiError::invalid(format!("`keys.{field}`: must be base64url, with - and _")))
+        };
+        let mut device =
+            device::Device::new(self.provider.unwrap_or_default(), self.token.unwrap_or_default());
+        if let Some(keys) = self.keys {
+            let (p256dh, auth) = (decode("p256dh", &keys.p256dh)?, decode("auth", &keys.auth)?);
+            device.keys = Some(PushKeys::new(p256dh, auth));
+        }
+        device.language = self.language.unwrap_or_default();
+        device.hide_previews = self.hide_previews.unwrap_or_default();
+        device.check().map_err(|error| {
+            let parent = match error.field {
+                "p256dh" | "auth" => "keys.",
+                _ => "",
+            };
+            ApiError::invalid(format!("`{parent}{}`: {}", error.field, error.problem))
+        })?;
+        Ok(device)
+    }
+}
+
+/// A completed sign-out.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct SignOut {
+    /// Tokens issued up to this time are revoked, in Unix milliseconds.
+    at_ms: u64,
+}
+
+/// List the devices of a user
+#[utoipa::path(
+    get,
+    path = "/v1/users/{user}/devices",
+    tag = "devices",
+    params(("user" = String, Path, description = "The user")),
+    responses(
+        (status = OK, description = "The devices", body = Devices),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
+    ),
+)]
+pub async fn list_devices(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(user): Names<UserId>,
+) -> Result<Json<Devices>, ApiError> {
+    let request = DeviceRequest {
+        number: existing_number(&api, &app, &user).await?,
+        app,
+        user,
+        operation: DeviceOperation::List,
+    };
+    list(&api, request).await
+}
+
+/// Register a device of a user
+///
+/// Replaces the device of this name, and registers the user if the name is new. Any other device with the same push token is removed
+/// before the response. A 21st device evicts the least recently seen. Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/users/{user}/devices/{device}",
+    tag = "devices",
+    params(
+        ("user" = String, Path, description = "The user, who need not exist yet"),
+        ("device" = String, Path, description = "The name of the device"),
+    ),
+    request_body = NewDevice,
+    responses(
+        (status = OK, description = "The user's devices after the change", body = Devices),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn register_device(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((user, name)): Names<(UserId, DeviceId)>,
+    SecretInput(new): SecretInput<NewDevice>,
+) -> Result<Json<Devices>, ApiError> {
+    let operation = DeviceOperation::Register {
+        name,
+        device: new.check()?,
+        issued_ms: None,
+    };
+    let request = DeviceRequest {
+        number: number(&api, &app, &user).await?,
+        app,
+        user,
+        operation,
+    };
+    let registered = change(&api, request).await;
+    registered.map_err(|error| error.within("keys", "p256dh"))
+}
+
+/// Remove a device of a user
+///
+/// Ends no session. Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/users/{user}/devices/{device}",
+    tag = "devices",
+    params(
+        ("user" = String, Path, description = "The user"),
+        ("device" = String, Path, description = "The name of the device"),
+    ),
+    responses(
+        (status = OK, description = "The user's devices after the change", body = Devices),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "The user never existed, or was erased", body = ErrorBody),
+    ),
+)]
+pub async fn remove_device(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((user, name)): Names<(UserId, DeviceId)>,
+) -> Result<Json<Devices>, ApiError> {
+    let request = DeviceRequest {
+        number: existing_number(&api, &app, &user).await?,
+        app,
+        user,
+        operation: DeviceOperation::Remove { name },
+    };
+    change(&api, request).await
+}
+
+/// Sign a user out everywhere
+///
+/// Removes all devices, ends all sessions and revokes the tokens issued so far. The response takes up to a second; tokens issued after it
+/// are valid. Registers the user if the name is new, so that tokens are revoked before their first use too.
+#[utoipa::path(
+    post,
+    path = "/v1/users/{user}/sign-out",
+    tag = "devices",
+    params(("user" = String, Path, description = "The user, who need not exist yet")),
+    responses(
+        (status = OK, description = "The time of the sign-out", body = SignOut),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+    ),
+)]
+pub async fn sign_out(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(user): Names<UserId>,
+) -> Result<Json<SignOut>, ApiError> {
+    let request = DeviceRequest {
+        number: number(&api, &app, &user).await?,
+        app,
+        user,
+        operation: DeviceOperation::SignOut,
+    };
+    let at_ms = match api.ask(Request::Devices(Box::new(request))).await? {
+        Reply::Devices(DeviceReply::SignedOut { at_ms }) => at_ms,
+        other => return Err(unexpected(&other)),
+    };
+    // A token's `iat` has whole seconds, so one that is issued in the rest of this second is revoked too.
+    let valid_from_ms = (at_ms / 1_000 + 1).saturating_mul(1_000);
+    sleep(Duration::from_millis(valid_from_ms.saturating_sub(now_ms())).min(SIGN_OUT_WAIT_MAX)).await;
+    Ok(Json(SignOut { at_ms }))
+}
+
+async fn change(api: &Api, request: DeviceRequest) -> Result<Json<Devices>, ApiError> {
+    let listing = DeviceRequest {
+        operation: DeviceOperation::List,
+        ..request.clone()
+    };
+    match api.ask(Request::Devices(Box::new(request))).await? {
+        Reply::Done => list(api, listing).await,
+        other => Err(unexpected(&other)),
+    }
+}
+
+async fn list(api: &Api, request: DeviceRequest) -> Result<Json<Devices>, ApiError> {
+    match api.ask(Request::Devices(Box::new(request))).await? {
+        Reply::Devices(DeviceReply::Devices { devices, active }) => Ok(Json(Devices {
+            devices: devices.into_iter().map(Device::from).collect(),
+            active,
+        })),
+        other => Err(unexpected(&other)),
+    }
+}

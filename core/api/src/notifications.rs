@@ -1,0 +1,153 @@
+//! The endpoints of notification settings: a user's global ones, a member's in a group or channel, and the defaults.
+
+mod defaults;
+mod global;
+mod json;
+mod member;
+
+use throng_protocol::cluster::{
+    NotifyChange, NotifyReply, NotifyRequest, ProfileReply, ProfileRequest, Reply, Request,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, UserId, UserNumber};
+use throng_protocol::notify::{GroupDefaults, LocalTime, NotifyLevel, UserSettings};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+pub use json::NotificationLevel;
+
+use crate::error::ApiError;
+use crate::{Api, profiles, unexpected};
+
+/// The endpoints.
+pub fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(
+            global::get_user_notifications,
+            global::update_user_notifications
+        ))
+        .routes(routes!(
+            member::get_group_notifications,
+            member::set_group_notifications,
+            member::remove_group_notifications
+        ))
+        .routes(routes!(
+            member::get_channel_notifications,
+            member::set_channel_notifications,
+            member::remove_channel_notifications
+        ))
+        .routes(routes!(
+            defaults::get_group_notification_default,
+            defaults::set_group_notification_default,
+            defaults::remove_group_notification_default
+        ))
+        .routes(routes!(
+            defaults::get_channel_notification_default,
+            defaults::set_channel_notification_default,
+            defaults::remove_channel_notification_default
+        ))
+}
+
+/// The app's default level; there is none below cluster version 3. Unlike `AppDefaults`, the read is linearizable.
+pub async fn app_default(api: &Api, app: &AppId) -> Result<Option<NotifyLevel>, ApiError> {
+    match profiles::execute(api, ProfileRequest::Settings { app: app.clone() }).await {
+        Ok(ProfileReply::Settings(settings)) => Ok(settings.notification_level),
+        Ok(other) => Err(unexpected(&Reply::Profile(other))),
+        Err(error) if error.code() == Code::NotSupported => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn execute(api: &Api, request: NotifyRequest) -> Result<NotifyReply, ApiError> {
+    match api.ask(Request::Notify(request)).await? {
+        Reply::Notify(reply) => Ok(*reply),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// A group, or one of its channels.
+#[derive(Debug, Clone)]
+struct Scope {
+    app: AppId,
+    group: GroupId,
+    channel: Option<ChannelId>,
+}
+
+impl Scope {
+    fn new(app: AppId, group: GroupId, channel: Option<ChannelId>) -> Self {
+        Self { app, group, channel }
+    }
+
+    /// Reads the defaults as a member, or as the app.
+    async fn resolve(&self, api: &Api, by: Option<UserNumber>) -> Result<Resolved, ApiError> {
+        let Self { app, group, channel } = self.clone();
+        let request = NotifyRequest::Defaults {
+            app,
+            group,
+            channel,
+            by,
+        };
+        Resolved::fetch(api, request).await
+    }
+}
+
+/// The defaults that apply in a [`Scope`], and the number of its channel.
+#[derive(Debug)]
+struct Resolved {
+    defaults: GroupDefaults,
+    channel: Option<ChannelNumber>,
+}
+
+impl Resolved {
+    async fn fetch(api: &Api, request: NotifyRequest) -> Result<Self, ApiError> {
+        match execute(api, request).await? {
+            NotifyReply::Defaults { defaults, channel } => Ok(Self { defaults, channel }),
+            other => Err(unexpected(&Reply::Notify(Box::new(other)))),
+        }
+    }
+}
+
+/// The user whose settings are read or changed.
+#[derive(Debug, Clone)]
+struct Owner {
+    app: AppId,
+    user: UserId,
+    number: UserNumber,
+}
+
+impl Owner {
+    /// The global settings and those of a group, and `at_ms` in the zone of the quiet hours.
+    async fn settings(
+        &self,
+        api: &Api,
+        group: Option<GroupId>,
+        at_ms: u64,
+    ) -> Result<(UserSettings, Option<LocalTime>), ApiError> {
+        let Self { app, user, number } = self.clone();
+        let request = NotifyRequest::Settings {
+            app,
+            user,
+            number,
+            group,
+            at_ms,
+        };
+        match execute(api, request).await? {
+            NotifyReply::Settings { settings, local } => Ok((settings, local)),
+            other => Err(unexpected(&Reply::Notify(Box::new(other)))),
+        }
+    }
+
+    async fn change(&self, api: &Api, change: NotifyChange) -> Result<(), ApiError> {
+        let Self { app, user, number } = self.clone();
+        let request = NotifyRequest::Change {
+            app,
+            user,
+            number,
+            change,
+        };
+        match api.ask(Request::Notify(request)).await? {
+            Reply::Done => Ok(()),
+            other => Err(unexpected(&other)),
+        }
+    }
+}

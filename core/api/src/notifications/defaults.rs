@@ -1,0 +1,225 @@
+//! The default levels of groups and channels.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::NotifyRequest;
+use throng_protocol::ids::{ChannelId, GroupId};
+use utoipa::ToSchema;
+
+use super::{NotificationLevel, Resolved, Scope};
+use crate::Api;
+use crate::caller::Caller;
+use crate::deciding::Deciding;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Input, Names, Parameters};
+
+/// The default level of a group or channel, which applies to members without a setting of their own.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct NotificationDefault {
+    /// The default of exactly this group or channel; `null` if it has none.
+    level: Option<NotificationLevel>,
+    /// Whether the group has ever had more than 500 members. Without any setting or default, its level is then `mentions`.
+    large_group: bool,
+}
+
+impl From<Resolved> for NotificationDefault {
+    fn from(Resolved { defaults, channel }: Resolved) -> Self {
+        let level = match channel {
+            Some(channel) => defaults.channels.get(&channel).copied(),
+            None => defaults.level,
+        };
+        Self {
+            level: level.map(NotificationLevel),
+            large_group: defaults.large,
+        }
+    }
+}
+
+/// A new default.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewNotificationDefault {
+    /// The level.
+    level: NotificationLevel,
+}
+
+/// Get the default notification level of a group
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/notifications",
+    tag = "notifications",
+    params(
+        ("group" = String, Path, description = "The group"),
+    ),
+    responses(
+        (status = OK, description = "The default", body = NotificationDefault),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn get_group_notification_default(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    let scope = Scope::new(app, group, None);
+    Ok(Json(scope.resolve(&api, None).await?.into()))
+}
+
+/// Set the default notification level of a group
+///
+/// Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/groups/{group}/notifications",
+    tag = "notifications",
+    params(
+        ("group" = String, Path, description = "The group"),
+        Deciding,
+    ),
+    request_body = NewNotificationDefault,
+    responses(
+        (status = OK, description = "The default after the change", body = NotificationDefault),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn set_group_notification_default(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+    Parameters(deciding): Parameters<Deciding>,
+    Input(new): Input<NewNotificationDefault>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    write(&api, Scope::new(app, group, None), &deciding, Some(new.level)).await
+}
+
+/// Remove the default notification level of a group
+///
+/// Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/groups/{group}/notifications",
+    tag = "notifications",
+    params(
+        ("group" = String, Path, description = "The group"),
+        Deciding,
+    ),
+    responses(
+        (status = OK, description = "The default after the change", body = NotificationDefault),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn remove_group_notification_default(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+    Parameters(deciding): Parameters<Deciding>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    write(&api, Scope::new(app, group, None), &deciding, None).await
+}
+
+/// Get the default notification level of a channel
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/notifications",
+    tag = "notifications",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    responses(
+        (status = OK, description = "The default", body = NotificationDefault),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn get_channel_notification_default(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    let scope = Scope::new(app, group, Some(channel));
+    Ok(Json(scope.resolve(&api, None).await?.into()))
+}
+
+/// Set the default notification level of a channel
+///
+/// Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/groups/{group}/channels/{channel}/notifications",
+    tag = "notifications",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+        Deciding,
+    ),
+    request_body = NewNotificationDefault,
+    responses(
+        (status = OK, description = "The default after the change", body = NotificationDefault),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn set_channel_notification_default(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+    Parameters(deciding): Parameters<Deciding>,
+    Input(new): Input<NewNotificationDefault>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    write(
+        &api,
+        Scope::new(app, group, Some(channel)),
+        &deciding,
+        Some(new.level),
+    )
+    .await
+}
+
+/// Remove the default notification level of a channel
+///
+/// Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/groups/{group}/channels/{channel}/notifications",
+    tag = "notifications",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+        Deciding,
+    ),
+    responses(
+        (status = OK, description = "The default after the change", body = NotificationDefault),
+        (status = FORBIDDEN, description = "The member in `by` lacks `manage`, or the cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn remove_channel_notification_default(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+    Parameters(deciding): Parameters<Deciding>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    write(&api, Scope::new(app, group, Some(channel)), &deciding, None).await
+}
+
+async fn write(
+    api: &Api,
+    Scope { app, group, channel }: Scope,
+    deciding: &Deciding,
+    level: Option<NotificationLevel>,
+) -> Result<Json<NotificationDefault>, ApiError> {
+    let by = deciding.number(api, &app, &group).await?;
+    let request = NotifyRequest::SetDefault {
+        app,
+        group,
+        channel,
+        by,
+        level: level.map(|level| level.0),
+    };
+    Ok(Json(Resolved::fetch(api, request).await?.into()))
+}
