@@ -29,7 +29,7 @@ pub(super) use verify::{Counts, whole_store};
 pub enum CtlCommand {
     /// Show cluster health, suggested fixes and the state of each process
     Status(status::StatusArgs),
-    /// Show whether a user is online, and at which edges
+    /// Show where a user is online, manage their notification settings and devices, or sign them out
     User(user::UserArgs),
     /// Show each edge's clients and history cache statistics
     Edge(edge::EdgeArgs),

@@ -41,7 +41,7 @@ pub async fn run(args: ApiArgs) -> Result<Exit, Failure> {
 
 /// Escapes the characters that JSON allows in strings but that terminals interpret: DEL, C1, line separators and bidirectional controls.
 /// Users choose such text, as in a profile's `data`. The JSON value is unchanged.
-fn escape_controls(json: &str) -> String {
+pub(super) fn escape_controls(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {
         match character {

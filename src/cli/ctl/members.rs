@@ -150,7 +150,7 @@ fn report_non_member(args: &MemberArgs, version: u64) {
     }
 }
 
-fn refused(answer: &[u8], path: &str) -> Failure {
+pub(super) fn refused(answer: &[u8], path: &str) -> Failure {
     match serde_json::from_slice(answer) {
         Ok(Refused { error }) => Failure::new(
             format!("{} ({})", error.text, error.name),
@@ -164,7 +164,7 @@ fn refused(answer: &[u8], path: &str) -> Failure {
     }
 }
 
-fn strange(error: &serde_json::Error, path: &str) -> Failure {
+pub(super) fn strange(error: &serde_json::Error, path: &str) -> Failure {
     let what = format!("unexpected response from the Server API: {error}");
     Failure::new(what, path, "upgrade nodes and tools together")
 }

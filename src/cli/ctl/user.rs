@@ -1,10 +1,18 @@
-//! `throng ctl user`: a user's presence, by edge.
+//! `throng ctl user`: a user's presence by edge, notification settings and devices.
+
+mod action;
+mod devices;
+mod notifications;
+mod routes;
 
 use std::path::PathBuf;
 
 use serde::Serialize;
+use serde_json::json;
 use throng_protocol::cluster::OnlineAt;
 
+use self::action::{Action, ActionArgs};
+use self::routes::UserRoutes;
 use crate::cli::admin::Admin;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
@@ -21,6 +29,8 @@ pub struct UserArgs {
     /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    action: ActionArgs,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -39,28 +49,52 @@ struct EdgeLine {
     address: Option<String>,
 }
 
-/// Shows it.
+/// Runs the selected action, or shows the user's presence.
 pub async fn run(args: UserArgs) -> Result<Exit, Failure> {
+    let action = args.action.action()?;
     let file = ClusterFile::read(&args.cluster)?;
-    let admin = Admin::connect(&file).await?;
-    let Some(edges) = admin.edges_of(&file.app_id, &args.name).await? else {
-        return Err(Failure::usage(
-            format!("the app {:?} has no user {:?}", file.app_id, args.name),
-            "the name",
-            "check the spelling and case; a user exists once an edge has accepted their token",
-        ));
+    let routes = &UserRoutes {
+        file: &file,
+        user: &args.name,
+        json: args.json,
     };
+    match action {
+        None => show_presence(&file, &args.name, args.json).await,
+        Some(Action::ShowNotifications(scope)) => notifications::show(routes, scope).await,
+        Some(Action::SetLevel(scope, setting)) => notifications::set_level(routes, scope, setting).await,
+        Some(Action::SetQuietHours(hours)) => {
+            notifications::update_global(routes, json!({"quiet_hours": hours})).await
+        }
+        Some(Action::ListDevices) => devices::list(routes).await,
+        Some(Action::RemoveDevice(name)) => devices::remove(routes, &name).await,
+        Some(Action::SignOut) => devices::sign_out(routes).await,
+    }?;
+    Ok(Exit::Holds)
+}
+
+async fn show_presence(file: &ClusterFile, name: &str, json: bool) -> Result<(), Failure> {
+    let admin = Admin::connect(file).await?;
+    let edges = admin.edges_of(&file.app_id, name).await?;
+    let edges = edges.ok_or_else(|| unknown_user(file, name))?;
     let user = User {
-        user: args.name,
+        user: name.to_owned(),
         online: !edges.is_empty(),
-        edges: edges.into_iter().map(|edge| line(edge, &file)).collect(),
+        edges: edges.into_iter().map(|edge| line(edge, file)).collect(),
     };
-    if args.json {
+    if json {
         tell::say(serde_json::to_string(&user).unwrap_or_default());
     } else {
         tell::say(text(&user));
     }
-    Ok(Exit::Holds)
+    Ok(())
+}
+
+fn unknown_user(file: &ClusterFile, name: &str) -> Failure {
+    Failure::usage(
+        format!("the app {:?} has no user {name:?}", file.app_id),
+        "the name",
+        "check the spelling and case; a user exists once an edge has accepted their token",
+    )
 }
 
 fn line(at: OnlineAt, file: &ClusterFile) -> EdgeLine {
