@@ -20,6 +20,8 @@ mod rights;
 #[expect(dead_code, reason = "the edge's other tests use more of it")]
 #[path = "../edge/stand_in.rs"]
 mod stand_in;
+#[path = "../edge/virtual_time.rs"]
+mod virtual_time;
 
 use std::fmt;
 use std::net::SocketAddr;
