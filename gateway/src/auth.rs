@@ -107,13 +107,13 @@ impl Auth {
         (!is_held && !is_missed).then_some((app, user))
     }
 
-    /// Verifies a token at a time, and watches the key that signed it.
+    /// Verifies a token at a time, and watches the key that signed it. Also returns its `iat` in Unix milliseconds.
     pub async fn verify(
         &self,
         token: &str,
         now_ms: u64,
         by: Deadline,
-    ) -> Result<(Verified, KeyWatch), Refused> {
+    ) -> Result<(Verified, u64, KeyWatch), Refused> {
         let came = Instant::now();
         let token = Token::read(token)?;
         let key = match signer(&self.keys(&token.app, came, APP_KEYS_TTL, by).await?, &token) {
@@ -121,7 +121,8 @@ impl Auth {
             // The key may have been added a moment ago, also under the id of a removed one.
             Err(_) => signer(&self.keys(&token.app, came, Duration::ZERO, by).await?, &token)?,
         };
-        Ok((token.accept(now_ms)?, key.watch()))
+        let issued_ms = token.iat.unix_ms();
+        Ok((token.accept(now_ms)?, issued_ms, key.watch()))
     }
 
     /// An app's keys as they were when a client came with its token, or at most so long before. That there is no such app

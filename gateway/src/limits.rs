@@ -296,6 +296,10 @@ pub(crate) const GROUP_SIGNALS_RATE: Rate = Rate {
     burst: 10,
 };
 
+/// Sign-outs per session shard that are cached beyond their users' sessions, at 40 bytes each. Released clients reconnect with a revoked
+/// token until a login is refused, so an entry matters for seconds.
+pub(crate) const SIGN_OUTS_CACHED_MAX: usize = 10_000;
+
 /// Users named in one frame that says who is online: 10 KB at most, so that nothing on the lane waits for long.
 pub(crate) const ONLINE_PER_FRAME_MAX: usize = 1_000;
 
@@ -420,6 +424,22 @@ pub(crate) const LIST_NEWS_STEP: Duration = Duration::from_micros(50);
 /// News that wait for a client's turn, a frame each: those of a minute. Whoever has more waiting asks instead.
 pub(crate) const LIST_NEWS_WAITING_MAX: usize = 64;
 
+/// The poll interval of the default notification level of apps with live lists. A change must reach them within 2 s, even if one poll
+/// goes to a lagging replica.
+pub(crate) const APP_DEFAULT_POLL: Duration = Duration::from_millis(500);
+
+/// How long an app's default is used without another read.
+pub(crate) const APP_DEFAULT_TTL: Duration = Duration::from_secs(1);
+
+/// The longest wait for that read, after which the last known default applies: half of [`REQUEST_BUDGET`].
+pub(crate) const APP_DEFAULT_WAIT: Duration = Duration::from_millis(750);
+
+/// How long after a failed read no request waits for another.
+pub(crate) const APP_DEFAULT_RETRY: Duration = Duration::from_secs(5);
+
+/// The longest timer for the expiry of a notification setting, whose time a client chooses. The next list sets it again.
+pub(crate) const LIST_EXPIRY_WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
+
 /// How often management shards are polled for changed profiles while sessions watch some.
 pub(crate) const PROFILE_POLL: Duration = Duration::from_secs(1);
 
@@ -427,8 +447,9 @@ pub(crate) const PROFILE_POLL: Duration = Duration::from_secs(1);
 /// not come all at once: an edge notifies 5,000 a second.
 pub(crate) const PROFILE_NOTICE_STEP: Duration = Duration::from_micros(200);
 
-/// Profile writes of a session: each costs a commit and may notify every watcher. The burst covers titling the channels of a new group.
-pub(crate) const PROFILE_WRITES_RATE: Rate = Rate {
+/// A session's writes of profiles, notification settings and devices: each costs a commit and may notify every watcher. The burst covers
+/// titling or muting the channels of a new group.
+pub(crate) const SETTING_WRITES_RATE: Rate = Rate {
     per_second: 2,
     burst: 100,
 };

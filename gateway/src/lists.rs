@@ -5,7 +5,8 @@
 //! of a group is encoded into one shared frame. For any other change, the client is notified to fetch its
 //! list.
 
-mod titles;
+mod app_defaults;
+mod details;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -23,7 +24,8 @@ use throng_protocol::placement::Plane;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-pub(crate) use watch::{Told, Watch};
+use app_defaults::AppDefaults;
+pub(crate) use watch::{Revocation, Told, Watch};
 
 use crate::limits::LIST_NEWS_INTERVAL;
 use crate::upstream::{Deadline, Upstream};
@@ -44,12 +46,13 @@ type Followers = BTreeMap<SessionId, Follower>;
 /// The sessions of an edge that hear of changes in their lists.
 #[derive(Debug)]
 pub(crate) struct Lists {
+    pub app_defaults: Arc<AppDefaults>,
     upstream: Arc<Upstream>,
     /// By the marks of groups.
     groups: Mutex<HashMap<u64, Followers>>,
     turns: Arc<watch::AllTurns>,
     began: Notify,
-    titles_wanted: Notify,
+    details_wanted: Notify,
     /// Counts the polls of shards that found a change.
     polls: AtomicU64,
 }
@@ -57,11 +60,12 @@ pub(crate) struct Lists {
 impl Lists {
     pub fn new(upstream: Arc<Upstream>) -> Self {
         Self {
+            app_defaults: Arc::new(AppDefaults::new(Arc::clone(&upstream))),
             upstream,
             groups: Mutex::default(),
             turns: Arc::default(),
             began: Notify::new(),
-            titles_wanted: Notify::new(),
+            details_wanted: Notify::new(),
             polls: AtomicU64::new(0),
         }
     }
@@ -120,7 +124,8 @@ impl Lists {
     }
 
     /// A session is over.
-    pub fn leave(&self, session: SessionId, watch: &Watch) {
+    pub fn leave(&self, app: &AppId, session: SessionId, watch: &Watch) {
+        self.app_defaults.leave(app, session);
         let mut all = self.groups.lock();
         let marks = watch.follow(BTreeMap::new());
         marks.into_iter().for_each(|mark| leave(&mut all, mark, session));
@@ -128,7 +133,7 @@ impl Lists {
 
     /// Polls until dropped. The planes are polled independently, so that an election in one does not delay the updates of the other.
     pub async fn run(&self) {
-        tokio::join!(self.poll_news(), self.poll_titles());
+        tokio::join!(self.poll_news(), self.poll_details(), self.app_defaults.poll());
     }
 
     /// Polls the message shards while any list is live.

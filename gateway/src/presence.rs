@@ -1,10 +1,11 @@
-//! Presence: reports this edge's online users to their session shards, and receives the events addressed to
+//! Presence: reports this edge's online and active users to their session shards, and receives the events addressed to
 //! those users.
 //!
 //! Presence is independent of subscriptions, which [`crate::channels`] handles.
 
 mod lane;
 mod online;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,20 +60,28 @@ impl Presence {
 
     /// A session is over.
     pub fn leave(&self, who: &Identity, session: &Arc<Outbox>) {
-        let shard = self.shard_of(&who.app, &who.user);
-        let online = shard.and_then(|shard| self.shards.lock().get(&shard).cloned());
-        if let Some(online) = online {
+        if let Some(online) = self.of_user(who) {
             online.leave(who.number, session);
+        }
+    }
+
+    /// A session has become active or idle.
+    pub fn set_active(&self, who: &Identity, session: SessionId, active: bool) {
+        if let Some(online) = self.of_user(who) {
+            online.set_active(who.number, session, active);
         }
     }
 
     /// Tells the user's other devices up to where this one has read a channel, before that is stored.
     pub fn has_read(&self, who: &Identity, session: SessionId, told: DeviceRead) {
-        let shard = self.shard_of(&who.app, &who.user);
-        let online = shard.and_then(|shard| self.shards.lock().get(&shard).cloned());
-        if let Some(online) = online {
+        if let Some(online) = self.of_user(who) {
             online.has_read(told, session);
         }
+    }
+
+    /// The time of a user's last sign-out, if this edge knows it. Otherwise the shard reports it once the user is online.
+    pub fn signed_out_ms(&self, who: &Identity) -> Option<u64> {
+        self.of_user(who)?.signed_out_ms(who.number)
     }
 
     /// Closes the sessions of erased users.
@@ -92,6 +101,12 @@ impl Presence {
         // A cluster without session shards has no presence, but erasure must find its sessions too.
         let shard = map.shard_of(PlacementKey::Session(app, user));
         Some(shard.map_or(META_SHARD, |shard| shard.id))
+    }
+
+    /// The users of a user's shard, unless it has never had any.
+    fn of_user(&self, who: &Identity) -> Option<Arc<Online>> {
+        let shard = self.shard_of(&who.app, &who.user)?;
+        self.shards.lock().get(&shard).cloned()
     }
 
     fn of_shard(&self, shard: ShardId) -> Arc<Online> {

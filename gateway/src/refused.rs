@@ -111,6 +111,17 @@ impl Refused {
         }
     }
 
+    /// Makes [`Self::older`] final for a feature of cluster version 3, named by a plural noun. Other refusals pass unchanged.
+    pub fn needing_third_level(self, feature: &str) -> Self {
+        if !self.older {
+            return self;
+        }
+        let text = format!(
+            "{feature} need cluster version 3; upgrade all core nodes, then run `throng ctl upgrade finish`"
+        );
+        Self::new(Code::NotSupported, text)
+    }
+
     /// A core node gave a reply to another request.
     pub fn unexpected(reply: &Reply) -> Self {
         tracing::error!(?reply, "a core node's reply type does not match the request");

@@ -65,7 +65,7 @@ impl Deadline {
         }
     }
 
-    /// For a kick or mute, which the core answers when all shards of the group have it.
+    /// For a kick or mute, which the core answers when all shards of the group have it; also for a device's registration, which waits for other shards too.
     pub fn fence() -> Self {
         Self {
             at: Instant::now() + FENCE_BUDGET,
@@ -501,6 +501,14 @@ pub(crate) fn final_refusal(refusal: Refusal, maybe_done: bool) -> Refused {
         Refusal::RateLimited(limited) => Refused::rate_limited(*limited),
         Refusal::NoAccess => Refused::no_access(),
         _ => Refused::stale(),
+    }
+}
+
+/// Unwraps the reply to a read of notification settings.
+pub(crate) fn notify_reply(reply: Reply) -> Result<cluster::NotifyReply, Refused> {
+    match reply {
+        Reply::Notify(reply) => Ok(*reply),
+        other => Err(Refused::unexpected(&other)),
     }
 }
 

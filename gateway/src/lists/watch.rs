@@ -1,4 +1,5 @@
-//! Per-session state of list updates: the pending updates and when to send them. It also wakes the session for profile notices.
+//! Per-session state of list updates: the pending updates and when to send them. It also wakes the session for profile notices
+//! and for the revocation of its token.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,8 +10,8 @@ use tokio::sync::{Mutex as AsyncMutex, MutexGuard, Notify};
 use tokio::time::{Duration, Instant, sleep_until};
 
 use crate::limits::{
-    LIST_ASK_STEP, LIST_CROWD_STEP, LIST_NEWS_INTERVAL, LIST_NEWS_STEP, LIST_NEWS_WAITING_MAX,
-    PROFILE_NOTICE_STEP,
+    LIST_ASK_STEP, LIST_CROWD_STEP, LIST_EXPIRY_WAIT_MAX, LIST_NEWS_INTERVAL, LIST_NEWS_STEP,
+    LIST_NEWS_WAITING_MAX, PROFILE_NOTICE_STEP,
 };
 
 /// What a session is to hear of the user's list. There is something only while the client wants it.
@@ -28,10 +29,12 @@ struct State {
     /// The [salts](Watch::salt) of the followed groups, by their marks.
     groups: BTreeMap<u64, u64>,
     wanted: bool,
-    /// The client has requested titles in a live list.
-    titles: bool,
-    /// The user was erased, which overrides all other notifications.
-    erased: bool,
+    /// The client has requested titles or levels in a live list.
+    details: bool,
+    /// It overrides all other notifications.
+    revoked: Option<Revocation>,
+    /// When the first notification setting of a list expires.
+    expiry: Option<Instant>,
     /// When the notice of fired profile watches is due.
     profiles: Option<Instant>,
     /// When the client is told to ask.
@@ -71,8 +74,25 @@ pub(crate) enum Told {
     News(VecDeque<Bytes>),
     /// That watched profiles have changed.
     Profiles,
-    /// That the user was erased, and the connection closes.
+    /// That the token is revoked, and the connection closes.
+    Revoked(Revocation),
+}
+
+/// Why a session's token is no longer valid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Revocation {
     Erased,
+    SignedOut,
+}
+
+impl Revocation {
+    /// The error message for the client.
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Erased => "the user was erased",
+            Self::SignedOut => "the user was signed out after the token was issued; sign in again",
+        }
+    }
 }
 
 /// The turns of an edge's clients.
@@ -161,10 +181,32 @@ impl Watch {
         }
     }
 
-    /// The user was erased. This reaches the connection even if the client follows no list.
-    pub fn user_erased(&self) {
-        self.state.lock().erased = true;
+    /// Ends the session, even if the client follows no list.
+    pub fn revoke(&self, revocation: Revocation) {
+        self.state.lock().revoked = Some(revocation);
         self.changed.notify_one();
+    }
+
+    /// Waits for a revocation alone. Cancel-safe. Never poll it concurrently with [`Self::next`]: there is one wake-up for both.
+    pub async fn revoked(&self) -> Revocation {
+        loop {
+            let revoked = self.state.lock().revoked;
+            match revoked {
+                Some(revocation) => return revocation,
+                None => self.changed.notified().await,
+            }
+        }
+    }
+
+    /// Notifies the client when a setting of its list expires. An earlier timer stays, because the client may hold other lists.
+    pub fn expires_in(&self, wait: Duration) {
+        let at = Instant::now() + wait.min(LIST_EXPIRY_WAIT_MAX);
+        let mut state = self.state.lock();
+        if state.expiry.is_none_or(|earlier| at < earlier) {
+            state.expiry = Some(at);
+            drop(state);
+            self.changed.notify_one();
+        }
     }
 
     /// Profile watches of the session have fired. Notices are paced, because each makes a client read again.
@@ -173,13 +215,13 @@ impl Watch {
         self.changed.notify_one();
     }
 
-    pub(super) fn want_titles(&self) {
-        self.state.lock().titles = true;
+    pub(super) fn want_details(&self) {
+        self.state.lock().details = true;
     }
 
-    /// A title in a followed group may have changed.
-    pub(super) fn titles_changed(&self) {
-        let wanted = self.state.lock().titles;
+    /// A title or a notification default in a followed group may have changed.
+    pub(super) fn details_changed(&self) {
+        let wanted = self.state.lock().details;
         if wanted {
             self.note_with_crowd();
         }
@@ -245,22 +287,29 @@ impl Watch {
             let now = Instant::now();
             let due = {
                 let mut state = self.state.lock();
-                if state.erased {
-                    return Told::Erased;
+                if let Some(revocation) = state.revoked {
+                    return Told::Revoked(revocation);
+                }
+                if state.expiry.take_if(|due| *due <= now).is_some() {
+                    drop(state);
+                    self.note();
+                    continue;
                 }
                 if state.profiles.take_if(|due| *due <= now).is_some() {
                     return Told::Profiles;
                 }
-                [state.ask, state.crowd, state.tell, state.profiles]
+                [state.ask, state.crowd, state.tell, state.profiles, state.expiry]
                     .into_iter()
                     .flatten()
                     .min()
             };
             match due {
-                Some(due) if due <= now => {
-                    let _no_list = self.hold().await;
-                    return self.state.lock().take_due(Instant::now());
-                }
+                Some(due) if due <= now => tokio::select! {
+                    biased;
+                    _no_list = self.hold() => return self.state.lock().take_due(Instant::now()),
+                    // A revocation does not wait for a list.
+                    () = changed => {}
+                },
                 Some(due) => tokio::select! {
                     () = sleep_until(due) => {}
                     () = changed => {}
@@ -327,13 +376,39 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_client_that_requested_titles_is_notified_of_them() {
+    async fn only_a_client_that_requested_details_is_notified_of_them() {
         let watch = watch(&Arc::default());
-        watch.titles_changed();
+        watch.details_changed();
         assert_eq!(watch.next().now_or_never(), None);
-        watch.want_titles();
-        watch.titles_changed();
+        watch.want_details();
+        watch.details_changed();
         assert_eq!(watch.next().now_or_never(), Some(Told::Ask));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_expiry_notifies_once() {
+        let (watch, began) = (watch(&Arc::default()), Instant::now());
+        for seconds in [u64::MAX, 60, 90] {
+            watch.expires_in(Duration::from_secs(seconds));
+        }
+        assert_eq!(watch.next().await, Told::Ask);
+        assert_eq!(began.elapsed().as_secs(), 60);
+        assert!(
+            tokio::time::timeout(LIST_EXPIRY_WAIT_MAX, watch.next())
+                .await
+                .is_err()
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_revocation_does_not_wait_for_a_list() {
+        let watch = watch(&Arc::default());
+        let _list = watch.hold().await;
+        watch.note();
+        let mut next = std::pin::pin!(watch.next());
+        assert_eq!(next.as_mut().now_or_never(), None);
+        watch.revoke(Revocation::SignedOut);
+        assert_eq!(next.now_or_never(), Some(Told::Revoked(Revocation::SignedOut)));
     }
 
     #[tokio::test(start_paused = true)]

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use throng_fanout::Signal;
 use throng_protocol::cluster::{
     self, DEVICE_READS_PER_FRAME, EDGE_PLACE_SINCE, EdgePlace, PRESENCE_LANE, PresenceEvent, PresenceRequest,
+    SIGN_OUTS_SINCE,
 };
 use throng_protocol::ids::{NodeId, ShardId, UserNumber};
 use throng_transport::ClusterConnection;
@@ -18,7 +19,8 @@ use tokio::sync::watch;
 use tokio::time::error::Elapsed;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::online::{Online, Untold};
+use super::online::Online;
+use super::users::Untold;
 use crate::clock::Clock;
 use crate::limits::{FOLLOW_BACKOFF_MAX, FOLLOW_BACKOFF_MIN, ONLINE_PER_FRAME_MAX, PRESENCE_SILENCE};
 use crate::upstream::{Upstream, jittered};
@@ -155,18 +157,33 @@ impl Lane {
         Ok((writer, reader, version))
     }
 
-    /// Says who is online, and then who comes and goes, and what they read.
+    /// Reports the online and active users, then every change of them, and their read positions.
     async fn tell(&self, mut writer: LaneWriter, version: u16) -> Result<Infallible, Over> {
         let sends_reads = version >= EDGE_PLACE_SINCE;
         let mut untold = self.online.begin();
         self.online.all_listed();
         loop {
-            let Untold { online, offline } = untold;
+            let Untold {
+                online,
+                offline,
+                activity,
+            } = untold;
             for users in online.chunks(ONLINE_PER_FRAME_MAX).map(<[UserNumber]>::to_vec) {
                 write(&mut writer, version, &PresenceRequest::Online { users }).await?;
             }
             for users in offline.chunks(ONLINE_PER_FRAME_MAX).map(<[UserNumber]>::to_vec) {
                 write(&mut writer, version, &PresenceRequest::Offline { users }).await?;
+            }
+            for changes in activity
+                .chunks(ONLINE_PER_FRAME_MAX)
+                .filter(|_| version >= SIGN_OUTS_SINCE)
+            {
+                let users = |wanted: bool| {
+                    let changes = changes.iter().filter(|(_, active)| *active == wanted);
+                    changes.map(|(user, _)| *user).collect()
+                };
+                let (active, idle) = (users(true), users(false));
+                write(&mut writer, version, &PresenceRequest::Activity { active, idle }).await?;
             }
             let reads = self.online.take_reads();
             for reads in reads.chunks(DEVICE_READS_PER_FRAME).filter(|_| sends_reads) {
@@ -192,7 +209,7 @@ impl Lane {
                     self.online.signal(&users, &Arc::new(signal));
                 }
                 PresenceEvent::Listed(users) => self.online.listed(&users),
-                PresenceEvent::SignedOut(_) => {} // PLACEHOLDER
+                PresenceEvent::SignedOut(users) => self.online.signed_out(&users),
                 PresenceEvent::Read(reads) => reads.iter().for_each(|told| self.online.tell_read(told, None)),
                 PresenceEvent::Leading => {}
                 PresenceEvent::Opened => {

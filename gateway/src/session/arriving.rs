@@ -1,8 +1,13 @@
 //! Session setup, from a token to a resolved user. Independent lookups run concurrently to save round trips
 //! to the core.
 
+use throng_protocol::code::Code;
+use throng_protocol::ids::DeviceId;
+
+use super::member::Login;
 use crate::auth::KeyWatch;
 use crate::directory::{Identity, Opens};
+use crate::lists::Revocation;
 use crate::rate_limits::ConnectionSlot;
 use crate::refused::Refused;
 use crate::shared::Shared;
@@ -12,15 +17,17 @@ use crate::upstream::Deadline;
 /// A client whose session may open.
 pub(super) struct Arrived {
     pub who: Identity,
+    pub login: Login,
     pub token_expires_ms: u64,
     pub key: KeyWatch,
     pub slot: ConnectionSlot,
 }
 
-/// Verifies a token, resolves its user and applies the cap on connections.
+/// Verifies a token, resolves its user and applies the cap on connections. It never waits for a session shard.
 pub(super) async fn arrive(
     shared: &Shared,
     token: &str,
+    device: DeviceId,
     opens: Opens,
     now_ms: u64,
 ) -> Result<Box<Arrived>, Refused> {
@@ -38,7 +45,7 @@ pub(super) async fn arrive(
     };
     let verified = shared.auth.verify(token, now_ms, by);
     // Holding the limits keeps them cached until the app is known to be in use.
-    let ((verified, key), (early, _limits)) = tokio::try_join!(verified, early)?;
+    let ((verified, issued_ms, key), (early, _limits)) = tokio::try_join!(verified, early)?;
     shared.revoked_tokens.check(token, by).await?;
     let Verified {
         app,
@@ -53,9 +60,18 @@ pub(super) async fn arrive(
     };
     let (number, limits) = tokio::try_join!(number, shared.rate_limits.of_app(&app, by))?;
     let who = Identity { app, user, number };
+    let login = Login { device, issued_ms };
+    if shared
+        .presence
+        .signed_out_ms(&who)
+        .is_some_and(|at_ms| login.predates(at_ms))
+    {
+        return Err(Refused::new(Code::TokenInvalid, Revocation::SignedOut.text()));
+    }
     Ok(Box::new(Arrived {
         slot: limits.connect(&who)?,
         who,
+        login,
         token_expires_ms: expires_ms,
         key,
     }))

@@ -9,7 +9,7 @@ use throng_protocol::rate::Bucket;
 use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
-    ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, PLACES_RATE, PROFILE_WRITES_RATE,
+    ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, PLACES_RATE, SETTING_WRITES_RATE,
     SIGNALS_RATE,
 };
 
@@ -22,7 +22,7 @@ pub(super) struct Budget {
     frames: Bucket,
     attention: Bucket,
     places: Bucket,
-    profile_writes: Bucket,
+    setting_writes: Bucket,
     signals: Bucket,
     group_signals: Bucket,
 }
@@ -38,18 +38,26 @@ impl Budget {
         wait.max(self.attention.owe(ATTENTION_RATE, now_ms, 1))
     }
 
-    /// Charges a request: subscriptions and reads of members and profiles share one rate, and profile writes have their own.
+    /// Charges a request: subscriptions and reads of members, profiles, notification settings and devices share one rate, and
+    /// writes of the last three have their own.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
             ServerRequest::Subscribe(_) | ServerRequest::Unsubscribe(_) => 1,
             ServerRequest::Resume(resume) => u32::try_from(resume.places.len()).unwrap_or(u32::MAX),
             ServerRequest::ReadMembers(_)
             | ServerRequest::ReadProfiles(_)
-            | ServerRequest::ReadGroupProfile(_) => 1,
+            | ServerRequest::ReadGroupProfile(_)
+            | ServerRequest::ReadNotifications(_)
+            | ServerRequest::ReadDevices(_) => 1,
             // Each name may cost a directory read, before the shard has checked the permission.
             ServerRequest::FindMembers(find) => u32::try_from(find.users.len().max(1)).unwrap_or(u32::MAX),
-            ServerRequest::SetProfile(_) | ServerRequest::SetGroupProfile(_) => {
-                return self.profile_writes.owe(PROFILE_WRITES_RATE, now_ms, 1);
+            ServerRequest::SetProfile(_)
+            | ServerRequest::SetGroupProfile(_)
+            | ServerRequest::SetNotifications(_)
+            | ServerRequest::SetQuietHours(_)
+            | ServerRequest::RegisterDevice(_)
+            | ServerRequest::RemoveDevice(_) => {
+                return self.setting_writes.owe(SETTING_WRITES_RATE, now_ms, 1);
             }
             _ => return 0,
         };
@@ -75,7 +83,9 @@ impl Budget {
 mod tests {
     use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Position, Ts, UserId};
     use throng_protocol::limits::{MEMBERS_MAX, RESUME_POSITIONS_MAX, SUBSCRIPTIONS_MAX};
-    use throng_protocol::message::{FindMembers, Place, ReadMembers, Resume, SetProfile, Unsubscribe};
+    use throng_protocol::message::{
+        FindMembers, Place, ReadMembers, RemoveDevice, Resume, SetProfile, Unsubscribe,
+    };
 
     use super::*;
 
@@ -147,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn profile_writes_are_slowed_to_their_rate() {
+    fn writes_of_profiles_and_devices_are_slowed_to_a_shared_rate() {
         let mut budget = Budget::default();
         let write = ServerRequest::SetProfile(SetProfile {
             request: 1,
@@ -155,10 +165,14 @@ mod tests {
             avatar_url: None,
             data: None,
         });
-        assert!((0..PROFILE_WRITES_RATE.burst).all(|_| budget.request(0, &write) == 0));
+        assert!((0..SETTING_WRITES_RATE.burst).all(|_| budget.request(0, &write) == 0));
+        let write = ServerRequest::RemoveDevice(RemoveDevice {
+            request: 1,
+            name: None,
+        });
         assert_eq!(
             budget.request(0, &write),
-            1_000 / u64::from(PROFILE_WRITES_RATE.per_second)
+            1_000 / u64::from(SETTING_WRITES_RATE.per_second)
         );
     }
 

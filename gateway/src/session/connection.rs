@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use throng_protocol::code::{CLOSE_NORMAL, Code};
+use throng_protocol::ids::DeviceId;
 use throng_protocol::limits::{
     AUTHENTICATE_TIMEOUT_MS, BODY_BYTES_MAX, IDEMPOTENCY_WINDOW_MS, PING_INTERVAL_MS, REQUESTS_IN_FLIGHT_MAX,
     SUBSCRIPTIONS_MAX,
@@ -30,7 +31,7 @@ use crate::clock::Clock;
 use crate::directory::Opens;
 use crate::floods::FloodGuard;
 use crate::limits::{CONTROL_PRIORITY, FAREWELL, TURN_STEPS_MAX};
-use crate::lists::{Told, Watch};
+use crate::lists::{Revocation, Told, Watch};
 use crate::refused::Refused;
 use crate::service::spread_over;
 use crate::shared::{DrainNotice, Shared};
@@ -157,10 +158,7 @@ impl Connection {
             .into_iter()
             .flatten()
             .min();
-        let watch = self
-            .requests
-            .as_ref()
-            .map(|requests| Arc::clone(&requests.member.watch));
+        let watch = self.watch();
         tokio::select! {
             step = self.reader.step(), if self.pause.is_none() => self.steps(step)?,
             () = at(self.pause) => self.pause = None,
@@ -172,7 +170,7 @@ impl Connection {
                 Told::Ask => self.session.list_changed(),
                 Told::News(frames) => self.session.list_news(frames),
                 Told::Profiles => self.profiles_changed(),
-                Told::Erased => self.session.close(Code::TokenInvalid, "the user was erased"),
+                Told::Revoked(revocation) => self.session.close(Code::TokenInvalid, revocation.text()),
             },
             Ok(()) = self.drain.changed() => self.draining(),
             // All clients at once would answer, or leave, at once.
@@ -279,13 +277,19 @@ impl Connection {
         self.session.close(Code::TokenExpired, text);
     }
 
+    /// The watch of the open session.
+    fn watch(&self) -> Option<Arc<Watch>> {
+        let requests = self.requests.as_ref()?;
+        Some(Arc::clone(&requests.member.watch))
+    }
+
     /// Does what the machine says.
     fn events(&mut self) -> Result<(), End> {
         while let Some(event) = self.session.poll_event() {
             match event {
-                ServerEvent::Authenticate { token, opens, .. } => {
+                ServerEvent::Authenticate { token, device, opens } => {
                     let opens = opens.into_iter().map(|intent| (intent.group, intent.channel));
-                    self.authenticate(token, opens.collect());
+                    self.authenticate(token, device, opens.collect());
                 }
                 ServerEvent::Request(request) => {
                     self.shared.metrics.requested(request.name());
@@ -340,6 +344,7 @@ impl Connection {
             // Only a closed session has no next wake-up, and it is not written to here.
             let (at_ms, reason) = self.session.poll_timeout().unwrap_or((0, Reason::Idle));
             let until = self.clock.instant(at_ms);
+            let watch = self.watch();
             tokio::select! {
                 // Begun again after the other events, with the same frames.
                 written = self.writer.write(&mut self.unwritten) => {
@@ -361,16 +366,17 @@ impl Connection {
                 () = at(self.tell_drain) => self.tell_drain(),
                 () = self.flood.flooded() => self.flooded(),
                 () = revoked(&mut self.key) => self.key_removed(),
+                revocation = revocation(watch) => self.session.close(Code::TokenInvalid, revocation.text()),
                 _ = self.link.closed() => return Err(End::Gone),
             }
             self.events()?;
         }
     }
 
-    fn authenticate(&mut self, token: String, opens: Opens) {
+    fn authenticate(&mut self, token: String, device: DeviceId, opens: Opens) {
         let (shared, now_ms) = (Arc::clone(&self.shared), self.clock.now_ms());
         self.work.run(Box::pin(async move {
-            Outcome::Authenticated(arriving::arrive(&shared, &token, opens, now_ms).await)
+            Outcome::Authenticated(arriving::arrive(&shared, &token, device, opens, now_ms).await)
         }));
     }
 
@@ -429,6 +435,7 @@ impl Connection {
     fn open(&mut self, arrived: Arrived) {
         let Arrived {
             who,
+            login,
             token_expires_ms,
             key,
             slot,
@@ -459,6 +466,7 @@ impl Connection {
                 Arc::clone(&self.link),
                 session,
                 who,
+                login,
                 slot,
             ),
             clock: self.clock,
@@ -523,6 +531,14 @@ impl Connection {
 async fn news(watch: Option<Arc<Watch>>) -> Told {
     match watch {
         Some(watch) => watch.next().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Waits for the revocation of the session's token; never returns before the session is open.
+async fn revocation(watch: Option<Arc<Watch>>) -> Revocation {
+    match watch {
+        Some(watch) => watch.revoked().await,
         None => std::future::pending().await,
     }
 }

@@ -33,10 +33,24 @@ pub(super) fn open_channels(groups: &[Membership]) -> impl Iterator<Item = &Chan
 impl Requests {
     /// Up to where the user has read the channels of groups, in their order: nowhere in a cluster without session shards.
     pub(super) async fn reads(&self, groups: &[Membership], by: Deadline) -> Result<UserReads, Refused> {
+        self.reads_with(groups, false, by).await
+    }
+
+    /// The same, optionally with the user's notification settings in these groups.
+    pub(super) async fn reads_with(
+        &self,
+        groups: &[Membership],
+        with_settings: bool,
+        by: Deadline,
+    ) -> Result<UserReads, Refused> {
         let channels: Vec<ChannelNumber> = open_channels(groups).map(|place| place.number).collect();
         let who = &self.member.who;
         let placed = PlacementKey::Session(&who.app, &who.user);
-        if channels.is_empty() || !self.shared.upstream.places(placed, by).await? {
+        let names = || groups.iter().map(|found| found.group.clone()).collect();
+        let mut settings = (with_settings && !groups.is_empty()).then(|| (who.number, names()));
+        // A group without channels still has a level.
+        let only_settings = (channels.is_empty() && settings.is_some()).then_some(&channels[..]);
+        if (channels.is_empty() && settings.is_none()) || !self.shared.upstream.places(placed, by).await? {
             return Ok(UserReads::default());
         }
         let ask = |some: &[ChannelNumber]| {
@@ -44,7 +58,7 @@ impl Requests {
                 app: who.app.clone(),
                 user: who.user.clone(),
                 channels: some.to_vec(),
-                settings: None,
+                settings: settings.take(),
             });
             async move {
                 self.shared.metrics.list_requests.inc();
@@ -54,7 +68,7 @@ impl Requests {
                 }
             }
         };
-        let asked = try_join_all(channels.chunks(UNREAD_CHANNELS_MAX).map(ask)).await?;
+        let asked = try_join_all(channels.chunks(UNREAD_CHANNELS_MAX).chain(only_settings).map(ask)).await?;
         let join = |mut first: UserReads, next: UserReads| {
             first.index = first.index.min(next.index);
             first.channels.extend(next.channels);

@@ -15,9 +15,12 @@ use throng_protocol::listing::{ListRow, pack};
 use throng_protocol::message::{
     KeepChannel, KeptDraft, List, ListGroup, MarkAllRead, Message, ReadDraft, ReadList,
 };
+use throng_protocol::notify::EffectiveLevel;
 use throng_protocol::placement::PlacementKey;
+use tokio::time::Duration;
 
 use super::counting::{Counts, open_channels};
+use super::levels::GroupLevels;
 use super::memberships::Detail;
 use super::requests::{Answer, Requests, carry_out, done};
 use super::unread::read_up_to;
@@ -41,8 +44,8 @@ impl Requests {
             watch.begin();
         }
         let is_live = watch.is_wanted();
-        if is_live && read.titles {
-            self.shared.lists.follow_titles(watch);
+        if is_live && (read.titles || read.levels) {
+            self.shared.lists.follow_details(watch);
         }
         let _held = match is_live {
             true => Some(watch.hold().await),
@@ -64,18 +67,17 @@ impl Requests {
         let known = decoded.unwrap_or_default();
         let (member, lists) = (&self.member, &self.shared.lists);
         let polls = lists.polls();
-        let groups = self.all_memberships(read.titles, by).await?;
-        let reads = self.reads(&groups, by).await?;
+        let (groups, reads, levels) = self.list_state(read, is_live, by).await?;
         if is_live {
             // Before the shards count: they refuse whoever has left a group by then, and tell afterwards who leaves.
             let (app, session) = (&member.who.app, member.seat.session);
             lists.follow(app, &groups, &reads, polls, session, &member.watch);
         }
-        let salts = self.salts(&groups, &reads);
+        let salts = self.salts(&groups, &reads, &levels);
         let same: BTreeSet<&GroupId> = groups
             .iter()
             .zip(&salts)
-            .filter(|(found, salt)| known.salted_set(found, *salt) == Set::Same)
+            .filter(|(found, salt)| known.salted_set(found, salt) == Set::Same)
             .map(|(found, _)| &found.group)
             .collect();
         // One that had come further than the shard is of another cluster.
@@ -88,7 +90,7 @@ impl Requests {
         };
         let asks = group_asks(&groups, &reads, Some(&known_of));
         let counts = self.counts(asks, by).await?;
-        let mut told = Told::new(&groups, &reads, &counts, &same);
+        let mut told = Told::new(&groups, &reads, &levels, &counts, &same);
         told.shorten();
         let now_s = self.core_now_ms() / 1_000;
         let others = is_foreign || !read.version.is_empty() && !known.has_all(&groups);
@@ -122,23 +124,62 @@ impl Requests {
         })
     }
 
+    /// The user's groups, the read positions in their channels, and the levels of each group.
+    async fn list_state(
+        &self,
+        read: &ReadList,
+        is_live: bool,
+        by: Deadline,
+    ) -> Result<(Vec<Membership>, UserReads, Vec<GroupLevels>), Refused> {
+        let member = &self.member;
+        let stored = async {
+            let groups = self.all_memberships(read.titles, by).await?;
+            let reads = self.reads_with(&groups, read.levels, by).await?;
+            Ok::<_, Refused>((groups, reads))
+        };
+        let app_default = async {
+            if !read.levels {
+                return Ok(None);
+            }
+            let follower = is_live.then_some((member.seat.session, &member.watch));
+            Ok(self
+                .shared
+                .lists
+                .app_defaults
+                .level(&member.who.app, follower)
+                .await)
+        };
+        let ((groups, reads), app_default) = tokio::try_join!(stored, app_default)?;
+        let now_ms = self.core_now_ms();
+        if is_live && let Some(expiry_ms) = reads.settings.next_expiry(now_ms) {
+            member.watch.expires_in(Duration::from_millis(expiry_ms - now_ms));
+        }
+        let levels = groups.iter().map(|found| match read.levels {
+            true => GroupLevels::new(found, &reads.settings, app_default, now_ms),
+            false => GroupLevels::default(),
+        });
+        let levels = levels.collect();
+        Ok((groups, reads, levels))
+    }
+
     /// For each group, the state besides its channels on which the client's rows depend. When it changes, the group is sent whole.
-    fn salts(&self, groups: &[Membership], reads: &UserReads) -> Vec<[u64; 2]> {
+    fn salts(&self, groups: &[Membership], reads: &UserReads, levels: &[GroupLevels]) -> Vec<Vec<u64>> {
         // A `MarkAllRead` that is older on one shard and newer on another moves read positions without flagging their channels as changed.
         // The indexes only grow, so their sum changes with each of them.
         let all_read = reads
             .all
             .iter()
             .fold(0_u64, |sum, (_, index)| sum.wrapping_add(*index));
-        let salt = |found: &Membership| {
+        let salt = |(found, levels): (&Membership, &GroupLevels)| {
             let followed = self
                 .member
                 .watch
                 .salt(group_mark(&self.member.who.app, &found.group));
             let version = || Some(found.open.as_ref()?.grant.read().ok()?.version);
-            [followed.or_else(version).unwrap_or(0), all_read]
+            let salt = [followed.or_else(version).unwrap_or(0), all_read];
+            salt.into_iter().chain(levels.salt()).collect()
         };
-        groups.iter().map(salt).collect()
+        groups.iter().zip(levels).map(salt).collect()
     }
 
     /// All groups of the user with their channels, as many as a list has.
@@ -261,13 +302,23 @@ struct Told {
 }
 
 impl Told {
-    fn new(groups: &[Membership], reads: &UserReads, counts: &Counts, same: &BTreeSet<&GroupId>) -> Self {
+    fn new(
+        groups: &[Membership],
+        reads: &UserReads,
+        levels: &[GroupLevels],
+        counts: &Counts,
+        same: &BTreeSet<&GroupId>,
+    ) -> Self {
         let (mut told, mut number) = (Vec::new(), 0);
-        for found in groups {
+        for (found, levels) in groups.iter().zip(levels) {
             let mut group = ListGroup::new(found.group.clone(), !same.contains(&found.group), Vec::new());
+            group.level = levels.group;
             for place in found.open.iter().flat_map(|open| &open.channels) {
                 if let Some(Counted::Unread(unread)) = counts.channels.get(&place.number) {
                     group.rows.push(row(place, reads, number, unread));
+                    if let Some(level) = levels.row(place.number, unread.named) {
+                        group.channel_levels.insert(place.channel.clone(), level);
+                    }
                     if !place.title.is_empty() {
                         group
                             .channel_titles
@@ -336,13 +387,21 @@ fn size(group: &ListGroup, now_s: u64) -> usize {
         // With its offset, length and padding.
         bytes => bytes + 16,
     };
+    // Three fields, with their offsets and padding.
+    let level = if group.level == EffectiveLevel::default() {
+        0
+    } else {
+        24
+    };
     pack(&group.rows, &group.channel_titles, &group.channel_levels, now_s).len()
         + group.group.as_str().len()
         + title
+        + level
         + 32
 }
 
-/// Reduces a group that fits in no response to its top-ranked rows. Titles never displace rows: they fill the remaining room, by rank.
+/// Reduces a group that fits in no response to its top-ranked rows, which keep their levels. Titles never displace rows: they fill the
+/// remaining room, by rank.
 fn shrink(group: &mut ListGroup, now_s: u64, room: usize) {
     let mut titles = std::mem::take(&mut group.channel_titles);
     let untitled = size(group, now_s);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::Seat;
-use throng_protocol::ids::{ChannelNumber, Position, Seq, SessionId};
+use throng_protocol::ids::{ChannelNumber, DeviceId, Position, Seq, SessionId};
 use throng_protocol::limits::SUBSCRIPTIONS_MAX;
 use throng_protocol::rate_limit::Limited;
 use throng_transport::Link;
@@ -31,11 +31,28 @@ pub(super) enum Reserved {
     Full,
 }
 
+/// How a session was authenticated.
+#[derive(Debug)]
+pub(super) struct Login {
+    /// The device in `Authenticate`.
+    pub device: DeviceId,
+    /// The token's `iat`, in Unix milliseconds.
+    pub issued_ms: u64,
+}
+
+impl Login {
+    /// Whether a sign-out at this time revokes the token.
+    pub fn predates(&self, signed_out_ms: u64) -> bool {
+        self.issued_ms <= signed_out_ms
+    }
+}
+
 /// A user at an open session. Dropping it ends its subscriptions.
 #[derive(Debug)]
 pub(super) struct Member {
     pub seat: Seat,
     pub who: Identity,
+    pub login: Login,
     pub outbox: Arc<Outbox>,
     /// What the client is to hear of the list.
     pub watch: Arc<Watch>,
@@ -70,6 +87,7 @@ impl Member {
         link: Arc<dyn Link>,
         session: SessionId,
         who: Identity,
+        login: Login,
         slot: ConnectionSlot,
     ) -> Arc<Self> {
         let seat = Seat {
@@ -79,6 +97,7 @@ impl Member {
         Arc::new_cyclic(|me| Self {
             seat,
             who,
+            login,
             outbox: Outbox::new(Arc::clone(&shared), worker, link, seat, me.clone()),
             watch: shared.lists.watch(),
             retries: Mutex::default(),
@@ -203,7 +222,9 @@ impl Member {
 impl Drop for Member {
     fn drop(&mut self) {
         self.shared.presence.leave(&self.who, &self.outbox);
-        self.shared.lists.leave(self.seat.session, &self.watch);
+        self.shared
+            .lists
+            .leave(&self.who.app, self.seat.session, &self.watch);
         self.shared.profiles.leave(self.seat.session);
         for (_, held) in self.subscriptions.get_mut().drain() {
             held.channel.unsubscribe(self.seat);

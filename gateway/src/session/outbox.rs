@@ -24,6 +24,7 @@ use super::page;
 use super::queue::Queue;
 use crate::channels::{Channel, Receiver};
 use crate::limits::{BULK_PRIORITY, PAGE_RETRY, TURN_BYTES};
+use crate::lists::Revocation;
 use crate::refused::Refused;
 use crate::shared::Shared;
 use crate::upstream::{Deadline, PageAsk, jittered};
@@ -113,7 +114,16 @@ impl Outbox {
     /// The user was erased: the connection must close.
     pub fn user_erased(&self) {
         if let Some(member) = self.member.upgrade() {
-            member.watch.user_erased();
+            member.watch.revoke(Revocation::Erased);
+        }
+    }
+
+    /// The user was signed out at a time: the connection must close unless its token was issued later.
+    pub fn user_signed_out(&self, at_ms: u64) {
+        if let Some(member) = self.member.upgrade()
+            && member.login.predates(at_ms)
+        {
+            member.watch.revoke(Revocation::SignedOut);
         }
     }
 

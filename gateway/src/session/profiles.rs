@@ -7,7 +7,6 @@ use futures_util::future::try_join_all;
 use throng_protocol::cluster::{
     HeadingUpdate, ProfileReply, ProfileRequest, Reply, Request, UserProfile, UserProfileUpdate,
 };
-use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;
 use throng_protocol::message::{
     ChannelProfile, GroupProfile, Message, Profile, Profiles, ReadGroupProfile, ReadProfiles,
@@ -137,11 +136,7 @@ impl Requests {
         match upstream.call_shard(shard, &Request::Profile(request), by).await {
             Ok(Reply::Profile(reply)) => Ok((shard, reply)),
             Ok(other) => Err(Refused::unexpected(&other)),
-            Err(refused) if refused.older => Err(Refused::new(
-                Code::NotSupported,
-                "profiles need cluster version 3; upgrade all core nodes, then run `throng ctl upgrade finish`",
-            )),
-            Err(refused) => Err(refused),
+            Err(refused) => Err(refused.needing_third_level("profiles")),
         }
     }
 

@@ -11,6 +11,7 @@ use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
 use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 use throng_protocol::message::{Done, Message, RequestId};
+use throng_protocol::placement::PlacementKey;
 
 use super::member::Member;
 use crate::channels::Channel;
@@ -103,6 +104,23 @@ impl Requests {
                 Err(refused) => Box::pin(self.confirm(refused, &mut granted, &info, by)).await?,
             }
         }
+    }
+
+    /// Executes a request on the user's session shard, for a `feature` of cluster version 3, named by a plural noun.
+    pub(super) async fn call_session_shard(
+        &self,
+        feature: &str,
+        request: Request,
+        by: Deadline,
+    ) -> Result<Reply, Refused> {
+        let (who, upstream) = (&self.member.who, &self.shared.upstream);
+        let key = PlacementKey::Session(&who.app, &who.user);
+        if !upstream.places(key, by).await? {
+            let text = format!("the cluster has no session shards, which store {feature}");
+            return Err(Refused::new(Code::NotSupported, text));
+        }
+        let result = upstream.call_key(key, &request, by).await;
+        result.map_err(|refused| refused.needing_third_level(feature))
     }
 
     /// The channel and the user's right in it: whoever may not know that it exists is not told.

@@ -9,13 +9,13 @@ use crate::client::{Client, PATIENCE};
 use crate::online::Presence;
 use crate::stand_in::Edge;
 
-fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
+pub fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
     let number = |name: &&str| edge.core.number_of(&UserId::new(name).unwrap());
     names.iter().map(number).collect()
 }
 
 /// Waits until the edge says that these users are online and nobody else.
-async fn expect_online(edge: &Edge, names: &[&str]) {
+pub async fn expect_online(edge: &Edge, names: &[&str]) {
     let expected = numbers(edge, names);
     let mut online = edge.core.presence.online.subscribe();
     let told = timeout(PATIENCE, online.wait_for(|online| *online == expected)).await;

@@ -38,6 +38,8 @@ use crate::virtual_time;
 
 #[path = "stand_in/answers.rs"]
 mod answers;
+#[path = "stand_in/notifications.rs"]
+mod notifications;
 #[path = "stand_in/pages.rs"]
 mod pages;
 #[path = "stand_in/policy.rs"]
@@ -153,6 +155,7 @@ pub struct State {
     /// Answers that are held back.
     pub rounds: Rounds,
     pub limits: policy::Limits,
+    pub notifications: notifications::Settings,
 }
 
 /// The session shard.
@@ -219,6 +222,7 @@ impl State {
             hidden: Mutex::default(),
             rounds: Rounds::default(),
             limits: policy::Limits::default(),
+            notifications: notifications::Settings::default(),
         }
     }
 
@@ -836,7 +840,12 @@ impl Edge {
 
     /// With a core node of the first release.
     pub async fn of_an_older_core() -> Self {
-        let (limits, versions) = (GatewayLimits::default(), &[FIRST_VERSION]);
+        Self::speaking(&[FIRST_VERSION]).await
+    }
+
+    /// With a core node that supports only these wire versions.
+    pub async fn speaking(versions: &[u16]) -> Self {
+        let limits = GatewayLimits::default();
         Self::reached_at(limits, None, &[LEADER], None, 1, versions, str::to_owned).await
     }
 

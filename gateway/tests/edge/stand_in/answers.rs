@@ -12,7 +12,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId, UserNumber};
 
-use super::{EPOCH, SECRET, State, info, no};
+use super::{EPOCH, SECRET, State, group, info, no};
 
 impl State {
     pub(super) fn answer(&self, request: Request) -> Answer {
@@ -33,9 +33,8 @@ impl State {
             Request::Erasure(_) => Ok(Reply::Erasure(ErasureReply::Notices(ErasureNotices::default()))),
             Request::Node(NodeRequest::Clock) => Ok(Reply::Clock(self.now_ms())),
             Request::Limits(request) => self.limits.answer(request),
-            Request::Node(_) | Request::Profile(_) | Request::Notify(_) | Request::Devices(_) => {
-                Ok(Reply::Done)
-            }
+            Request::Notify(request) => self.notifications.answer(request),
+            Request::Node(_) | Request::Profile(_) | Request::Devices(_) => Ok(Reply::Done),
         }
     }
 
@@ -201,7 +200,7 @@ impl State {
             }
             ShardRequest::News { .. } => Ok(Reply::News {
                 index: 1,
-                groups: None,
+                groups: Some(Vec::new()),
             }),
             ShardRequest::GroupNews { .. } => Ok(Reply::GroupNews {
                 index: 1,
@@ -210,6 +209,12 @@ impl State {
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => Ok(Reply::Done),
             ShardRequest::Deletion { .. } => Ok(Reply::Done),
             ShardRequest::Pages { questions } => self.places(questions),
+            ShardRequest::Memberships {
+                app,
+                number,
+                open: true,
+                ..
+            } => self.list(shard, &app, number),
             ShardRequest::Memberships { after, limit, .. } => self.memberships(shard, after.as_ref(), limit),
         }
     }
@@ -284,6 +289,17 @@ impl State {
         }))
     }
 
+    /// A list has only the group with channels.
+    fn list(&self, shard: ShardId, app: &AppId, number: UserNumber) -> Answer {
+        match shard {
+            ShardId(1) => self.membership((app, &group()), number),
+            _ => Ok(Reply::Memberships(Memberships {
+                groups: Vec::new(),
+                more: false,
+            })),
+        }
+    }
+
     /// Everybody is in 150 groups, every other one on either shard.
     fn memberships(&self, shard: ShardId, after: Option<&GroupId>, limit: u32) -> Answer {
         if *self.upgrading.lock() == Some(shard) {
@@ -339,7 +355,12 @@ impl State {
                     more: false,
                 })
             }
-            UserRequest::Reads { user, channels, .. } => {
+            UserRequest::Reads {
+                user,
+                channels,
+                settings,
+                ..
+            } => {
                 let reads = self.reads.lock();
                 let read = |channel| {
                     let position = reads.get(&(user.to_string(), channel)).copied();
@@ -353,6 +374,9 @@ impl State {
                 };
                 Ok(Reply::Reads(UserReads {
                     channels: channels.into_iter().map(read).collect(),
+                    settings: settings
+                        .map(|_| self.notifications.of_user(self.now_ms()))
+                        .unwrap_or_default(),
                     ..UserReads::default()
                 }))
             }

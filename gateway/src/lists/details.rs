@@ -1,7 +1,7 @@
-//! Title changes for live lists.
+//! Changes of the details of live lists: titles, and the notification defaults of groups and channels.
 //!
-//! Titles are stored on management shards, so they are not in the updates of message shards. The edge polls each management shard's log
-//! of profile changes, and sends `ListChanged` to the sessions that follow a changed group with titles.
+//! Management shards store them, so they are not in the updates of message shards. The edge polls each management shard's log of profile
+//! changes, and sends `ListChanged` to the sessions that follow a changed group with details.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::limits::LIST_NEWS_INTERVAL;
 use crate::upstream::Deadline;
 
 impl Lists {
-    /// Notifies a session of changed titles from now on. Call it before the session's groups are read.
-    pub fn follow_titles(&self, watch: &Watch) {
-        watch.want_titles();
-        self.titles_wanted.notify_one();
+    /// Notifies a session of changed details from now on. Call it before the session's groups are read.
+    pub fn follow_details(&self, watch: &Watch) {
+        watch.want_details();
+        self.details_wanted.notify_one();
     }
 
-    /// Polls from the first request for titles on, while any list is live.
-    pub(super) async fn poll_titles(&self) {
-        self.titles_wanted.notified().await;
-        // A shard is first polled from the start of its log: the sessions may have read their titles at any position.
+    /// Polls from the first request for details on, while any list is live.
+    pub(super) async fn poll_details(&self) {
+        self.details_wanted.notified().await;
+        // A shard is first polled from the start of its log: the sessions may have read their details at any position.
         let mut positions = BTreeMap::new();
         loop {
             let next = Instant::now() + LIST_NEWS_INTERVAL;
@@ -52,7 +52,7 @@ impl Lists {
         let changes = match self.upstream.call_shard(shard, &request, Deadline::start()).await {
             Ok(Reply::Profile(ProfileReply::Changes(changes))) => changes,
             result => {
-                tracing::debug!(%shard, ?result, "cannot poll a shard for changed titles");
+                tracing::debug!(%shard, ?result, "cannot poll a shard for changed details");
                 return None;
             }
         };
@@ -60,13 +60,13 @@ impl Lists {
         if through > after {
             self.polls.fetch_add(1, Ordering::SeqCst);
             let is_complete = through - after <= marks.len() as u64;
-            self.notify_titles(is_complete.then(|| marks.into_iter().collect()));
+            self.notify_details(is_complete.then(|| marks.into_iter().collect()));
         }
         Some((shard, through))
     }
 
     /// Notifies the followers of these groups, or of all groups if the log was truncated.
-    fn notify_titles(&self, marks: Option<BTreeSet<u64>>) {
+    fn notify_details(&self, marks: Option<BTreeSet<u64>>) {
         let watches: Vec<Arc<Watch>> = {
             let all = self.groups.lock();
             let groups: Vec<&Followers> = match marks {
@@ -76,6 +76,6 @@ impl Lists {
             let followers = groups.into_iter().flat_map(Followers::values);
             followers.map(|follower| Arc::clone(&follower.watch)).collect()
         };
-        watches.iter().for_each(|watch| watch.titles_changed());
+        watches.iter().for_each(|watch| watch.details_changed());
     }
 }
