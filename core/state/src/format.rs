@@ -135,7 +135,7 @@ records! {
     MembershipsRecord: SECOND 1;
     ReadRecord: SECOND 1;
     ExceptionRecord: SECOND 1;
-    SumsRecord: SECOND 1;
+    SumsRecord: SECOND 1, THIRD 2;
     UpgradedRecord: SECOND 1;
     RecountRecord: SECOND 1;
     MentioningRecord: SECOND 1;

@@ -111,6 +111,10 @@ pub const MENTIONS_LOOKED_MAX: usize = 1_000;
 /// are told as so many.
 pub const MENTIONS_COUNTED_MAX: usize = 10_000;
 
+/// The most unread messages of a channel that are read because they mention both everybody and users by name: a few milliseconds. Older
+/// ones count as mentions of everybody only.
+pub const MIXED_MENTIONS_COUNTED_MAX: usize = 1_000;
+
 /// Most changes of a message that are looked at to tell whether it had been removed before: who reacts to a message does so now, and it is
 /// rarely removed after that.
 pub const CHANGES_LOOKED_MAX: usize = 100;

@@ -2,7 +2,7 @@
 //!
 //! It is separate from the mention [inboxes](super::mention), which are filled asynchronously and in their
 //! own order. Mentions of everybody are kept as sums, because in an announcement channel every message may be
-//! one.
+//! one. A message that also mentions users by name is only flagged in those sums, and a count reads its entry.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,9 @@ use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 use throng_protocol::model::{EVERYONE, EntryKind, Found, GrantClaims, Hole, KeptMentions, Mentions};
 
 use super::mention::named;
-use super::sums::{self, EVERYBODY, Of, Sums};
+use super::sums::{self, EVERYBODY, Of, Suffix, Sums};
 use crate::effect::Effects;
-use crate::limits::MENTIONS_COUNTED_MAX;
+use crate::limits::{MENTIONS_COUNTED_MAX, MIXED_MENTIONS_COUNTED_MAX};
 use crate::record::{
     ANYBODY, ChangedRecord, EntryRecord, MentioningRecord, Record, TailRecord, corrupt, read,
 };
@@ -80,6 +80,13 @@ pub(crate) fn marks(entry: &EntryRecord) -> Vec<u64> {
     }
 }
 
+/// Marks of the users that a message mentions by name.
+pub(crate) fn marks_of_named(entry: &EntryRecord) -> impl Iterator<Item = u64> {
+    let qualities = entry.qualities.as_deref().into_iter();
+    let users = qualities.flat_map(|kept| named(kept, &entry.sender, entry.sender_number).into_keys());
+    users.map(|user| Whom::Named(user.as_str()).mark())
+}
+
 /// Records whom a message mentions.
 pub(super) fn put(
     sums: &mut Sums<'_>,
@@ -124,24 +131,38 @@ fn add_to_all(sums: &mut Sums<'_>, seq: Seq, entry: &EntryRecord, times: i64) ->
         return Ok(());
     }
     sums.add(Of::MentionsOfAll(EVERYBODY), seq, times)?;
+    let qualities = entry.qualities.as_deref();
+    if qualities.is_some_and(|kept| !kept.said.mentions.users.is_empty()) {
+        sums.flag(Of::MentionsOfAll(EVERYBODY), seq, times > 0)?;
+    }
     match entry.sender_number {
         EVERYBODY => Ok(()),
         sender => sums.add(Of::MentionsOfAll(sender), seq, times),
     }
 }
 
+/// The unread messages that mention a user.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct MentionCounts {
+    /// In any way.
+    pub(crate) mentions: u64,
+    /// Those of them that mention the user by name.
+    pub(crate) named: u64,
+}
+
 /// How many messages after a place mention everybody: of others, and not hidden.
 fn count_all(
     view: &dyn View,
     channel: ChannelNumber,
-    user: UserNumber,
+    claims: &GrantClaims,
     tail: &TailRecord,
     after: Seq,
     hidden: &[Seq],
-) -> Result<u64, ApplyError> {
-    let mut sum = sums::after(view, channel, Of::MentionsOfAll(EVERYBODY), after, tail.head)?;
+) -> Result<MentionCounts, ApplyError> {
+    let mut suffix = Suffix::read(view, channel, Of::MentionsOfAll(EVERYBODY), after, tail.head)?;
+    let (user, mut sum) = (claims.number, suffix.sum);
     if sum == 0 {
-        return Ok(0);
+        return Ok(MentionCounts::default());
     }
     if user != EVERYBODY {
         sum -= sums::after(view, channel, Of::MentionsOfAll(user), after, tail.head)?;
@@ -154,7 +175,23 @@ fn count_all(
         let mentions = |entry: EntryRecord| mentions_all(&entry) && entry.sender_number != user;
         sum -= i64::from(is_there && entry.is_some_and(mentions));
     }
-    Ok(u64::try_from(sum).unwrap_or_default())
+    let mut named = 0;
+    for _ in 0..MIXED_MENTIONS_COUNTED_MAX {
+        let Some(seq) = suffix.pop_flagged()? else { break };
+        let entry = read::<EntryRecord>(view, &keys::entry(channel, seq))?;
+        named += u64::from(entry.is_some_and(|entry| names(&entry, claims)) && !hidden.contains(&seq));
+    }
+    let mentions = u64::try_from(sum).unwrap_or_default();
+    Ok(MentionCounts { mentions, named })
+}
+
+/// Whether a message of another user mentions the holder of a grant by name, during this membership.
+fn names(entry: &EntryRecord, claims: &GrantClaims) -> bool {
+    entry.qualities.as_deref().is_some_and(|kept| {
+        kept.said.mentions.users.contains(&claims.user)
+            && claims.since <= kept.found.as_of
+            && entry.sender_number != claims.number
+    })
 }
 
 /// How many messages after a place mention the holder of a grant, apart from some that do not count. Of those that mention the same role,
@@ -166,15 +203,15 @@ pub(crate) fn count(
     tail: &TailRecord,
     after: Seq,
     hidden: &[Seq],
-) -> Result<u64, ApplyError> {
+) -> Result<MentionCounts, ApplyError> {
     if after >= tail.head {
-        return Ok(0);
+        return Ok(MentionCounts::default());
     }
     let roles = claims.roles.iter().map(|held| Whom::role(held.name.as_str()));
     let user_groups = claims.user_groups.iter();
     let user_groups = user_groups.map(|held| Whom::user_group(held.name.as_str()));
     let own = [claims.user.as_str().to_owned()];
-    let mut found = BTreeSet::new();
+    let (mut found, mut named) = (BTreeSet::new(), 0);
     for under in own.into_iter().chain(roles).chain(user_groups) {
         let (from, to) = keys::mentioning_after(channel, &under, after, tail.head);
         for (key, value) in view.scan_back(&from, &to, MENTIONS_COUNTED_MAX)? {
@@ -184,8 +221,13 @@ pub(crate) fn count(
             let own = record.sender_number == claims.number && claims.number != UserNumber(0);
             if !own && claims.mentioned(&record.mentions).is_some() && !hidden.contains(&seq) {
                 found.insert(seq);
+                named += u64::from(!record.mentions.said.users.is_empty());
             }
         }
     }
-    Ok(found.len() as u64 + count_all(view, channel, claims.number, tail, after, hidden)?)
+    let of_all = count_all(view, channel, claims, tail, after, hidden)?;
+    Ok(MentionCounts {
+        mentions: found.len() as u64 + of_all.mentions,
+        named: named + of_all.named,
+    })
 }

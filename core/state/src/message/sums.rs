@@ -3,8 +3,12 @@
 //! Plain prefix sums would need rewriting on every update. [`SumsRecord`]s instead cover ranges of 64
 //! entries, of 64 such ranges, and so on. An update writes one record per tree level; a suffix sum reads one
 //! per level, or a single record if the tree is empty.
+//!
+//! The same records hold a hierarchical bitmap of flagged positions, so flags cost no record of their own, and no
+//! read while none is set.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use throng_protocol::ids::{ChannelNumber, Seq, UserNumber};
 
@@ -27,7 +31,8 @@ const ALL: u8 = u8::MAX;
 pub(super) enum Of {
     /// How recalled and deleted messages change the count of a user, or of everybody.
     Removed(UserNumber),
-    /// Messages that mention everybody, by their sender; all of them under [`EVERYBODY`].
+    /// Messages that mention everybody, by their sender; all of them under [`EVERYBODY`], where those that also mention users by name
+    /// are flagged.
     MentionsOfAll(UserNumber),
 }
 
@@ -78,16 +83,34 @@ impl<'a> Sums<'a> {
         Ok(())
     }
 
+    /// Sets or clears the flag of a position. A flag must not outlive the position's number.
+    pub(super) fn flag(&mut self, of: Of, seq: Seq, mut is_set: bool) -> Result<(), ApplyError> {
+        let mut part = seq.0;
+        for level in 0..ALL {
+            let (stretch, place) = split(part);
+            let record = self.record(keys::sums(self.channel, of.number(), level, stretch))?;
+            record.flagged = (record.flagged & !(1 << place)) | (u64::from(is_set) << place);
+            if stretch == 0 {
+                break;
+            }
+            (part, is_set) = (stretch, record.flagged != 0);
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, key: Key) -> Result<&mut SumsRecord, ApplyError> {
+        Ok(match self.changed.entry(key) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let record = read(self.view, entry.key())?.unwrap_or_default();
+                entry.insert(record)
+            }
+        })
+    }
+
     /// Adds to a part of a record; by how much there are more parts then.
     fn part(&mut self, key: Key, place: u8, change: i64) -> Result<i64, ApplyError> {
-        let record = match self.changed.get_mut(&key) {
-            Some(record) => record,
-            None => {
-                let record = read(self.view, &key)?.unwrap_or_default();
-                self.changed.entry(key).or_insert(record)
-            }
-        };
-        let parts = &mut record.parts;
+        let parts = &mut self.record(key)?.parts;
         match parts.binary_search_by_key(&place, |(place, _)| *place) {
             Ok(found) => {
                 parts[found].1 += change;
@@ -123,22 +146,79 @@ pub(super) fn after(
     after: Seq,
     head: Seq,
 ) -> Result<i64, ApplyError> {
-    let record = |level, stretch| read::<SumsRecord>(view, &keys::sums(channel, of.number(), level, stretch));
-    if record(ALL, 0)?.is_none() {
-        return Ok(0);
+    Suffix::read(view, channel, of, after, head).map(|suffix| suffix.sum)
+}
+
+/// The part of a tree after a position.
+pub(super) struct Suffix<'a> {
+    pub(super) sum: i64,
+    view: &'a dyn View,
+    channel: ChannelNumber,
+    of: Of,
+    /// The level, range and remaining flags of the nodes to visit, in log order. No mask is 0.
+    flagged: Vec<(u8, u64, u64)>,
+}
+
+impl<'a> Suffix<'a> {
+    pub(super) fn read(
+        view: &'a dyn View,
+        channel: ChannelNumber,
+        of: Of,
+        after: Seq,
+        head: Seq,
+    ) -> Result<Self, ApplyError> {
+        let mut suffix = Self {
+            sum: 0,
+            view,
+            channel,
+            of,
+            flagged: Vec::new(),
+        };
+        if suffix.record(ALL, 0)?.is_none() {
+            return Ok(suffix);
+        }
+        let (mut part, mut last) = (after.0, head.0);
+        for level in 0..ALL {
+            let (stretch, place) = split(part);
+            let record = suffix.record(level, stretch)?.unwrap_or_default();
+            let later = record.parts.iter().filter(|(other, _)| *other > place);
+            suffix.sum += later.map(|(_, sum)| sum).sum::<i64>();
+            suffix.push(level, stretch, record.flagged & (u64::MAX << place << 1));
+            (part, last) = (stretch, last >> PARTS_BITS);
+            if last == 0 {
+                break;
+            }
+        }
+        Ok(suffix)
     }
-    let (mut part, mut last, mut sum) = (after.0, head.0, 0);
-    for level in 0..ALL {
-        let (stretch, place) = split(part);
-        let parts = record(level, stretch)?.unwrap_or_default().parts;
-        let later = parts.iter().filter(|(other, _)| *other > place);
-        sum += later.map(|(_, sum)| sum).sum::<i64>();
-        (part, last) = (stretch, last >> PARTS_BITS);
-        if last == 0 {
-            break;
+
+    /// Takes the last flagged position.
+    pub(super) fn pop_flagged(&mut self) -> Result<Option<Seq>, ApplyError> {
+        while let Some((level, stretch, flags)) = self.flagged.pop() {
+            let place = flags.ilog2();
+            self.push(level, stretch, flags ^ (1 << place));
+            let part = (stretch << PARTS_BITS) | u64::from(place);
+            let Some(below) = level.checked_sub(1) else {
+                return Ok(Some(Seq(part)));
+            };
+            let child = self.record(below, part)?.unwrap_or_default();
+            self.push(below, part, child.flagged);
+        }
+        Ok(None)
+    }
+
+    fn push(&mut self, level: u8, stretch: u64, flags: u64) {
+        if flags != 0 {
+            self.flagged.push((level, stretch, flags));
         }
     }
-    Ok(sum)
+
+    fn record(&self, level: u8, stretch: u64) -> Result<Option<SumsRecord>, ApplyError> {
+        read(
+            self.view,
+            &keys::sums(self.channel, self.of.number(), level, stretch),
+        )
+    }
 }
 
 /// The stretch that a part lies in, and its place there.

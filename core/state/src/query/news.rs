@@ -127,8 +127,10 @@ impl Come<'_> {
                 .ask
                 .extend(readers.map(|(user, _)| Whom::User(user).mark()));
         }
-        if !mentioning::mentions_all(entry) {
-            self.news.ask.extend(mentioning::marks(entry));
+        match mentioning::mentions_all(entry) {
+            // Lists count the mention of everybody themselves, but cannot see the names.
+            true => self.news.ask.extend(mentioning::marks_of_named(entry)),
+            false => self.news.ask.extend(mentioning::marks(entry)),
         }
     }
 

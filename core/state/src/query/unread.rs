@@ -7,6 +7,7 @@ use throng_protocol::limits::LIST_BODY_BYTES_MAX;
 use throng_protocol::model::{GrantClaims, Hole};
 
 use crate::limits::LEADERS_APART_MS;
+use crate::message::mentioning::MentionCounts;
 use crate::message::place::last_where;
 use crate::message::{mentioning, unread};
 use crate::record::{
@@ -58,14 +59,15 @@ pub fn unread(
             count = count.saturating_sub(1);
         }
     }
+    let MentionCounts { mentions, named } = mentioning::count(view, channel, claims, &tail, after, hidden)?;
     Ok(Some(ChannelUnread {
         epoch: log.epoch,
         head: tail.head,
         oldest: tail.oldest,
         read: read_to,
         count,
-        mentions: mentioning::count(view, channel, claims, &tail, after, hidden)?,
-        named: 0, // PLACEHOLDER
+        mentions,
+        named,
         last: match ask.last {
             true => last(view, channel, &tail, claims.number, hidden_last)?,
             false => None,

@@ -303,4 +303,7 @@ pub struct MentioningRecord {
 pub struct SumsRecord {
     /// The parts that have some, ascending: their place in the stretch, and the sum.
     pub parts: Vec<(u8, i64)>,
+    /// A bit for each part that contains a flagged entry.
+    #[serde(with = "Since::<3>")]
+    pub flagged: u64,
 }

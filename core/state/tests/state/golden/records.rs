@@ -266,6 +266,7 @@ fn of_logs() -> Vec<Sample> {
         of(ExceptionRecord { step: -1, sum: -300 }),
         of(SumsRecord {
             parts: vec![(3, -2), (63, 1)],
+            flagged: 1 << 63,
         }),
         of(UpgradedRecord { head: Seq(300) }),
         of(RecountRecord {
