@@ -178,7 +178,10 @@ async fn attempt(
     };
     match result {
         Ok(answer) => answer,
-        Err(error @ PeerError::Older(_)) => Err(refused(Code::Unavailable, error.to_string())),
+        Err(error @ PeerError::Older(_)) => match request {
+            Request::Notify(request) => super::notifications::answer_for_older_node(request),
+            _ => Err(refused(Code::Unavailable, error.to_string())),
+        },
         Err(error) => Err(match caller {
             Caller::Node => unreachable(node, &error.to_string()),
             // Where nodes are is no business of an app.

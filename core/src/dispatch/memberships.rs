@@ -97,6 +97,7 @@ async fn open_group(
         open.channels.extend(found.channels);
         after = found.looked;
         if after.is_none() {
+            drop_unlisted_defaults(&mut open);
             return Ok(Some(open));
         }
         // Of very many that are closed to the member, others have a turn in between.
@@ -120,8 +121,18 @@ fn empty_open_group(
         grant: granted(ctx, replica, of, &name, number, standing)?,
         channels: Vec::new(),
         title: String::new(),
-        defaults: Default::default(), // PLACEHOLDER
+        defaults: replica.read(|view| query::group_defaults(view, of))?,
     }))
+}
+
+/// Keeps only the defaults of the listed channels, so that the bound on channels also bounds the reply.
+fn drop_unlisted_defaults(open: &mut OpenGroup) {
+    let all = std::mem::take(&mut open.defaults.channels);
+    let listed = open
+        .channels
+        .iter()
+        .filter_map(|place| all.get_key_value(&place.number));
+    open.defaults.channels = listed.map(|(number, level)| (*number, *level)).collect();
 }
 
 /// When a member of a group became one, and a page of the channels that let the member in.
@@ -153,6 +164,7 @@ pub(super) async fn of_group(
         open.channels.extend(found.channels);
         (more, after) = (found.looked.is_some(), found.looked);
     }
+    drop_unlisted_defaults(&mut open);
     let membership = Membership {
         group: group.clone(),
         since_ms,

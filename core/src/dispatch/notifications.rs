@@ -1,12 +1,34 @@
-//! Requests about notification settings.
+//! Requests about notification settings: defaults on management shards and the meta shard, and users' settings on session shards.
+//!
+//! Below cluster version 3, and without session shards, reads succeed and find no settings.
 
-use throng_protocol::cluster::{Answer, NotifyRequest, PeerId, Refusal};
+mod zones;
+
+use std::collections::BTreeSet;
+
+use throng_protocol::cluster::{
+    APPS_PAGE_MAX, Answer, NotifyChange, NotifyReply, NotifyRequest, PeerId, Refusal, Reply,
+    UNREAD_CHANNELS_MAX,
+};
 use throng_protocol::code::Code;
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef, ShardId, UserId, UserNumber};
+use throng_protocol::limits::LIST_GROUPS_MAX;
+use throng_protocol::notify::UserSettings;
+use throng_protocol::placement::{META_SHARD, PlacementKey};
+use throng_state::command::{
+    ChangeNotifySettings, Command, ManagementCommand, SessionCommand, SetNotifyDefault,
+};
+use throng_state::{Reply as StateReply, Verdict, query};
+use tokio::task::yield_now;
 
 use super::Context;
-use crate::refusal::refused;
+use crate::refusal::{accepted, refused, unexpected};
+use crate::shard::replica::Replica;
 
+/// The groups whose settings are read between two yields. A read blocks `apply`, and a record has up to 20 KB.
+const GROUPS_AT_ONCE: usize = 50;
+
+/// Whether a kind of peer may make a request. Edges act for users, never for the app.
 pub(super) fn permitted(peer: PeerId, request: &NotifyRequest) -> bool {
     let is_for_app = matches!(
         request,
@@ -15,10 +37,205 @@ pub(super) fn permitted(peer: PeerId, request: &NotifyRequest) -> bool {
     !(is_for_app && matches!(peer, PeerId::Edge(_)))
 }
 
-pub(super) fn route(_: &Context, _: &NotifyRequest) -> Result<ShardId, Refusal> {
-    Err(refused(Code::Internal, "PLACEHOLDER"))
+/// The shard for a request of a back end. Without session shards, any node can answer.
+pub(super) fn route(ctx: &Context, request: &NotifyRequest) -> Result<ShardId, Refusal> {
+    Ok(request.shard(&ctx.cluster.state()?.map).unwrap_or(META_SHARD))
 }
 
-pub(super) async fn execute(_: &Context, _: NotifyRequest) -> Answer {
-    Err(refused(Code::Internal, "PLACEHOLDER"))
+/// The answer in place of a leader of an older release, which cannot decode the request.
+pub(super) fn answer_for_older_node(request: &NotifyRequest) -> Answer {
+    match request {
+        // Unread counts include badges, and must keep working during an upgrade.
+        NotifyRequest::AppDefaults { apps } => Ok(reply(NotifyReply::AppDefaults {
+            index: 0,
+            levels: vec![None; apps.len()],
+        })),
+        _ => Err(needs_upgrade()),
+    }
+}
+
+pub(super) async fn execute(ctx: &Context, request: NotifyRequest) -> Answer {
+    match request {
+        NotifyRequest::Defaults {
+            app,
+            group,
+            channel,
+            by,
+        } => {
+            let replica = ctx.cluster.group_replica(&app, &group)?;
+            replica.linearize().await?;
+            let (app, group) = (&app, &group);
+            let of = GroupRef { app, group };
+            answer(replica.read(|view| query::defaults_for(view, of, channel.as_ref(), by))?)
+        }
+        NotifyRequest::SetDefault {
+            app,
+            group,
+            channel,
+            by,
+            level,
+        } => {
+            let set = SetNotifyDefault {
+                app,
+                group,
+                channel,
+                by,
+                level,
+            };
+            set_default(ctx, set).await
+        }
+        NotifyRequest::AppDefaults { apps } => app_defaults(ctx, &apps),
+        NotifyRequest::Settings {
+            app,
+            user,
+            number,
+            group,
+            at_ms,
+        } => {
+            let mut settings = UserSettings::default();
+            if let Some(shard) = session_shard(ctx, &app, &user)? {
+                let replica = ctx.cluster.replica(shard)?;
+                replica.linearize().await?;
+                settings = read_settings(&replica, &app, number, group.as_slice(), &[]).await?;
+            }
+            let hours = settings.quiet_hours.as_ref();
+            let local = hours.map(|hours| zones::local_time(&hours.zone, at_ms));
+            let local = local.transpose()?;
+            Ok(reply(NotifyReply::Settings { settings, local }))
+        }
+        NotifyRequest::Change {
+            app,
+            user,
+            number,
+            change,
+        } => change_settings(ctx, app, &user, number, change).await,
+    }
+}
+
+/// A user's settings in some groups, from a replica that the caller has linearized.
+///
+/// Once the result has more channel settings than a list has rows, only those of the `listed` channels are added, which bounds its size.
+pub(super) async fn read_settings(
+    replica: &Replica,
+    app: &AppId,
+    number: UserNumber,
+    groups: &[GroupId],
+    listed: &[ChannelNumber],
+) -> Result<UserSettings, Refusal> {
+    if groups.len() > LIST_GROUPS_MAX {
+        let text = format!("{} groups exceed the limit of {LIST_GROUPS_MAX}", groups.len());
+        return Err(refused(Code::InvalidField, text));
+    }
+    let mut settings = replica.read(|view| query::user_settings(view, number))?;
+    let (mut channels, mut filter) = (0, None::<BTreeSet<_>>);
+    for some in groups.chunks(GROUPS_AT_ONCE) {
+        replica.read(|view| {
+            for group in some {
+                let Some(mut own) = query::group_settings(view, number, GroupRef { app, group })? else {
+                    continue;
+                };
+                channels += own.channels.len();
+                if channels > UNREAD_CHANNELS_MAX {
+                    let listed = filter.get_or_insert_with(|| listed.iter().copied().collect());
+                    own.channels.retain(|channel, _| listed.contains(channel));
+                }
+                settings.groups.insert(group.clone(), own);
+            }
+            Ok(())
+        })?;
+        yield_now().await;
+    }
+    Ok(settings)
+}
+
+async fn set_default(ctx: &Context, set: SetNotifyDefault) -> Answer {
+    let (app, group) = (&set.app, &set.group);
+    let replica = ctx.cluster.group_replica(app, group)?;
+    let command = Command::Management(ManagementCommand::SetNotifyDefault(set.clone()));
+    write(ctx, &replica, command).await?;
+    let of = GroupRef { app, group };
+    answer(replica.read(|view| query::defaults_for(view, of, set.channel.as_ref(), None))?)
+}
+
+fn app_defaults(ctx: &Context, apps: &[AppId]) -> Answer {
+    if apps.len() > APPS_PAGE_MAX {
+        let text = format!("{} apps exceed the limit of {APPS_PAGE_MAX}", apps.len());
+        return Err(refused(Code::InvalidField, text));
+    }
+    let meta = ctx.cluster.replica(META_SHARD)?;
+    let index = meta.applied();
+    let levels = meta.read(|view| {
+        let level = |app| query::app_settings(view, app).map(|settings| settings.notification_level);
+        apps.iter().map(level).collect()
+    })?;
+    Ok(reply(NotifyReply::AppDefaults { index, levels }))
+}
+
+async fn change_settings(
+    ctx: &Context,
+    app: AppId,
+    user: &UserId,
+    number: UserNumber,
+    mut change: NotifyChange,
+) -> Answer {
+    if let NotifyChange::QuietHours(Some(hours)) = &mut change {
+        zones::normalize(hours)?;
+    }
+    let Some(shard) = session_shard(ctx, &app, user)? else {
+        let text = "users' notification settings need session shards, and this cluster has none";
+        return Err(refused(Code::NotSupported, text));
+    };
+    let replica = ctx.cluster.replica(shard)?;
+    let command = SessionCommand::ChangeNotifySettings(ChangeNotifySettings {
+        app,
+        number,
+        change,
+        proposed_ms: ctx.cluster.now_ms(),
+    });
+    write(ctx, &replica, Command::Session(command)).await?;
+    // Also without a change: an earlier attempt may have been cancelled after it had proposed the command.
+    ctx.presence.notify_list_changed(shard, &[number]);
+    Ok(Reply::Done)
+}
+
+/// Commits a command, unless it would be refused or change nothing.
+async fn write(ctx: &Context, replica: &Replica, command: Command) -> Result<(), Refusal> {
+    replica.linearize().await?;
+    if !replica.level()?.stores_notification_settings() {
+        if !ctx.cluster.level().stores_notification_settings() {
+            return Err(needs_upgrade());
+        }
+        let text = format!("shard {} is raising its cluster version", replica.shard());
+        return Err(refused(Code::Unavailable, text));
+    }
+    let reply = match replica.read(|view| query::dry_run(view, replica.plane(), &command))? {
+        Some(reply) => accepted(reply)?,
+        None => replica.propose(command).await?,
+    };
+    match reply {
+        StateReply::Done => Ok(()),
+        other => Err(unexpected(&other)),
+    }
+}
+
+fn session_shard(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<ShardId>, Refusal> {
+    let state = ctx.cluster.state()?;
+    let shard = state.map.shard_of(PlacementKey::Session(app, user));
+    Ok(shard.map(|shard| shard.id))
+}
+
+fn answer(verdict: Verdict<NotifyReply>) -> Answer {
+    match verdict {
+        Ok(found) => Ok(reply(found)),
+        Err(other) => Err(unexpected(&accepted(other)?)),
+    }
+}
+
+fn reply(reply: NotifyReply) -> Reply {
+    Reply::Notify(Box::new(reply))
+}
+
+fn needs_upgrade() -> Refusal {
+    let text = "notification settings need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
+    refused(Code::NotSupported, text)
 }

@@ -8,7 +8,7 @@ use throng_protocol::cluster::{
     UNREAD_CHANNELS_MAX, UnreadAsk, UserRead, UserReads,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{ChannelNumber, ShardId, UserNumber, UserRef};
+use throng_protocol::ids::{ChannelNumber, GroupId, ShardId, UserNumber, UserRef};
 use throng_protocol::placement::{PlacementKey, Plane};
 use throng_state::command::{self, Command, SessionCommand};
 use throng_state::query;
@@ -17,6 +17,7 @@ use tokio::task::yield_now;
 
 use super::Context;
 use super::authorization::{claims, outdated, read_refusal};
+use super::notifications::read_settings;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
@@ -114,8 +115,13 @@ pub(super) fn require_unread_support(replica: &Replica) -> Result<(), Refusal> {
     }
 }
 
-/// Up to where a user has read channels.
-pub(super) async fn reads(ctx: &Context, of: UserRef<'_>, mut channels: Vec<ChannelNumber>) -> Answer {
+/// Up to where a user has read channels and, on request, the user's notification settings in some groups.
+pub(super) async fn reads(
+    ctx: &Context,
+    of: UserRef<'_>,
+    mut channels: Vec<ChannelNumber>,
+    settings: Option<(UserNumber, Vec<GroupId>)>,
+) -> Answer {
     channels.truncate(UNREAD_CHANNELS_MAX);
     let cluster = ctx.cluster.state()?;
     let Some(shard) = cluster.map.shard_of(PlacementKey::Session(of.app, of.user)) else {
@@ -139,11 +145,17 @@ pub(super) async fn reads(ctx: &Context, of: UserRef<'_>, mut channels: Vec<Chan
         })?;
         yield_now().await;
     }
+    let settings = match settings {
+        Some((number, groups)) => {
+            Box::new(read_settings(&replica, of.app, number, &groups, &channels).await?)
+        }
+        None => Box::default(),
+    };
     Ok(Reply::Reads(UserReads {
         index,
         all: all.shards,
         channels: reads,
-        settings: Box::default(), // PLACEHOLDER
+        settings,
     }))
 }
 

@@ -26,13 +26,16 @@ pub(super) async fn execute(ctx: &Context, request: UserRequest) -> Answer {
         } => hidden::read(ctx, &grant, channel, epoch, after).await,
         UserRequest::Online { app, user, number } => online::edges(ctx, &app, &user, number).await,
         UserRequest::Reads {
-            app, user, channels, ..
+            app,
+            user,
+            channels,
+            settings,
         } => {
             let of = UserRef {
                 app: &app,
                 user: &user,
             };
-            unread::reads(ctx, of, channels).await
+            unread::reads(ctx, of, channels, settings).await
         }
         UserRequest::ReadAll {
             app,

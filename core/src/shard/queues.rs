@@ -131,6 +131,7 @@ pub(super) fn flow_of(command: &Command) -> Option<Flow> {
             | SessionCommand::ReadAll { app, .. }
             | SessionCommand::Keep { app, .. },
         ) => Some(Flow::app(app)),
+        Command::Session(SessionCommand::ChangeNotifySettings(change)) => Some(Flow::app(&change.app)),
         _ => None,
     }
 }
@@ -151,6 +152,7 @@ fn management_flow(command: &ManagementCommand) -> Option<Flow> {
         | C::SetLimits { app, group, .. } => Some(Flow::group(app, group)),
         C::SetRetention(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetHeading(set) => Some(Flow::group(&set.app, &set.group)),
+        C::SetNotifyDefault(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetProfile(set) => Some(Flow::app(&set.app)),
         C::RegisterUser { app, .. } => Some(Flow::app(app)),
         C::AddNumberRange { .. } | C::OutboxAcked { .. } | C::Purge => None,

@@ -4,6 +4,8 @@
 //! [`format`](crate::format). A command is self-contained: the leader adds the time (`proposed_ms`) and verifies the grant's seal, and
 //! every other check runs in `apply`.
 
+mod notifications;
+
 use std::fmt;
 
 use bytes::Bytes;
@@ -19,6 +21,8 @@ use throng_protocol::model::{
     AccessChange, ApiKey, AppKey, GrantClaims, GroupLimits, KeptChange, KeptQualities, Permissions, Retention,
 };
 use throng_protocol::placement::ClusterMap;
+
+pub use notifications::{ChangeNotifySettings, SetNotifyDefault};
 
 use crate::codec::{self, DecodeError};
 use crate::format::Stored as _;
@@ -74,6 +78,8 @@ impl Command {
             | Self::Management(ManagementCommand::SetProfile(_) | ManagementCommand::SetHeading(_)) => {
                 Level::THIRD
             }
+            Self::Management(ManagementCommand::SetNotifyDefault(_))
+            | Self::Session(SessionCommand::ChangeNotifySettings(_)) => Level::THIRD,
             _ => Level::FIRST,
         }
     }
@@ -418,6 +424,8 @@ pub enum ManagementCommand {
     SetProfile(SetProfile),
     /// Updates the title and topic of a group or a channel. Answer: [`Profile`](crate::reply::Reply::Profile).
     SetHeading(SetHeading),
+    /// Sets or removes the default notification level of a group or a channel. Answer: `Done`.
+    SetNotifyDefault(SetNotifyDefault),
 }
 
 /// An update of a user's profile, on the shard of the user's directory entry.
@@ -605,6 +613,8 @@ pub enum SessionCommand {
         /// The last one it has.
         through: u64,
     },
+    /// Changes a user's notification settings. Answer: `Done`.
+    ChangeNotifySettings(ChangeNotifySettings),
 }
 
 /// One bounded step of removing the drafts and pins of deleted channels. Every step is idempotent.

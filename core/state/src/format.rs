@@ -151,6 +151,10 @@ records! {
     ProfileRecord: THIRD 1;
     HeadingRecord: THIRD 1;
     ProfileChangeRecord: THIRD 1;
+    GroupDefaultsRecord: THIRD 1;
+    UserSettingsRecord: THIRD 1;
+    GroupSettingsRecord: THIRD 1;
+    FollowerRecord: THIRD 1;
     RateLimitsChangedRecord: THIRD 1;
     AppRateLimitsRecord: THIRD 1;
     RuleRecord: THIRD 1;

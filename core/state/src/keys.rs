@@ -47,6 +47,7 @@
 //! | 0x38 | management | user number u64              | `ProfileRecord`         | profiles of users |
 //! | 0x39 | management | app, group, channel or empty | `HeadingRecord`         | titles and topics |
 //! | 0x3a | management | position u64                 | `ProfileChangeRecord`   | the latest changes of both, for edges |
+//! | 0x3b | management | app, group                   | `GroupDefaultsRecord`   | notification defaults |
 //! | 0x40 | message    | channel u64                  | `LogRecord`             | channels whose log is here |
 //! | 0x41 | message    | channel u64                  | `TailRecord`            | the end of a channel's log |
 //! | 0x42 | message    | channel u64, seq u64         | `EntryRecord`           | the log |
@@ -82,6 +83,9 @@
 //! | 0x85 | session    | app, user, channel u64       | `ReadRecord`            | read positions |
 //! | 0x86 | session    | app, user                    | `ReadAllRecord`         | "mark all as read" positions |
 //! | 0x87 | session    | app, user, channel u64       | `KeptChannelRecord`     | pins, hidden channels and drafts |
+//! | 0x88 | session    | user number u64              | `UserSettingsRecord`    | global notification levels and quiet hours |
+//! | 0x89 | session    | user number u64, app, group  | `GroupSettingsRecord`   | notification levels of groups and channels |
+//! | 0x8a | session    | app, group, user number u64  | `FollowerRecord`        | the index of those with `all`, by group |
 //! | 0x8c | session    | channel u64, app, user       | `ChannelMarkRecord`     | the index of 0x87 by channel |
 //! | 0x8d | session    | channel u64                  | `ChannelMarkRecord`     | tombstones of deleted channels |
 //! | 0x8e | session    |                              | `ForgettingRecord`      | progress in removing their drafts |
@@ -97,6 +101,7 @@ mod erasure;
 mod management;
 mod message;
 mod meta;
+mod notifications;
 mod profile;
 mod rate_limits;
 mod session;
@@ -115,6 +120,7 @@ pub use erasure::*;
 pub use management::*;
 pub use message::*;
 pub use meta::*;
+pub use notifications::*;
 pub use profile::*;
 pub use rate_limits::*;
 pub use session::*;

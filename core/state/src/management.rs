@@ -16,6 +16,7 @@ mod manage;
 mod member;
 pub(crate) mod membership;
 mod mute;
+pub(crate) mod notifications;
 mod profile;
 pub(crate) mod role;
 pub(crate) mod user_group;
@@ -91,6 +92,7 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
         Command::SetRetention(asked) => decide::retain(view, asked, bounds, effects),
         Command::SetProfile(set) => profile::set_profile(view, set, effects),
         Command::SetHeading(set) => profile::set_heading(view, set, effects),
+        Command::SetNotifyDefault(set) => notifications::set_default(view, set, effects),
         Command::Purge => purge::purge_small(view, effects),
         Command::OutboxAcked { target, through } => outbox::acknowledge(view, *target, *through, effects),
     }

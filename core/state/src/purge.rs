@@ -55,7 +55,7 @@ pub(crate) fn remove(
             {
                 effects.delete(membership);
             }
-            if let Some(entry) = keys::kept_index_of(&key) {
+            if let Some(entry) = keys::kept_index_of(&key).or_else(|| keys::follower_of(&key)) {
                 effects.delete(entry);
             }
             effects.delete(key);

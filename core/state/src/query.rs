@@ -15,6 +15,7 @@ mod mentions;
 mod message;
 mod meta;
 mod news;
+mod notifications;
 mod outbox;
 mod past_nodes;
 mod profile;
@@ -27,7 +28,7 @@ use throng_protocol::placement::Plane;
 
 use crate::management::membership as memberships_of_users;
 use crate::message::recount;
-use crate::{ApplyError, View, purge};
+use crate::{ApplyError, Command, Effect, Reply, View, purge};
 
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
@@ -57,6 +58,7 @@ pub use message::{
 pub(crate) use meta::app_history;
 pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms};
 pub use news::{ChannelNews, channel_news, gone_since};
+pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
 pub use outbox::{
     OutboxStatus, Pending, coalesce, fence_waits, inbox_position, outbox_acked, outbox_pending, outboxes,
 };
@@ -74,6 +76,15 @@ pub use unread::{has_changed, unread};
 /// The level of the shard.
 pub fn level(view: &dyn View) -> Result<Level, ApplyError> {
     crate::level::read(view)
+}
+
+/// The reply that a command would get now, if it would have no other effect. Such a command need not be proposed.
+pub fn dry_run(view: &dyn View, plane: Plane, command: &Command) -> Result<Option<Reply>, ApplyError> {
+    let effects = crate::apply(plane, view, 0, &command.encode(level(view)?))?;
+    Ok(match effects.as_slice() {
+        [Effect::Reply(reply)] => Reply::decode(reply).ok(),
+        _ => None,
+    })
 }
 
 /// Whether a shard has something left for purges: something deleted is to be removed still, or something from before the second level is

@@ -91,6 +91,8 @@ pub struct Remains {
     /// Groups that management knows, and those that message shards know.
     managed: BTreeSet<(AppId, GroupId)>,
     heard_of: BTreeSet<(AppId, GroupId)>,
+    /// The version at which each existing group was created.
+    created: BTreeMap<(AppId, GroupId), u64>,
     /// Channels whose log is there, or is about to be begun.
     logs: BTreeSet<ChannelNumber>,
     /// When the newest message was sent, Unix milliseconds.
@@ -120,6 +122,8 @@ impl Remains {
                 let group = GroupRecord::decode(key, value)?;
                 high.add_counter(group.version);
                 high.add_epoch(group.epoch);
+                self.created
+                    .extend(keys::group_of(key).map(|name| (name, group.since)));
                 self.managed.extend(keys::group_of(key));
             }
             keys::GONE_GROUP => {
@@ -233,6 +237,7 @@ impl Remains {
             outboxes: self.outboxes,
             inboxes: self.inboxes,
             unmanaged: self.heard_of.difference(&self.managed).cloned().collect(),
+            created: self.created,
             logs: self.logs,
             begun: Vec::new(),
             tokens: self.tokens,
@@ -260,6 +265,7 @@ pub struct Rebuild {
     inboxes: BTreeMap<Way, u64>,
     /// Groups that only message shards know.
     unmanaged: Vec<(AppId, GroupId)>,
+    created: BTreeMap<(AppId, GroupId), u64>,
     logs: BTreeSet<ChannelNumber>,
     /// Channels whose log is lost as a whole, and begins anew.
     begun: Vec<ChannelRecord>,
@@ -379,6 +385,7 @@ impl Rebuild {
             {
                 put.delete(key)
             }
+            keys::GROUP_SETTINGS => self.group_settings(key, value, put)?,
             // The floor stands for all of them.
             keys::FENCE | keys::FENCED_USER => put.delete(key),
             keys::OUTGOING => {
@@ -414,6 +421,22 @@ impl Rebuild {
             ..group
         };
         effects.put(key, &group);
+        Ok(())
+    }
+
+    /// Removes notification settings unless their group exists. Those of a lost group could match the next group of its name, or block
+    /// writes for the previous one.
+    fn group_settings(&self, key: &[u8], value: &[u8], effects: &mut Effects) -> Result<(), ApplyError> {
+        let since = crate::record::GroupSettingsRecord::decode(key, value)?
+            .settings
+            .since;
+        if let Some((number, app, group)) = keys::group_settings_of(key) {
+            let follower = keys::follower(&app, &group, number);
+            if self.created.get(&(app, group)) != Some(&since) {
+                effects.delete(key);
+                effects.delete(follower);
+            }
+        }
         Ok(())
     }
 

@@ -7,6 +7,7 @@ mod forget;
 pub(crate) mod hidden;
 mod kept;
 mod mentions;
+mod notifications;
 mod reading;
 
 use throng_protocol::code::Code;
@@ -44,6 +45,7 @@ pub(crate) fn apply(
             delivery,
         } => deliver(view, index, bounds, *source, *number, delivery, effects),
         SessionCommand::Forget(step) => forget::step(view, step, effects),
+        SessionCommand::ChangeNotifySettings(command) => notifications::change(view, command, effects),
         SessionCommand::Read { reads } => reading::read(view, index, reads, effects),
         SessionCommand::ReadAll { app, user, shards } => {
             reading::read_all(view, index, UserRef { app, user }, shards, effects)

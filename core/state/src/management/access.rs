@@ -533,6 +533,7 @@ impl Access<'_> {
             group: self.group,
         };
         profile::delete_channel(self.view, of, name, effects)?;
+        super::notifications::delete_channel(self.view, of, number, effects)?;
         let listed = keys::listed_after(self.app, self.group, number, UserNumber(0));
         purge::doom(keys::doomed(self.app, self.group, version), vec![listed], effects);
         let delivery = Delivery::Delete {

@@ -4,10 +4,10 @@
 
 use throng_planted::planted;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
+use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::{CHANNELS_PER_GROUP_MAX, Fence, FenceKind, Permissions};
 
-use super::{membership, role, user_group};
+use super::{membership, notifications, role, user_group};
 use crate::effect::Effects;
 use crate::outbox::{self, Delivery, Slot, everybody};
 use crate::outcome::{Outcome, Stop};
@@ -141,10 +141,13 @@ impl<'a> Change<'a> {
         if planted!("mute_lost_by_leaving") {
             self.ledger.muted_until = 0;
         }
-        self.group.members = self.group.members.saturating_sub(1);
         let Target {
             app, group, number, ..
         } = *self.target;
+        let before = self.group.members;
+        self.group.members = before.saturating_sub(1);
+        let members = [before, self.group.members];
+        notifications::resize_group(self.view, GroupRef { app, group }, members, effects)?;
         effects.delete(keys::member(app, group, number));
         membership::end(app, group, number, effects);
         if !planted!("roles_outlive_membership") {

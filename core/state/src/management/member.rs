@@ -9,7 +9,7 @@ use throng_protocol::ids::{AppId, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::FenceKind;
 
 use super::fence::{self, Change, Target};
-use super::{group, membership};
+use super::{group, membership, notifications};
 use crate::effect::Effects;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, MemberRecord, one_more, read};
@@ -37,6 +37,7 @@ pub(super) fn join(
     }
     let changed = begin(view, of, &mut record, user, number, at_ms, effects)?;
     if changed {
+        notifications::resize_group(view, of, [record.members - 1, record.members], effects)?;
         effects.put(group_key, &record);
     }
     Ok(Reply::Membership {
@@ -64,6 +65,7 @@ pub(super) fn join_all(
     let Some(mut record) = read::<GroupRecord>(view, &group_key)? else {
         return Err(group::unknown(of.group));
     };
+    let before = record.members;
     // A view is as of the last command: it does not know whom this one lets in.
     let (mut seen, mut joined) = (BTreeSet::new(), 0);
     for (user, number) in members {
@@ -76,6 +78,7 @@ pub(super) fn join_all(
         }
     }
     if joined > 0 {
+        notifications::resize_group(view, of, [before, record.members], effects)?;
         effects.put(group_key, &record);
     }
     Ok(Reply::Joined { joined })

@@ -109,7 +109,7 @@ pub(super) fn delete_group(
 }
 
 /// Appends to the change log, and drops the oldest entry beyond its bound. At most once per view.
-fn log_change(view: &dyn View, mark: u64, effects: &mut Effects) -> Result<(), ApplyError> {
+pub(super) fn log_change(view: &dyn View, mark: u64, effects: &mut Effects) -> Result<(), ApplyError> {
     let position = query::profile_position(view)?.saturating_add(1);
     effects.put(keys::profile_change(position), &ProfileChangeRecord { mark });
     if let Some(oldest) = position

@@ -9,10 +9,11 @@ use crate::outcome::Outcome;
 use crate::record::{ErasedRecord, MentionRecord, Record};
 use crate::{keys, purge};
 
-/// Removes the next records under the users' names. A repeated step never touches the state of a name's next user.
+/// Removes the next records under the users' names and numbers. A repeated step never touches the state of a name's next user.
 pub(crate) fn release(batch: &mut Batch<'_>, subjects: &[Marked<'_>]) -> Outcome<Option<Bytes>> {
     for Marked { subject, tombstone } in subjects.iter().filter(|marked| !marked.tombstone.released) {
         let mut ranges = keys::of_session_user(&subject.app, &subject.user);
+        ranges.extend(keys::settings_of_user(subject.number));
         batch.run(|view, effects| {
             purge::remove(view, &mut ranges, PURGED_MAX, effects)?;
             let tombstone = ErasedRecord {

@@ -7,6 +7,7 @@ mod commands;
 mod deliveries;
 mod devices;
 mod erasure;
+mod notifications;
 mod profiles;
 mod rate_limits;
 mod records;

@@ -25,6 +25,12 @@ fn name(command: &Command) -> String {
         Command::Session(SessionCommand::Hide { .. }) => "session hide".to_owned(),
         Command::Session(SessionCommand::Read { .. }) => "session read".to_owned(),
         Command::Session(SessionCommand::ReadAll { .. }) => "session read all".to_owned(),
+        Command::Session(SessionCommand::ChangeNotifySettings(command)) => {
+            format!(
+                "session notifications {}",
+                super::notifications::name(&command.change)
+            )
+        }
         Command::Session(SessionCommand::Keep { change, .. }) => {
             format!("session keep {}", kept_name(change))
         }
@@ -94,6 +100,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::SetLimits { .. } => "set limits",
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
+        ManagementCommand::SetNotifyDefault(_) => "set notification default",
     };
     name.to_owned()
 }
@@ -142,6 +149,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([Command::Digest, backup]);
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
+    let commands = commands.chain(super::notifications::commands());
     let commands = commands.chain(super::profiles::commands());
     let commands = commands.chain([super::rate_limits::command()]);
     commands.map(|command| (name(&command), command)).collect()

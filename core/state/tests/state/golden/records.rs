@@ -72,6 +72,7 @@ fn samples() -> Vec<Sample> {
     all.extend(of_fences());
     all.extend(super::devices::records());
     all.extend(super::erasure::records());
+    all.extend(super::notifications::records());
     all.extend(super::profiles::records());
     all.extend(super::rate_limits::records());
     all.extend(of_users());

@@ -1,0 +1,137 @@
+//! Notification defaults of groups and channels. Edges learn of changes from the profile change log.
+
+use throng_protocol::cluster::group_mark;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, ChannelNumber, GroupRef, UserNumber};
+use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, SMALL_GROUP_MEMBERS_MAX};
+
+use super::access::Entrant;
+use super::{group, manage, profile};
+use crate::command::SetNotifyDefault;
+use crate::effect::Effects;
+use crate::outcome::{Outcome, Stop};
+use crate::record::{ChannelRecord, GroupDefaultsRecord, read};
+use crate::{ApplyError, Reply, View, keys};
+
+/// Sets or removes a default.
+pub(super) fn set_default(view: &dyn View, set: &SetNotifyDefault, effects: &mut Effects) -> Outcome {
+    let (app, group) = (&set.app, &set.group);
+    let of = GroupRef { app, group };
+    manage::judge_group(view, of, set.by)?;
+    let channel = resolve(view, of, set.channel.as_ref(), set.by)?;
+    let changed = update(view, of, effects, |record| match (channel, set.level) {
+        (None, level) => record.level = level,
+        (Some(channel), Some(level)) => drop(record.channels.insert(channel, level)),
+        (Some(channel), None) => drop(record.channels.remove(&channel)),
+    })?;
+    let Some(record) = changed else {
+        return Ok(Reply::Done);
+    };
+    if record.channels.len() > CHANNEL_SETTINGS_MAX {
+        let text = format!(
+            "at most {CHANNEL_SETTINGS_MAX} channels of {group} may have a default notification level; set one for the group instead"
+        );
+        return Err(Stop::refused(Code::GroupLimit, text));
+    }
+    profile::log_change(view, group_mark(app, group), effects)?;
+    Ok(Reply::Done)
+}
+
+/// Checks that a member, or the app, can see a group and a channel of it, and returns the channel's number.
+pub(crate) fn resolve(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    channel: Option<&ChannelId>,
+    by: Option<UserNumber>,
+) -> Outcome<Option<ChannelNumber>> {
+    let GroupRef { app, group } = of;
+    if view.get(&keys::group(app, group))?.is_none() {
+        return Err(group::unknown(group));
+    }
+    let member = match by.map(|number| Entrant::of(view, of, number)).transpose()? {
+        Some(None) => {
+            let text = format!("only members of {group} have notification settings in it");
+            return Err(Stop::refused(Code::NotMember, text));
+        }
+        member => member.flatten(),
+    };
+    let Some(channel) = channel else { return Ok(None) };
+    match read::<ChannelRecord>(view, &keys::channel(app, group, channel))? {
+        Some(record) if member.map_or(Ok(true), |member| member.gets_into(&record))? => {
+            Ok(Some(record.info.number))
+        }
+        _ => Err(group::channel_unknown(group, channel)),
+    }
+}
+
+/// Handles a change of a group's member count across [`SMALL_GROUP_MEMBERS_MAX`].
+///
+/// The flag is stored when the group shrinks, not when it grows, so groups that were large at the upgrade need no backfill.
+pub(super) fn resize_group(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    [before, after]: [u64; 2],
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    if !effects.level().stores_notification_settings() {
+        return Ok(());
+    }
+    match [before, after].map(|members| members > SMALL_GROUP_MEMBERS_MAX) {
+        [false, true] if !stored(view, of)?.was_large => {
+            profile::log_change(view, group_mark(of.app, of.group), effects)
+        }
+        [true, false] => update(view, of, effects, |record| record.was_large = true).map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Removes the default of a channel that is being deleted.
+pub(super) fn delete_channel(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    channel: ChannelNumber,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    update(view, of, effects, |record| {
+        record.channels.remove(&channel);
+    })
+    .map(drop)
+}
+
+/// Removes the defaults of a group that is being deleted.
+pub(super) fn delete_group(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    effects: &mut Effects,
+) -> Result<(), ApplyError> {
+    update(view, of, effects, |record| {
+        *record = GroupDefaultsRecord::default()
+    })
+    .map(drop)
+}
+
+/// A group's record; empty if there is none.
+pub(crate) fn stored(view: &dyn View, of: GroupRef<'_>) -> Result<GroupDefaultsRecord, ApplyError> {
+    Ok(read(view, &keys::group_defaults(of.app, of.group))?.unwrap_or_default())
+}
+
+/// Edits a group's record. Returns the new one if it differs; otherwise there is no effect.
+fn update(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    effects: &mut Effects,
+    edit: impl FnOnce(&mut GroupDefaultsRecord),
+) -> Result<Option<GroupDefaultsRecord>, ApplyError> {
+    let old = stored(view, of)?;
+    let mut new = old.clone();
+    edit(&mut new);
+    if new == old {
+        return Ok(None);
+    }
+    let key = keys::group_defaults(of.app, of.group);
+    match new == GroupDefaultsRecord::default() {
+        true => effects.delete(key),
+        false => effects.put(key, &new),
+    }
+    Ok(Some(new))
+}
