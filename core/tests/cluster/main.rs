@@ -5,6 +5,7 @@ mod access;
 mod arrivals;
 mod basics;
 mod deletion;
+mod devices;
 mod emptied;
 mod erasure;
 mod far;

@@ -20,14 +20,14 @@ const TRIES: u64 = 10_000;
 const MOMENT: Duration = Duration::from_millis(20);
 
 /// The lane of an edge.
-struct TestLane {
+pub struct TestLane {
     writer: LaneWriter,
     reader: LaneReader,
 }
 
 impl TestLane {
     /// Opens one; `None` if the node does not lead the shard.
-    async fn open(edge: &TestPeer, place: usize, shard: ShardId) -> Option<Self> {
+    pub async fn open(edge: &TestPeer, place: usize, shard: ShardId) -> Option<Self> {
         let (writer, reader) = edge.lane(place, PRESENCE_LANE).await;
         let mut lane = Self { writer, reader };
         lane.say(PresenceRequest::Open { shard }).await;
@@ -36,12 +36,12 @@ impl TestLane {
         Some(lane)
     }
 
-    async fn say(&mut self, request: PresenceRequest) {
+    pub async fn say(&mut self, request: PresenceRequest) {
         self.writer.write_one(cluster::encode(&request)).await.unwrap();
     }
 
     /// The next event but those that say that nothing has changed; `None` at the end of the lane.
-    async fn next(&mut self) -> Option<PresenceEvent> {
+    pub async fn next(&mut self) -> Option<PresenceEvent> {
         loop {
             let frame = self.reader.next().await.ok().flatten()?;
             match cluster::decode(&frame).unwrap() {
@@ -113,7 +113,7 @@ fn signal(id: u64, shard: ShardId, users: &[u64], by: &Grant) -> Request {
     .to(shard)
 }
 
-async fn session_shard(edge: &TestPeer) -> ShardId {
+pub async fn session_shard(edge: &TestPeer) -> ShardId {
     let map = edge.map().await;
     let shard = map.shards.iter().find(|shard| shard.plane == Plane::Session);
     shard.unwrap().id
