@@ -9,8 +9,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::cluster::ReadUpTo;
 use crate::ids::{ChannelId, Epoch, GroupId, Seq, ShardId, UserNumber};
-use crate::listing::{ChannelTitles, ListRow, NewsRow};
+use crate::listing::{ChannelLevels, ChannelTitles, ListRow, NewsRow, RowLevel};
 use crate::message::{List, ListGroup, ListNews, ListRead, MarkAllRead, ReadList, UNSENT};
+use crate::notify::EffectiveLevel;
 
 /// Tombstones kept per list. They only have to outlast updates that are in flight: the `ListChanged` that follows corrects any others.
 const TOMBSTONES_MAX: usize = 256;
@@ -30,25 +31,35 @@ pub struct ChannelList {
     news: BTreeMap<ShardId, u64>,
     #[serde(skip)]
     removed: Tombstones,
-    /// `None` until a response has been applied, and in a list that was stored before titles existed. Must stay the last field.
+    /// `None` until a response has been applied, and in a list that was stored before titles and levels existed. Must stay the last
+    /// field.
     #[serde(default, deserialize_with = "missing_at_end")]
-    titles: Option<BTreeMap<GroupId, Titles>>,
+    details: Option<BTreeMap<GroupId, Details>>,
 }
 
-/// The titles of one group and its channels.
+/// The titles and notification levels of one group and its channels.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Titles {
-    group: String,
-    channels: ChannelTitles,
+struct Details {
+    title: String,
+    titles: ChannelTitles,
+    /// The level of the channels that have no entry in `levels`.
+    level: EffectiveLevel,
+    levels: ChannelLevels,
 }
 
-impl Titles {
+impl Details {
     fn apply(&mut self, changed: &mut ListGroup) {
-        self.group = std::mem::take(&mut changed.title);
+        (self.title, self.level) = (std::mem::take(&mut changed.title), changed.level);
         for row in &changed.rows {
-            self.channels.remove(&row.channel);
+            self.remove(&row.channel);
         }
-        self.channels.extend(std::mem::take(&mut changed.channel_titles));
+        self.titles.extend(std::mem::take(&mut changed.channel_titles));
+        self.levels.extend(std::mem::take(&mut changed.channel_levels));
+    }
+
+    fn remove(&mut self, channel: &ChannelId) {
+        self.titles.remove(channel);
+        self.levels.remove(channel);
     }
 }
 
@@ -101,8 +112,8 @@ impl ChannelList {
     pub fn question(&self) -> ReadList {
         ReadList {
             request: UNSENT,
-            // A version from before titles would leave the unchanged rows without theirs.
-            version: match self.titles {
+            // A version from before titles and levels would leave the unchanged rows without theirs.
+            version: match self.details {
                 Some(_) => self.version.clone(),
                 None => Bytes::new(),
             },
@@ -146,7 +157,7 @@ impl ChannelList {
 
     /// Applies the response to the last [`Self::question`]. Returns whether to send another request at once.
     pub fn apply(&mut self, list: List) -> bool {
-        let mut titles = self.titles.take().unwrap_or_else(|| {
+        let mut details = self.details.take().unwrap_or_else(|| {
             // The response to an empty version does not name the groups that the user has left.
             self.groups.clear();
             BTreeMap::new()
@@ -156,7 +167,7 @@ impl ChannelList {
             self.groups.retain(|group, _| list.all.contains(group));
         }
         for mut told in list.groups {
-            titles.entry(told.group.clone()).or_default().apply(&mut told);
+            details.entry(told.group.clone()).or_default().apply(&mut told);
             let rows = self.groups.entry(told.group.clone()).or_default();
             let before = match told.whole {
                 true => std::mem::take(rows),
@@ -175,14 +186,15 @@ impl ChannelList {
             // The version did not cover these channels, so the answer would name them if the user were still in them.
             self.remove(|_, known| known.counted == UNCONFIRMED);
         }
-        titles.retain(|group, titles| {
+        details.retain(|group, details| {
             let Some(rows) = self.groups.get(group) else {
                 return false;
             };
-            titles.channels.retain(|channel, _| rows.contains_key(channel));
+            details.titles.retain(|channel, _| rows.contains_key(channel));
+            details.levels.retain(|channel, _| rows.contains_key(channel));
             true
         });
-        self.titles = Some(titles);
+        self.details = Some(details);
         self.version = list.version;
         // It knows more than they did, or is of another cluster.
         self.news.clear();
@@ -204,17 +216,17 @@ impl ChannelList {
             return Taken::Stale;
         };
         let mut taken = Taken::Current;
-        let mut titles = self.titles.as_mut().and_then(|all| all.get_mut(&news.group));
+        let mut details = self.details.as_mut().and_then(|all| all.get_mut(&news.group));
         for come in &news.rows {
             let epoch =
                 |rows: &BTreeMap<ChannelId, Known>| rows.get(&come.channel).map(|known| known.row.epoch);
             let before = epoch(rows);
             taken = taken.max(take(rows, &mut self.removed, &news.group, come, user));
-            if let Some(titles) = &mut titles
+            if let Some(details) = &mut details
                 && epoch(rows) != before
             {
-                // The title belonged to a deleted channel.
-                titles.channels.remove(&come.channel);
+                // They belonged to a deleted channel.
+                details.remove(&come.channel);
             }
         }
         if taken < Taken::Stale {
@@ -236,6 +248,10 @@ impl ChannelList {
         };
         if let Some(row) = row.filter(is_all) {
             (row.read, row.unread, row.mentions) = (told.read, 0, 0);
+            let details = self.details.as_mut().and_then(|all| all.get_mut(&told.group));
+            if let Some(level) = details.and_then(|details| details.levels.get_mut(&told.channel)) {
+                level.named = 0;
+            }
         }
     }
 
@@ -246,14 +262,52 @@ impl ChannelList {
 
     /// The title of a group in the list; `None` if it has none.
     pub fn group_title(&self, group: &GroupId) -> Option<&str> {
-        let title = self.titles.as_ref()?.get(group)?.group.as_str();
+        let title = self.details(group)?.title.as_str();
         (!title.is_empty()).then_some(title)
     }
 
     /// The title of a channel in the list; `None` if it has none.
     pub fn title(&self, group: &GroupId, channel: &ChannelId) -> Option<&str> {
-        let titles = self.titles.as_ref()?.get(group)?;
-        titles.channels.get(channel).map(String::as_str)
+        self.details(group)?.titles.get(channel).map(String::as_str)
+    }
+
+    /// The notification level of a group's channels, unless a setting or default of the channel overrides it. It ignores quiet hours.
+    pub fn group_level(&self, group: &GroupId) -> EffectiveLevel {
+        self.details(group)
+            .map(|details| details.level)
+            .unwrap_or_default()
+    }
+
+    /// The notification level of a channel. It ignores quiet hours.
+    pub fn level(&self, group: &GroupId, channel: &ChannelId) -> EffectiveLevel {
+        self.row_level(group, channel).effective
+    }
+
+    /// A channel's share of [`Self::badge`]; 0 if it is hidden or not in the list.
+    pub fn channel_badge(&self, group: &GroupId, channel: &ChannelId) -> u64 {
+        let row = self.get(group, channel);
+        row.map_or(0, |row| self.row_level(group, channel).badge(row))
+    }
+
+    /// The number for the app's icon: the unread messages of visible channels at the level `all`, plus the mentions that the levels
+    /// of the others admit.
+    pub fn badge(&self) -> u64 {
+        let badges = self
+            .rows()
+            .map(|(group, row)| self.row_level(group, &row.channel).badge(row));
+        badges.fold(0, u64::saturating_add)
+    }
+
+    fn row_level(&self, group: &GroupId, channel: &ChannelId) -> RowLevel {
+        let own = self
+            .details(group)
+            .and_then(|details| details.levels.get(channel));
+        own.copied()
+            .unwrap_or_else(|| RowLevel::new(self.group_level(group), 0))
+    }
+
+    fn details(&self, group: &GroupId) -> Option<&Details> {
+        self.details.as_ref()?.get(group)
     }
 
     /// All rows, including hidden channels, ordered by name.
@@ -381,158 +435,4 @@ impl Known {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::listing::LastMessage;
-
-    fn row(name: &str, unread: u64, at_s: u64) -> ListRow {
-        ListRow {
-            channel: ChannelId::new(name).unwrap(),
-            private: false,
-            pinned: name == "pinned",
-            hidden: name == "hidden",
-            draft: false,
-            epoch: Epoch(1),
-            head: Seq(9),
-            oldest: Seq(1),
-            unread,
-            mentions: unread.min(1),
-            read: ReadUpTo::default(),
-            last: Some(LastMessage {
-                seq: Seq(9),
-                at_s,
-                gone: false,
-                content: None,
-            }),
-        }
-    }
-
-    fn answer(groups: &[(&str, bool, Vec<ListRow>)], all: Option<&[&str]>) -> List {
-        let group = |name: &str| GroupId::new(name).unwrap();
-        List {
-            request: 1,
-            version: Bytes::from_static(b"v"),
-            now_s: 99,
-            others: all.is_some(),
-            all: all.into_iter().flatten().map(|name| group(name)).collect(),
-            groups: groups
-                .iter()
-                .map(|(name, whole, rows)| ListGroup::new(group(name), *whole, rows.clone()))
-                .collect(),
-            more: false,
-        }
-    }
-
-    fn shown(list: &ChannelList) -> String {
-        let name = |(group, row): &(&GroupId, &ListRow)| format!("{group}/{} ", row.channel);
-        list.shown().iter().map(name).collect()
-    }
-
-    #[test]
-    fn answers_make_one_list_that_stays_current() {
-        let mut list = ChannelList::default();
-        assert!(list.question().version.is_empty());
-        let town = vec![row("a", 1, 5), row("hidden", 2, 8), row("pinned", 0, 1)];
-        list.apply(answer(
-            &[("town", true, town), ("city", true, vec![row("a", 4, 7)])],
-            None,
-        ));
-        assert_eq!(shown(&list), "town/pinned city/a town/a ");
-        assert_eq!((list.unread(), &list.question().version[..]), ((7, 3), &b"v"[..]));
-        let news = ListNews {
-            group: GroupId::new("town").unwrap(),
-            now_s: 99,
-            shard: ShardId(1),
-            index: 7,
-            rows: Vec::new(),
-        };
-        assert_eq!(list.take(&news, UserNumber(1)), Taken::Current);
-        assert_eq!(list.mark_all_read().news, [(ShardId(1), 7)]);
-        // One channel has a new message.
-        list.apply(answer(&[("town", false, vec![row("a", 2, 9)])], None));
-        assert!(list.mark_all_read().news.is_empty(), "the answer covers them");
-        assert_eq!(shown(&list), "town/pinned town/a city/a ");
-        // A channel was closed to the user, and the user has left a group.
-        list.apply(answer(&[("town", true, vec![row("a", 2, 9)])], Some(&["town"])));
-        assert_eq!((shown(&list), list.unread()), ("town/a ".to_owned(), (2, 1)));
-        list.apply(answer(&[], Some(&[])));
-        assert_eq!(list.rows().count(), 0);
-    }
-
-    fn town() -> GroupId {
-        GroupId::new("town").unwrap()
-    }
-
-    /// A response with rows of the group `town`, each given as its name and title.
-    fn titled(title: &str, whole: bool, rows: &[(&str, &str)]) -> List {
-        let plain = rows.iter().map(|(name, _)| row(name, 0, 1)).collect();
-        let mut list = answer(&[("town", whole, plain)], None);
-        let titles = rows.iter().filter(|(_, title)| !title.is_empty());
-        let titles = titles.map(|(name, title)| (ChannelId::new(name).unwrap(), (*title).to_owned()));
-        (list.groups[0].title, list.groups[0].channel_titles) = (title.to_owned(), titles.collect());
-        list
-    }
-
-    /// The titles of `town` and of its channels `a` and `b`.
-    fn titles(list: &ChannelList) -> [Option<&str>; 3] {
-        let of = |name| list.title(&town(), &ChannelId::new(name).unwrap());
-        [list.group_title(&town()), of("a"), of("b")]
-    }
-
-    #[test]
-    fn titles_follow_their_rows() {
-        let mut list = ChannelList::default();
-        list.apply(titled("Town", true, &[("a", "A"), ("b", "B")]));
-        assert_eq!(titles(&list), [Some("Town"), Some("A"), Some("B")]);
-        list.apply(titled("", false, &[("a", "")]));
-        assert_eq!(titles(&list), [None, None, Some("B")]);
-        list.apply(titled("Town", true, &[("a", "A")]));
-        assert_eq!(titles(&list), [Some("Town"), Some("A"), None]);
-        list.apply(answer(&[], Some(&[])));
-        assert_eq!(titles(&list), [None; 3]);
-    }
-
-    #[test]
-    fn an_update_keeps_a_title_unless_the_channel_is_replaced() {
-        let mut list = ChannelList::default();
-        list.apply(titled("Town", true, &[("a", "A"), ("b", "B")]));
-        let update = |name, epoch| NewsRow {
-            gone: false,
-            ..NewsRow::gone(ChannelId::new(name).unwrap(), Epoch(epoch))
-        };
-        let news = ListNews {
-            group: town(),
-            now_s: 99,
-            shard: ShardId(1),
-            index: 7,
-            rows: vec![update("a", 1), update("b", 2)],
-        };
-        assert_eq!(list.take(&news, UserNumber(1)), Taken::Current);
-        assert_eq!(titles(&list), [Some("Town"), Some("A"), None]);
-    }
-
-    #[test]
-    fn titles_are_stored_and_a_list_stored_without_them_is_loaded_again() {
-        let mut list = ChannelList::default();
-        list.apply(titled("Town", true, &[("a", "A")]));
-        let stored = postcard::to_allocvec(&list).unwrap();
-        assert_eq!(postcard::from_bytes(&stored).as_ref(), Ok(&list));
-        // The fields that released builds store.
-        let packed = postcard::to_allocvec(&(&list.version, &list.groups, &list.news)).unwrap();
-        let json = serde_json::json!({"version": list.version, "groups": list.groups, "news": list.news});
-        let older: [ChannelList; 2] = [
-            postcard::from_bytes(&packed).unwrap(),
-            serde_json::from_value(json).unwrap(),
-        ];
-        for mut older in older {
-            assert_eq!(shown(&older), "town/a ");
-            assert!(older.question().version.is_empty());
-            // The user has changed groups in the meantime.
-            older.apply(answer(&[("city", true, vec![row("a", 0, 1)])], None));
-            assert_eq!(
-                (shown(&older).as_str(), &older.question().version[..]),
-                ("city/a ", &b"v"[..])
-            );
-        }
-    }
-}
+mod tests;

@@ -1,0 +1,256 @@
+//! The list against hand-written responses and updates.
+
+use super::*;
+use crate::ids::Position;
+use crate::listing::{LastMessage, NewsItem};
+use crate::notify::{NotifyLevel, NotifyRule};
+
+fn row(name: &str, unread: u64, at_s: u64) -> ListRow {
+    ListRow {
+        channel: ChannelId::new(name).unwrap(),
+        private: false,
+        pinned: name == "pinned",
+        hidden: name == "hidden",
+        draft: false,
+        epoch: Epoch(1),
+        head: Seq(9),
+        oldest: Seq(1),
+        unread,
+        mentions: unread.min(1),
+        read: ReadUpTo::default(),
+        last: Some(LastMessage {
+            seq: Seq(9),
+            at_s,
+            gone: false,
+            content: None,
+        }),
+    }
+}
+
+fn answer(groups: &[(&str, bool, Vec<ListRow>)], all: Option<&[&str]>) -> List {
+    let group = |name: &str| GroupId::new(name).unwrap();
+    List {
+        request: 1,
+        version: Bytes::from_static(b"v"),
+        now_s: 99,
+        others: all.is_some(),
+        all: all.into_iter().flatten().map(|name| group(name)).collect(),
+        groups: groups
+            .iter()
+            .map(|(name, whole, rows)| ListGroup::new(group(name), *whole, rows.clone()))
+            .collect(),
+        more: false,
+    }
+}
+
+fn shown(list: &ChannelList) -> String {
+    let name = |(group, row): &(&GroupId, &ListRow)| format!("{group}/{} ", row.channel);
+    list.shown().iter().map(name).collect()
+}
+
+#[test]
+fn answers_make_one_list_that_stays_current() {
+    let mut list = ChannelList::default();
+    assert!(list.question().version.is_empty());
+    let town = vec![row("a", 1, 5), row("hidden", 2, 8), row("pinned", 0, 1)];
+    list.apply(answer(
+        &[("town", true, town), ("city", true, vec![row("a", 4, 7)])],
+        None,
+    ));
+    assert_eq!(shown(&list), "town/pinned city/a town/a ");
+    assert_eq!((list.unread(), &list.question().version[..]), ((7, 3), &b"v"[..]));
+    let news = ListNews {
+        group: GroupId::new("town").unwrap(),
+        now_s: 99,
+        shard: ShardId(1),
+        index: 7,
+        rows: Vec::new(),
+    };
+    assert_eq!(list.take(&news, UserNumber(1)), Taken::Current);
+    assert_eq!(list.mark_all_read().news, [(ShardId(1), 7)]);
+    // One channel has a new message.
+    list.apply(answer(&[("town", false, vec![row("a", 2, 9)])], None));
+    assert!(list.mark_all_read().news.is_empty(), "the answer covers them");
+    assert_eq!(shown(&list), "town/pinned town/a city/a ");
+    // A channel was closed to the user, and the user has left a group.
+    list.apply(answer(&[("town", true, vec![row("a", 2, 9)])], Some(&["town"])));
+    assert_eq!((shown(&list), list.unread()), ("town/a ".to_owned(), (2, 1)));
+    list.apply(answer(&[], Some(&[])));
+    assert_eq!(list.rows().count(), 0);
+}
+
+fn town() -> GroupId {
+    GroupId::new("town").unwrap()
+}
+
+/// A response with rows of the group `town`, each given as its name and title.
+fn titled(title: &str, whole: bool, rows: &[(&str, &str)]) -> List {
+    let plain = rows.iter().map(|(name, _)| row(name, 0, 1)).collect();
+    let mut list = answer(&[("town", whole, plain)], None);
+    let titles = rows.iter().filter(|(_, title)| !title.is_empty());
+    let titles = titles.map(|(name, title)| (ChannelId::new(name).unwrap(), (*title).to_owned()));
+    (list.groups[0].title, list.groups[0].channel_titles) = (title.to_owned(), titles.collect());
+    list
+}
+
+/// The titles of `town` and of its channels `a` and `b`.
+fn titles(list: &ChannelList) -> [Option<&str>; 3] {
+    let of = |name| list.title(&town(), &ChannelId::new(name).unwrap());
+    [list.group_title(&town()), of("a"), of("b")]
+}
+
+#[test]
+fn titles_follow_their_rows() {
+    let mut list = ChannelList::default();
+    list.apply(titled("Town", true, &[("a", "A"), ("b", "B")]));
+    assert_eq!(titles(&list), [Some("Town"), Some("A"), Some("B")]);
+    list.apply(titled("", false, &[("a", "")]));
+    assert_eq!(titles(&list), [None, None, Some("B")]);
+    list.apply(titled("Town", true, &[("a", "A")]));
+    assert_eq!(titles(&list), [Some("Town"), Some("A"), None]);
+    list.apply(answer(&[], Some(&[])));
+    assert_eq!(titles(&list), [None; 3]);
+}
+
+#[test]
+fn an_update_keeps_a_title_unless_the_channel_is_replaced() {
+    let mut list = ChannelList::default();
+    list.apply(titled("Town", true, &[("a", "A"), ("b", "B")]));
+    let update = |name, epoch| NewsRow {
+        gone: false,
+        ..NewsRow::gone(ChannelId::new(name).unwrap(), Epoch(epoch))
+    };
+    let news = ListNews {
+        group: town(),
+        now_s: 99,
+        shard: ShardId(1),
+        index: 7,
+        rows: vec![update("a", 1), update("b", 2)],
+    };
+    assert_eq!(list.take(&news, UserNumber(1)), Taken::Current);
+    assert_eq!(titles(&list), [Some("Town"), Some("A"), None]);
+}
+
+#[test]
+fn titles_and_levels_are_stored_and_a_list_stored_without_them_is_loaded_again() {
+    let mut list = ChannelList::default();
+    list.apply(titled("Town", true, &[("a", "A")]));
+    let mut leveled_list = ChannelList::default();
+    leveled_list.apply(leveled());
+    let json = serde_json::to_string(&leveled_list).unwrap();
+    assert_eq!(serde_json::from_str::<ChannelList>(&json).unwrap().badge(), 3);
+    let stored = postcard::to_allocvec(&leveled_list).unwrap();
+    assert_eq!(postcard::from_bytes(&stored), Ok(leveled_list));
+    let stored = postcard::to_allocvec(&list).unwrap();
+    assert_eq!(postcard::from_bytes(&stored).as_ref(), Ok(&list));
+    // The fields that released builds store.
+    let packed = postcard::to_allocvec(&(&list.version, &list.groups, &list.news)).unwrap();
+    let json = serde_json::json!({"version": list.version, "groups": list.groups, "news": list.news});
+    let older: [ChannelList; 2] = [
+        postcard::from_bytes(&packed).unwrap(),
+        serde_json::from_value(json).unwrap(),
+    ];
+    for mut older in older {
+        assert_eq!(shown(&older), "town/a ");
+        assert!(older.question().version.is_empty());
+        // The user has changed groups in the meantime.
+        older.apply(answer(&[("city", true, vec![row("a", 0, 1)])], None));
+        assert_eq!(
+            (shown(&older).as_str(), &older.question().version[..]),
+            ("city/a ", &b"v"[..])
+        );
+    }
+}
+
+fn channel(name: &str) -> ChannelId {
+    ChannelId::new(name).unwrap()
+}
+
+/// `town` at `mentions`. Each row has five unread messages and one mention, which in `named` is by name.
+fn leveled() -> List {
+    let rows = ["a", "hidden", "muted", "named", "other"].map(|name| row(name, 5, 1));
+    let mut list = answer(&[("town", true, rows.to_vec())], None);
+    let own = |level, named| RowLevel::new(EffectiveLevel::new(level, NotifyRule::UserChannel, 0), named);
+    list.groups[0].level = EffectiveLevel::new(NotifyLevel::Mentions, NotifyRule::UserGroup, 0);
+    list.groups[0].channel_levels = ChannelLevels::from([
+        (channel("muted"), own(NotifyLevel::None, 0)),
+        (channel("named"), own(NotifyLevel::Named, 1)),
+    ]);
+    list
+}
+
+/// An update with one message after `from` that mentions everybody.
+fn mention_of_all(name: &str, epoch: u32, from: u64) -> ListNews {
+    let item = NewsItem {
+        seq: Seq(from + 1),
+        sender: UserNumber(2),
+        removes: Seq(0),
+        uncounted: false,
+        mentions_all: true,
+    };
+    let update = NewsRow {
+        gone: false,
+        from: Seq(from),
+        head: item.seq,
+        items: vec![item],
+        ..NewsRow::gone(channel(name), Epoch(epoch))
+    };
+    ListNews {
+        group: town(),
+        now_s: 99,
+        shard: ShardId(1),
+        index: 7,
+        rows: vec![update],
+    }
+}
+
+#[test]
+fn the_badge_is_the_sum_of_the_visible_rows_at_their_levels() {
+    let mut list = ChannelList::default();
+    list.apply(leveled());
+    let badges =
+        ["a", "hidden", "muted", "named", "unknown"].map(|name| list.channel_badge(&town(), &channel(name)));
+    assert_eq!((badges, list.badge()), ([1, 0, 0, 1, 0], 3));
+    assert_eq!(
+        list.level(&town(), &channel("muted")).rule,
+        NotifyRule::UserChannel
+    );
+    // All settings were removed.
+    list.apply(answer(&[("town", true, vec![row("muted", 5, 1)])], None));
+    assert_eq!(list.badge(), 5);
+}
+
+#[test]
+fn a_row_that_an_update_creates_has_the_level_of_its_group() {
+    let mut list = ChannelList::default();
+    list.apply(leveled());
+    for name in ["new", "muted"] {
+        assert_eq!(
+            list.take(&mention_of_all(name, 2, 0), UserNumber(1)),
+            Taken::Current
+        );
+        assert_eq!(list.level(&town(), &channel(name)).rule, NotifyRule::UserGroup);
+        assert_eq!(list.channel_badge(&town(), &channel(name)), 1);
+    }
+}
+
+#[test]
+fn a_mention_by_name_that_was_read_elsewhere_does_not_count_again() {
+    let mut list = ChannelList::default();
+    list.apply(leveled());
+    let position = Position {
+        epoch: Epoch(1),
+        seq: Seq(9),
+    };
+    list.has_read(&ListRead {
+        group: town(),
+        channel: channel("named"),
+        read: ReadUpTo {
+            position,
+            generation: 0,
+        },
+    });
+    list.take(&mention_of_all("named", 1, 9), UserNumber(1));
+    assert_eq!(list.get(&town(), &channel("named")).unwrap().mentions, 1);
+    assert_eq!(list.channel_badge(&town(), &channel("named")), 0);
+}
