@@ -17,7 +17,7 @@ use throng_protocol::session::client::{Answer, Draft, SyncFrom};
 use throng_transport::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::driver::{Command, Control, Shared};
+use crate::driver::{Command, Control, Expiring, Shared};
 use crate::error::{RequestError, SendError};
 use crate::inbox::Inbox;
 use crate::session::Session;
@@ -445,14 +445,13 @@ impl Client {
     /// Mutes a user for `span` from now, by the cluster's clock; the user can still read. Requires the permission
     /// `mute`. Mutes of one user are applied in call order.
     pub async fn mute(&self, group: &GroupId, user: &UserId, span: Duration) -> Result<Fenced, RequestError> {
-        let (reply, answer) = oneshot::channel();
-        let command = Command::MuteFor {
+        let mute = Mute {
+            request: UNSENT,
             group: group.clone(),
             user: user.clone(),
-            span,
-            reply,
+            until_ms: 0,
         };
-        let fenced: message::Fenced = answer_of(self.command(command, answer).await?)?;
+        let fenced: message::Fenced = answer_of(self.ask_expiring(Expiring::Mute(mute), span).await?)?;
         Ok(fenced.into())
     }
 
@@ -602,6 +601,16 @@ impl Client {
             false => Command::Ask { asked, reply },
         };
         answer_of(self.command(command, answer).await?)
+    }
+
+    pub(crate) async fn ask_expiring(
+        &self,
+        request: Expiring,
+        span: Duration,
+    ) -> Result<Answer, RequestError> {
+        let (reply, answer) = oneshot::channel();
+        self.command(Command::Expiring { request, span, reply }, answer)
+            .await
     }
 
     pub(crate) async fn command<T>(

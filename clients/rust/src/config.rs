@@ -71,7 +71,8 @@ pub struct ClientConfig {
     pub trust: Trust,
     /// The source of access tokens.
     pub tokens: Arc<dyn TokenSource>,
-    /// Identifies this installation.
+    /// Identifies this installation. For [`crate::Client::register_device`] it must be stable, and unique among the user's
+    /// devices.
     pub device: DeviceId,
     /// A UDP socket shared with other clients of this process; `None` opens a new one.
     pub endpoint: Option<Arc<ClientEndpoint>>,

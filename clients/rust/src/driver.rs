@@ -24,8 +24,8 @@ use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use throng_protocol::cluster::ReadUpTo;
-use throng_protocol::ids::{ChannelId, GroupId, Position, Ts, UserId};
-use throng_protocol::message::{Asked, Place, Welcome};
+use throng_protocol::ids::{ChannelId, GroupId, Position, Ts};
+use throng_protocol::message::{Asked, Mute, Place, SetNotifications, Welcome};
 use throng_protocol::session::client::{
     Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId,
     RequestError as MachineError,
@@ -90,9 +90,8 @@ pub(crate) enum Command {
         reply: Answered<Answer>,
     },
     /// Ends at a time from now on, by the cluster's clock.
-    MuteFor {
-        group: GroupId,
-        user: UserId,
+    Expiring {
+        request: Expiring,
         span: Duration,
         reply: Answered<Answer>,
     },
@@ -106,8 +105,15 @@ pub(crate) enum Command {
         key: Key,
         id: u64,
     },
-    /// The user has read something: it is in [`Shared::read`].
+    /// Wakes the driver for [`Shared::read`] or [`Shared::activity`].
     Report,
+}
+
+/// A request whose expiry the driver fills in.
+#[derive(Debug)]
+pub(crate) enum Expiring {
+    Mute(Mute),
+    Level(SetNotifications),
 }
 
 /// What never waits behind commands.
@@ -139,6 +145,8 @@ pub(crate) struct Shared {
     pub(crate) chats: Mutex<HashMap<Key, Weak<Followed>>>,
     /// Read positions that the driver has not taken over, by channel.
     pub(crate) read: Mutex<BTreeMap<Key, Noted>>,
+    /// The last activity report that the driver has not taken over.
+    pub(crate) activity: Mutex<Option<bool>>,
 }
 
 impl Shared {
@@ -414,6 +422,10 @@ impl Driver {
 
     /// Carries out what the machine asks for.
     fn turn(&mut self) {
+        let activity = self.shared.activity.lock().take();
+        if let Some(active) = activity {
+            self.machine.set_active(self.now_ms(), active);
+        }
         while let Some(event) = self.machine.poll_event() {
             match event {
                 // It was asked for when the link came up, or before.

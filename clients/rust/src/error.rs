@@ -123,6 +123,7 @@ impl From<CommandError> for RequestError {
             | CommandError::Cursor(_)
             | CommandError::Signal { .. }
             | CommandError::Profile(_)
+            | CommandError::Field { .. }
             | CommandError::Count { .. } => Code::InvalidField,
             CommandError::QueueFull(_) => Code::TooManyRequests,
             CommandError::AlreadySubscribed => Code::AlreadyExists,
@@ -145,7 +146,7 @@ pub enum CloseReason {
     #[error("closed by the application")]
     Local,
     /// The cluster refused the session: the token is invalid, expired or of another cluster, or there is no common
-    /// protocol version.
+    /// protocol version. An open session ends with `token_invalid` when a back end signs the user out or erases the user.
     #[error("refused: {text}")]
     Refused {
         /// The protocol error code, if this build knows it.

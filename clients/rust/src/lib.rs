@@ -22,6 +22,7 @@ mod channels;
 mod chat;
 mod client;
 mod config;
+mod devices;
 mod driver;
 mod error;
 mod groups;
@@ -34,6 +35,7 @@ mod listing;
 mod live_list;
 mod members;
 mod mentions;
+mod notifications;
 mod outgoing;
 mod profiles;
 mod rate_limit;
@@ -59,6 +61,7 @@ pub use hidden::Hidden;
 pub use live_list::{ListItem, LiveList};
 pub use members::{Member, MemberPage, MemberQuery};
 pub use mentions::Mentioned;
+pub use notifications::{Notifications, NotifyScope};
 pub use outgoing::OutgoingMessage;
 pub use profiles::{Heading, HeadingUpdate, Profile, ProfileChange, ProfileChanges, ProfileUpdate};
 pub use rate_limit::RateLimit;
@@ -75,6 +78,7 @@ pub use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
 pub use throng_protocol::channel_list::ChannelList;
 pub use throng_protocol::cluster::ReadUpTo;
 pub use throng_protocol::code::{Class, Code};
+pub use throng_protocol::device::{Device, ListedDevice, PushKeys, PushToken};
 pub use throng_protocol::ids::{
     ChannelId, ChannelNumber, ClientMessageId, DeviceId, Epoch, GroupId, MessageId, NameError, Position,
     RoleId, Seq, Ts, UserGroupId, UserId, UserNumber,
@@ -85,6 +89,10 @@ pub use throng_protocol::message::{
     Signalled, Start, UnreadChannel,
 };
 pub use throng_protocol::model::{Change, How, Mention};
+pub use throng_protocol::notify::{
+    EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,
+    QuietHours, Relevance,
+};
 pub use throng_protocol::originals::{Original, Originals, Wanted};
 pub use throng_protocol::rate_limit::{Kind as LimitKind, Scope as LimitScope};
 pub use throng_protocol::session::client::{Draft, Signal, SyncFrom};

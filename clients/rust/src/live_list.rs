@@ -6,6 +6,7 @@ use throng_protocol::channel_list::ChannelList;
 use throng_protocol::code::Class;
 use throng_protocol::ids::GroupId;
 use throng_protocol::listing::ListRow;
+use throng_protocol::notify::EffectiveLevel;
 
 use crate::client::Client;
 use crate::error::RequestError;
@@ -33,6 +34,10 @@ pub struct ListItem<'a> {
     pub title: &'a str,
     /// The channel's name, counts, read position and last message.
     pub row: &'a ListRow,
+    /// The channel's notification level, without quiet hours.
+    pub level: EffectiveLevel,
+    /// The channel's share of [`LiveList::badge`].
+    pub badge: u64,
 }
 
 impl Client {
@@ -56,6 +61,11 @@ impl LiveList {
     pub fn hidden_rows(&self) -> Vec<ListItem<'_>> {
         let hidden = self.list.rows().filter(|(_, row)| row.hidden);
         hidden.map(|row| self.item(row)).collect()
+    }
+
+    /// The number for the app's icon: the sum of the rows' badges.
+    pub fn badge(&self) -> u64 {
+        self.list.badge()
     }
 
     /// The underlying list, for lookups, totals and [`Client::mark_all_read`].
@@ -84,6 +94,8 @@ impl LiveList {
             group_title: self.list.group_title(group).unwrap_or_default(),
             title: self.list.title(group, &row.channel).unwrap_or_default(),
             row,
+            level: self.list.level(group, &row.channel),
+            badge: self.list.channel_badge(group, &row.channel),
         }
     }
 }

@@ -14,10 +14,11 @@
 //! Send order: one send per (group, channel) is in flight, and the others wait. A retried send therefore
 //! cannot be overtaken, whichever edge or leader handles it; pipelining would require the server to reject a
 //! send while an earlier one is missing. A user's throughput in one channel is one message per round trip,
-//! and channels are independent. Last-writer-wins requests (mutes, drafts, pins, marks as unread, profiles)
-//! are ordered in the same way.
+//! and channels are independent. Last-writer-wins requests (mutes, drafts, pins, marks as unread, profiles,
+//! notification settings, devices) are ordered in the same way.
 
 mod absence;
+mod activity;
 mod calls;
 mod checks;
 mod delivery;
@@ -53,6 +54,7 @@ use crate::message::{
 };
 
 pub use crate::message::SyncFrom;
+use activity::Activity;
 use delivery::Orphans;
 pub use draft::Draft;
 pub use event::{
@@ -167,6 +169,7 @@ enum Purpose {
     Resume(BTreeSet<Key>),
     Unsubscribe(Key),
     GapSync(Key),
+    Activity,
 }
 
 /// Something to look at when its time comes. Entries may be stale; who fires checks.
@@ -183,6 +186,16 @@ enum Timer {
 struct InFlight {
     purpose: Purpose,
     since_ms: u64,
+}
+
+/// Encoded frames. `Debug` omits them, because they may contain access tokens and push tokens.
+#[derive(Default)]
+struct Frames(VecDeque<Bytes>);
+
+impl std::fmt::Debug for Frames {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} frames", self.0.len())
+    }
 }
 
 /// The client's session, across connections.
@@ -208,11 +221,12 @@ pub struct ClientMachine {
     subscriptions: Subscriptions,
     orphans: Orphans,
     keepalive: KeepAlive,
+    activity: Activity,
     timers: BTreeSet<(u64, Timer)>,
     ack_at_ms: Option<u64>,
     paused: bool,
     jitter: Jitter,
-    transmit: VecDeque<Bytes>,
+    transmit: Frames,
     events: VecDeque<ClientEvent>,
 }
 
@@ -236,17 +250,18 @@ impl ClientMachine {
             subscriptions: Subscriptions::default(),
             orphans: Orphans::default(),
             keepalive: KeepAlive::default(),
+            activity: Activity::default(),
             timers: BTreeSet::new(),
             ack_at_ms: None,
             paused: false,
-            transmit: VecDeque::new(),
+            transmit: Frames::default(),
             events: VecDeque::new(),
         }
     }
 
     /// A connection is up; the control stream is open.
     pub fn handle_connected(&mut self, now_ms: u64) {
-        self.transmit.clear();
+        self.transmit.0.clear();
         self.enter(Phase::Hello, now_ms);
         self.keepalive = KeepAlive::default();
         self.edge = None;
@@ -261,9 +276,10 @@ impl ClientMachine {
     /// The connection is gone. Requests in flight go out again on the next one.
     pub fn handle_disconnected(&mut self, now_ms: u64) {
         self.enter(Phase::Disconnected, now_ms);
-        self.transmit.clear();
+        self.transmit.0.clear();
         self.ack_at_ms = None;
         self.orphans.clear();
+        self.activity.disconnected();
         let in_flight = std::mem::take(&mut self.in_flight);
         for flight in in_flight.into_values() {
             if let Purpose::Operation(op) = flight.purpose {
@@ -384,6 +400,7 @@ impl ClientMachine {
             (Purpose::Operation(op), answer) => self.answer_with(op, answer),
             (Purpose::Resume(left), Message::Done(_)) => self.resume_done(left),
             (Purpose::Unsubscribe(key), Message::Done(_)) => self.unsubscribed(&key),
+            (Purpose::Activity, Message::Done(_)) => self.activity.answered(),
             (Purpose::Probe(key), Message::Page(page)) => self.probed(&key, page.epoch),
             (Purpose::GapSync(key), Message::Page(page)) => self.gap_page(now_ms, &key, page),
             (_, answer) => {
@@ -413,6 +430,7 @@ impl ClientMachine {
             }
             Some(Purpose::Unsubscribe(key)) => self.unsubscribed(&key),
             Some(Purpose::GapSync(key)) => self.gap_refused(now_ms, &key, error),
+            Some(Purpose::Activity) => self.activity_refused(now_ms, &error),
             Some(Purpose::Resume(_)) | None => {}
         }
     }
@@ -420,7 +438,9 @@ impl ClientMachine {
     fn handle_connection_error(&mut self, error: message::Error) {
         let opening = !matches!(self.phase, Phase::Open | Phase::Leaving { .. });
         let closes = error.known_code().is_none_or(Code::closes);
-        if opening && error.class == Class::Fatal {
+        // After a sign-out, an edge accepts the old token again before it closes the session: reconnecting would never end.
+        let is_revoked = error.known_code() == Some(Code::TokenInvalid);
+        if is_revoked || opening && error.class == Class::Fatal {
             self.die(DisconnectReason::Refused(error));
         } else if opening || closes {
             self.die(DisconnectReason::Server(error));
@@ -446,6 +466,7 @@ impl ClientMachine {
         if self.ack_at_ms.is_some_and(|at_ms| at_ms <= now_ms) {
             self.flush_acks();
         }
+        self.activity.handle_timeout(now_ms);
         self.keep_alive(now_ms);
         self.pump(now_ms);
     }
@@ -472,7 +493,7 @@ impl ClientMachine {
         };
         let ack = self.ack_at_ms.map(|at_ms| (at_ms, Reason::Ack));
         let alive = self.keepalive_due();
-        [timer, phase, ack, alive]
+        [timer, phase, ack, alive, self.activity.poll_timeout()]
             .into_iter()
             .flatten()
             .min_by_key(|due| due.0)
@@ -480,7 +501,7 @@ impl ClientMachine {
 
     /// The next frame for the control stream.
     pub fn poll_transmit(&mut self) -> Option<Bytes> {
-        self.transmit.pop_front()
+        self.transmit.0.pop_front()
     }
 
     /// The next event.
@@ -542,7 +563,7 @@ impl ClientMachine {
     }
 
     fn transmit(&mut self, message: impl Into<Message>) {
-        self.transmit.push_back(message.into().encode());
+        self.transmit.0.push_back(message.into().encode());
     }
 
     fn request(&mut self, now_ms: u64, purpose: Purpose, build: impl FnOnce(RequestId) -> Message) {
@@ -561,10 +582,13 @@ impl ClientMachine {
         self.in_flight.len() < usize::try_from(max).unwrap_or(usize::MAX)
     }
 
-    /// Sends what may be sent: resumes, then subscriptions and gaps, then commands.
+    /// Sends what may be sent: resumes, then subscriptions and gaps, then commands, then the activity report.
     fn pump(&mut self, now_ms: u64) {
         while self.phase == Phase::Open && self.has_slot() {
-            if !self.start_subscription(now_ms) && !self.start_operation(now_ms) {
+            if !self.start_subscription(now_ms)
+                && !self.start_operation(now_ms)
+                && !self.start_activity(now_ms)
+            {
                 break;
             }
         }

@@ -88,6 +88,7 @@ impl Driver {
         self.next = Next::default();
         self.token = Token::None;
         self.turn();
+        self.machine.set_active(self.now_ms(), false);
         for place in self.done_with(Shared::handled) {
             self.save_position_at_once(&place);
         }

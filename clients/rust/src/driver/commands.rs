@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use throng_planted::planted;
-use throng_protocol::ids::{ClientMessageId, GroupId, MessageId, Position, UserId};
-use throng_protocol::message::{self, Asked, Mute, UNSENT};
+use throng_protocol::ids::{ClientMessageId, MessageId, Position};
+use throng_protocol::message::{self, Asked, Mute};
+use throng_protocol::notify::NotifySetting;
 use throng_protocol::session::client::{
     Answer, CommandError, OpId, RequestError as MachineError, SubscribeFrom, SubscribedAt,
 };
 use tokio::sync::oneshot;
 
-use super::{Answered, Command, Driver, Key, Reply, Shared};
+use super::{Answered, Command, Driver, Expiring, Key, Reply, Shared};
 use crate::client::{Ack, PendingSend};
 use crate::error::{ConnectError, RequestError};
 use crate::store::{LocalStore, StoreError, StoredSend};
@@ -61,12 +62,7 @@ impl Driver {
                 let taken = self.machine.ask(self.now_ms(), asked);
                 self.await_answer(taken, Reply::Internal(reply));
             }
-            Command::MuteFor {
-                group,
-                user,
-                span,
-                reply,
-            } => self.handle_mute(group, user, span, reply),
+            Command::Expiring { request, span, reply } => self.handle_expiring(request, span, reply),
             Command::Subscribe {
                 key,
                 from,
@@ -103,16 +99,23 @@ impl Driver {
         self.await_answer(taken, Reply::Ask(reply));
     }
 
-    fn handle_mute(&mut self, group: GroupId, user: UserId, span: Duration, reply: Answered<Answer>) {
-        let span_ms = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        let until_ms = self.machine.server_time_ms(self.now_ms()).saturating_add(span_ms);
-        let mute = Mute {
-            request: UNSENT,
-            group,
-            user,
-            until_ms,
+    fn handle_expiring(&mut self, request: Expiring, span: Duration, reply: Answered<Answer>) {
+        let server_ms = match self.machine.server_time_ms(self.now_ms()) {
+            // Before the first session, the device's clock is the only estimate.
+            0 => throng_transport::clock::now_ms(),
+            server_ms => server_ms,
         };
-        self.handle_ask(mute.into(), reply);
+        let until_ms = server_ms.saturating_add(u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
+        let asked = match request {
+            Expiring::Mute(mute) => Mute { until_ms, ..mute }.into(),
+            Expiring::Level(mut set) => {
+                set.setting = set
+                    .setting
+                    .map(|setting| NotifySetting::until(setting.level, until_ms));
+                set.into()
+            }
+        };
+        self.handle_ask(asked, reply);
     }
 
     fn handle_subscribe(&mut self, key: Key, from: From, reader: Reader, reply: Answered<Subscription>) {

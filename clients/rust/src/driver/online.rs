@@ -301,18 +301,20 @@ impl Driver {
         };
         let code = u16::try_from(*code).ok().and_then(Code::from_number);
         match code {
-            Some(code) if !self.welcomed && code.class() == Class::Fatal => Leave::Close(
-                CloseReason::Refused {
-                    code: Some(code),
-                    number: code.number(),
-                    text: if reason.is_empty() {
-                        code.name().to_owned()
-                    } else {
-                        reason.clone()
+            Some(code) if code == Code::TokenInvalid || !self.welcomed && code.class() == Class::Fatal => {
+                Leave::Close(
+                    CloseReason::Refused {
+                        code: Some(code),
+                        number: code.number(),
+                        text: if reason.is_empty() {
+                            code.name().to_owned()
+                        } else {
+                            reason.clone()
+                        },
                     },
-                },
-                None,
-            ),
+                    None,
+                )
+            }
             Some(Code::RateLimited) => self.connection_capped(reason, 0),
             _ => Leave::Reconnect(closed.to_string()),
         }

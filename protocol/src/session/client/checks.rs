@@ -5,7 +5,7 @@ use crate::limits::{
     BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, FRAME_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX,
     MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
 };
-use crate::message::{Request, Send, Signal};
+use crate::message::{Request, Send, SetNotifications, SetQuietHours, Signal};
 use crate::model::{Qualities, check_expansion};
 
 /// The most that the other fields of a `Send` take: two names, numbers, and the book-keeping of its table.
@@ -29,6 +29,20 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         Request::ReadGroupProfile(read) => at_most("channels", read.channels.len(), CHANNEL_PROFILES_MAX)?,
         Request::SetProfile(set) => set.check().map_err(CommandError::Profile)?,
         Request::SetGroupProfile(set) => set.check().map_err(CommandError::Profile)?,
+        Request::SetNotifications(set) => check_notifications(set)?,
+        Request::SetQuietHours(SetQuietHours {
+            hours: Some(hours), ..
+        }) => {
+            hours
+                .check()
+                .map_err(|error| invalid(error.field, error.problem))?;
+        }
+        Request::RegisterDevice(register) => {
+            register
+                .device
+                .check()
+                .map_err(|error| invalid(error.field, error.problem))?;
+        }
         // In any order for applications; the wire wants them ascending.
         Request::Hide(hide) => {
             crate::sort::sort_by(&mut hide.seqs, Ord::cmp);
@@ -37,6 +51,21 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         _ => {}
     }
     Ok(request)
+}
+
+fn invalid(field: &'static str, problem: &'static str) -> CommandError {
+    CommandError::Field { field, problem }
+}
+
+/// Only the cluster checks that an expiry is in the future: the device's clock may be wrong.
+fn check_notifications(set: &SetNotifications) -> Result<(), CommandError> {
+    if set.group.is_none() && (set.as_default || set.channel.is_some()) {
+        return Err(invalid("group", "is required for a default or a channel"));
+    }
+    match set.as_default && set.setting.is_some_and(|setting| setting.until_ms != 0) {
+        true => Err(invalid("until_ms", "only a user's own level can expire")),
+        false => Ok(()),
+    }
 }
 
 fn at_most(field: &'static str, count: usize, max: usize) -> Result<(), CommandError> {

@@ -269,6 +269,14 @@ pub enum CommandError {
         /// The limit.
         max: usize,
     },
+    /// A field of a notification setting or device is invalid. The error never quotes its value, which may be a secret.
+    #[error("{field}: {problem}")]
+    Field {
+        /// The field's name.
+        field: &'static str,
+        /// The requirement that it misses.
+        problem: &'static str,
+    },
     /// The channel is subscribed to already.
     #[error("already subscribed to the channel")]
     AlreadySubscribed,
@@ -290,7 +298,7 @@ pub enum CommandError {
 /// Why the shell is told to close a connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DisconnectReason {
-    /// The cluster refused the session; another connection will not help.
+    /// The cluster refused the session or revoked its token; another connection will not help.
     #[error("refused: {} ({})", .0.message, .0.code)]
     Refused(message::Error),
     /// The cluster ended this connection; another may work.

@@ -29,6 +29,10 @@ pub(super) enum Line {
     Profile,
     /// Writes of the title and topic of a group or channel.
     GroupProfile(GroupId, Option<ChannelId>),
+    /// Writes and reads of the notification settings in a group, or of the global ones.
+    Notifications(Option<GroupId>),
+    /// Writes and reads of the user's devices.
+    Devices,
 }
 
 impl Operations {
@@ -61,6 +65,10 @@ impl Operations {
             }
             Request::SetProfile(_) => Line::Profile,
             Request::SetGroupProfile(set) => Line::GroupProfile(set.group.clone(), set.channel.clone()),
+            Request::SetNotifications(set) => Line::Notifications(set.group.clone()),
+            Request::ReadNotifications(read) => Line::Notifications(read.group.clone()),
+            Request::SetQuietHours(_) => Line::Notifications(None),
+            Request::RegisterDevice(_) | Request::ReadDevices(_) | Request::RemoveDevice(_) => Line::Devices,
             _ => return Vec::new(),
         }]
     }

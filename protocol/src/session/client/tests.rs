@@ -9,6 +9,7 @@ mod lines;
 mod mentions;
 mod model;
 mod moving;
+mod notifications;
 mod opens;
 mod rate_limits;
 mod retention;

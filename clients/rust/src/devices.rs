@@ -1,0 +1,57 @@
+//! The user's devices, sign-out and activity.
+
+use throng_protocol::code::Code;
+use throng_protocol::device::{Device, ListedDevice};
+use throng_protocol::ids::DeviceId;
+use throng_protocol::message::{ReadDevices, RegisterDevice, RemoveDevice, UNSENT};
+
+use crate::client::Client;
+use crate::driver::Command;
+use crate::error::RequestError;
+
+impl Client {
+    /// Registers this installation under [`ClientConfig::device`](crate::ClientConfig::device), replacing an earlier
+    /// registration of that name. Any other device loses the push token. Call it on every start: it is cheap if nothing
+    /// has changed.
+    pub async fn register_device(&self, device: Device) -> Result<(), RequestError> {
+        let (request, name) = (UNSENT, None);
+        self.ask(RegisterDevice {
+            request,
+            name,
+            device,
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Lists the user's registered devices, ordered by name.
+    pub async fn devices(&self) -> Result<Vec<ListedDevice>, RequestError> {
+        Ok(self.ask(ReadDevices { request: UNSENT }).await?.devices)
+    }
+
+    /// Removes a device of the user. Idempotent. The device's sessions stay open.
+    pub async fn remove_device(&self, name: &DeviceId) -> Result<(), RequestError> {
+        let (request, name) = (UNSENT, Some(name.clone()));
+        self.ask(RemoveDevice { request, name }).await.map(drop)
+    }
+
+    /// Removes this device's registration and then closes the client. After an error the device may still be registered,
+    /// so the client stays open for another attempt. The local store is not cleared.
+    pub async fn sign_out(&self) -> Result<(), RequestError> {
+        let (request, name) = (UNSENT, None);
+        match self.ask(RemoveDevice { request, name }).await {
+            // An older cluster has no devices.
+            Err(error) if error.code != Some(Code::NotSupported) => return Err(error),
+            _ => self.close().await,
+        }
+        Ok(())
+    }
+
+    /// Reports user input (`true`), or that the app is no longer visible (`false`). The user is active for 60 s after the
+    /// last input, and idle after [`Self::background`]. Only changes are sent, so call it on every input.
+    pub fn set_active(&self, active: bool) {
+        if self.shared.activity.lock().replace(active).is_none() {
+            self.commands.leave(Command::Report);
+        }
+    }
+}
