@@ -21,6 +21,7 @@ mod mentions;
 mod metrics;
 mod moves;
 mod nodes;
+mod notifications;
 mod overload;
 mod presence;
 mod rate_limits;

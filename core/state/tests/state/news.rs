@@ -48,23 +48,30 @@ struct Reader {
     read: u64,
     list: ChannelList,
     asked: usize,
+    /// The mentions by name at the last refresh. News do not change them.
+    named: u64,
 }
 
 impl Reader {
     /// What the shard says now.
     fn told(&self, both: &Both) -> ListRow {
+        row(self.counted(both), self.read)
+    }
+
+    fn counted(&self, both: &Both) -> ChannelUnread {
         let position = Position {
             epoch: Epoch(1),
             seq: Seq(self.read),
         };
         let claims = message(self.number, 1, "").claims;
         let found = query::unread(&both.shard, &ask(C, Some(position)), &claims, NOW);
-        row(found.expect("readable").expect("the channel is here"), self.read)
+        found.expect("readable").expect("the channel is here")
     }
 
     fn refresh(&mut self, both: &Both) {
         let rows = vec![self.told(both)];
         self.asked += 1;
+        self.named = self.counted(both).named;
         self.list.apply(List {
             request: 1,
             version: "v".into(),
@@ -103,11 +110,12 @@ proptest! {
     fn news_make_of_a_list_what_the_shard_would_say(
         steps in prop::collection::vec((any_step(), any::<bool>()), 1..120),
         reads in prop::array::uniform4(0..60_u64),
+        level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
     ) {
         let mut both = Both::new();
-        both.raise();
+        both.raise_to(level);
         let mut readers: Vec<Reader> = (1..=USERS)
-            .map(|number| Reader { number, read: 0, list: ChannelList::default(), asked: 0 })
+            .map(|number| Reader { number, read: 0, list: ChannelList::default(), asked: 0, named: 0 })
             .collect();
         let mut since = both.shard.index;
         readers.iter_mut().for_each(|reader| reader.refresh(&both));
@@ -129,6 +137,7 @@ proptest! {
                 reader.hear(&both, &news);
                 let held = reader.list.get(&group("g"), &info(C.0).channel).expect("it is in the list");
                 prop_assert_eq!(held, &reader.told(&both), "user {}", reader.number);
+                prop_assert_eq!(reader.named, reader.counted(&both).named, "user {}", reader.number);
                 // Now and then a user reads on, and asks.
                 if number % 7 == reader.number as usize {
                     reader.read = reader.read.max(reads[reader.number as usize - 1].min(both.log.len() as u64));
@@ -148,6 +157,7 @@ fn messages_alone_are_news_for_which_nobody_asks() {
         read: 0,
         list: ChannelList::default(),
         asked: 0,
+        named: 0,
     };
     reader.refresh(&both);
     for id in 1..=50 {

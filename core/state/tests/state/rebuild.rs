@@ -269,3 +269,25 @@ fn whatever_either_shard_has_lost_what_is_told_afterwards_holds() {
         assert!(fences.count == 1 && fences.last > fences.floor, "{fences:?}");
     }
 }
+
+#[test]
+fn notification_settings_survive_only_with_their_group() {
+    use crate::notification_settings::{followers, session_shard, set, settings};
+
+    let (mut backup, mut session) = (Backup::new(), session_shard());
+    let all = Some(throng_protocol::notify::NotifyLevel::All);
+    // The management shard has lost the creation of `lost`, and the deletion and re-creation of `g`.
+    for (number, of) in [(1, ("g", 1)), (2, ("g", 5)), (3, ("lost", 1))] {
+        session.reply(&set(number, of, None, all));
+    }
+    rebuild(&mut [
+        (META_SHARD, &mut backup.meta),
+        (IN_MAP, &mut backup.management),
+        (ShardId(201), &mut session),
+    ]);
+    let kept =
+        [(1, "g"), (2, "g"), (3, "lost")].map(|(number, name)| settings(&session, number, name).is_some());
+    assert_eq!(kept, [true, false, false]);
+    assert_eq!(followers(&session, "g", 0), [(1, 1)]);
+    assert_eq!(followers(&session, "lost", 0), []);
+}

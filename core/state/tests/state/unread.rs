@@ -49,6 +49,7 @@ fn any_mentions() -> impl Strategy<Value = Vec<u64>> {
         3 => Just(Vec::new()),
         1 => Just(vec![0]),
         1 => prop::sample::subsequence((1..=USERS).collect::<Vec<_>>(), 1..=2),
+        1 => (1..=USERS).prop_map(|user| vec![0, user]),
     ]
 }
 
@@ -120,7 +121,11 @@ impl Both {
     }
 
     pub fn raise(&mut self) {
-        let level = Level::SECOND.number();
+        self.raise_to(Level::SECOND);
+    }
+
+    pub fn raise_to(&mut self, level: Level) {
+        let level = level.number();
         assert_eq!(self.shard.reply(&Command::Raise { level }), Reply::Done);
         self.first = self.log.len() + 1;
     }
@@ -143,12 +148,10 @@ impl Both {
             Change::Modify {
                 mentions: Some(mentions),
                 ..
-            } => Some(match mentions.all {
-                true => vec![0],
-                false => (1..=USERS)
-                    .filter(|number| mentions.users.contains(&user(*number)))
-                    .collect(),
-            }),
+            } => {
+                let named = (1..=USERS).filter(|number| mentions.users.contains(&user(*number)));
+                Some(named.chain(mentions.all.then_some(0)).collect())
+            }
             _ => None,
         };
         let mut change = change(sender, self.id, place as u64 + 1, made);
@@ -242,6 +245,12 @@ impl Both {
             let mentions = &self.log[**place - 1].mentions;
             mentions.contains(&0) || mentions.contains(&reader)
         });
+        // Cluster version 2 does not record the names beside a mention of everybody.
+        let is_exact = query::level(&self.shard).expect("readable") >= Level::THIRD;
+        let named = expected.iter().filter(|place| {
+            let mentions = &self.log[**place - 1].mentions;
+            mentions.contains(&reader) && (is_exact || !mentions.contains(&0))
+        });
         let hidden: Vec<Seq> = (1..=self.log.len())
             .filter(hidden)
             .map(|place| Seq(place as u64))
@@ -267,6 +276,7 @@ impl Both {
             reader,
             after
         );
+        prop_assert_eq!(found.named, named.count() as u64, "{} after {}", reader, after);
         let seen = |place: &usize| {
             let sent = &self.log[place - 1];
             let is_for = sent.targets.is_empty() || sent.targets.contains(&reader) || sent.sender == reader;
@@ -289,10 +299,11 @@ proptest! {
     fn what_is_unread_is_what_a_recount_finds(
         before in prop::collection::vec(any_step(), 0..20),
         steps in prop::collection::vec(any_step(), 1..200),
+        level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
     ) {
         let mut both = Both::new();
         before.into_iter().for_each(|step| both.run(step));
-        both.raise();
+        both.raise_to(level);
         for (number, step) in steps.into_iter().enumerate() {
             both.run(step);
             if number % 16 == 0 {
@@ -314,10 +325,11 @@ proptest! {
     fn what_was_written_before_counts_when_it_is_recorded(
         before in prop::collection::vec(any_step(), 0..350),
         steps in prop::collection::vec((any_step(), any::<bool>()), 0..30),
+        level in prop::sample::select(vec![Level::SECOND, Level::THIRD]),
     ) {
         let mut both = Both::new();
         before.into_iter().for_each(|step| both.run(step));
-        both.raise();
+        both.raise_to(level);
         for (step, records) in steps {
             both.run(step);
             if records {

@@ -1,0 +1,79 @@
+//! Counts of mentions by name, for messages that also mention everybody. The model in `unread` covers edits, recalls and retention.
+
+use throng_protocol::ids::{Epoch, Position, Seq};
+use throng_protocol::model::{Mentions, Permissions, Qualities};
+use throng_state::limits::MIXED_MENTIONS_COUNTED_MAX;
+use throng_state::testing::MapView;
+use throng_state::{Command, query};
+
+use crate::support::*;
+use crate::unread::{C, ask};
+
+fn shard() -> MapView {
+    let mut shard = message_shard(1);
+    shard.reply(&Command::Raise { level: 3 });
+    shard
+}
+
+/// A message of user 1 that mentions everybody and some users.
+fn announcement(id: u64, users: &[u64]) -> Command {
+    let mut message = message(1, id, "hi");
+    message.claims.permissions = Permissions::ALL;
+    let mentions = Mentions {
+        all: true,
+        users: users.iter().copied().map(user).collect(),
+        ..Mentions::default()
+    };
+    let said = Qualities {
+        mentions,
+        ..Qualities::default()
+    };
+    message.qualities = kept(said).boxed();
+    append(&message)
+}
+
+/// The mentions of user 2 after a position, and those by name.
+fn counts(shard: &MapView, after: u64) -> (u64, u64) {
+    let position = Position {
+        epoch: Epoch(1),
+        seq: Seq(after),
+    };
+    let found = query::unread(shard, &ask(C, Some(position)), &message(2, 1, "").claims, NOW);
+    let found = found.expect("readable").expect("the channel is here");
+    (found.mentions, found.named)
+}
+
+#[test]
+fn names_beside_everybody_write_no_further_record() {
+    let [plain, named] = [&[][..], &[2, 3]].map(|users| shard().run(&announcement(1, users)).1.len());
+    assert_eq!(plain, named);
+}
+
+#[test]
+fn names_beside_everybody_are_found_at_every_level_of_the_tree() {
+    let mut shard = shard();
+    let named = [1, 63, 64, 127, 4_095, 4_096, 4_160];
+    for seq in 1..=4_160 {
+        match named.contains(&seq) {
+            true => shard.reply(&announcement(seq, &[2])),
+            false => shard.reply(&append(&message(1, seq, "hi"))),
+        };
+    }
+    for after in named.into_iter().flat_map(|seq| [seq - 1, seq]) {
+        let expected = named.iter().filter(|seq| **seq > after).count() as u64;
+        assert_eq!(counts(&shard, after), (expected, expected), "after {after}");
+    }
+}
+
+#[test]
+fn only_the_newest_of_very_many_count_by_name() {
+    let mut shard = shard();
+    let max = MIXED_MENTIONS_COUNTED_MAX as u64;
+    for id in 1..=max {
+        shard.reply(&announcement(id, &[2]));
+    }
+    shard.reply(&announcement(max + 1, &[]));
+    assert_eq!(counts(&shard, 0), (max + 1, max));
+    shard.reply(&announcement(max + 2, &[3]));
+    assert_eq!(counts(&shard, 0), (max + 2, max - 1));
+}

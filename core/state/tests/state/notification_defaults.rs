@@ -1,0 +1,216 @@
+//! Notification defaults of groups and channels: rights, bounds, deletion and the `large` flag.
+
+use bytes::Bytes;
+use throng_protocol::cluster::{GroupLimits, NotifyReply, group_mark};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, GroupRef, UserNumber};
+use throng_protocol::model::{AccessChange, Permissions};
+use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, GroupDefaults, NotifyLevel};
+use throng_protocol::placement::Plane;
+use throng_state::command::{ManagementCommand, SetNotifyDefault};
+use throng_state::erasure::{Step, Subject, Task};
+use throng_state::testing::MapView;
+use throng_state::{Command, Reply, Verdict, keys, query};
+
+use crate::support::*;
+
+/// A group `g` of its creator 1 and further members up to `members`, with the channels `hall` and the private `vault`.
+fn town(level: u16, members: u64) -> MapView {
+    let mut shard = MapView::new(Plane::Management);
+    shard.reply(&Command::Raise { level });
+    shard.reply(&create_group("g", 1));
+    shard.reply(&join_all("g", &(2..=members).collect::<Vec<_>>()));
+    shard.reply(&create_private("g", "hall", false));
+    shard.reply(&create_private("g", "vault", true));
+    shard
+}
+
+fn set(name: Option<&str>, by: Option<u64>, level: Option<NotifyLevel>) -> Command {
+    Command::Management(ManagementCommand::SetNotifyDefault(SetNotifyDefault {
+        app: app(),
+        group: group("g"),
+        channel: name.map(channel),
+        by: by.map(UserNumber),
+        level,
+    }))
+}
+
+fn defaults(shard: &MapView) -> GroupDefaults {
+    let (app, group) = (&app(), &group("g"));
+    query::group_defaults(shard, GroupRef { app, group }).expect("readable")
+}
+
+fn resolve(shard: &MapView, name: &str, by: u64) -> Verdict<NotifyReply> {
+    let (app, group) = (&app(), &group("g"));
+    let (name, by) = (channel(name), Some(UserNumber(by)));
+    query::defaults_for(shard, GroupRef { app, group }, Some(&name), by).expect("readable")
+}
+
+fn number_of(shard: &MapView, name: &str) -> ChannelNumber {
+    let info = query::channel_by_name(shard, &app(), &group("g"), &channel(name));
+    info.expect("readable").expect("a channel").number
+}
+
+fn delete_channel(shard: &mut MapView, name: &str) {
+    let (channel, number) = (channel(name), number_of(shard, name));
+    shard.reply(&access(AccessChange::DeleteChannel { channel, number }));
+}
+
+/// The number of entries in the change log, which must all be of the group.
+fn logged(shard: &MapView) -> usize {
+    let marks = query::profile_changes(shard, 0).expect("readable").marks;
+    assert!(marks.iter().all(|mark| *mark == group_mark(&app(), &group("g"))));
+    marks.len()
+}
+
+#[test]
+fn a_default_needs_manage_and_only_a_change_is_logged() {
+    let mut shard = town(3, 3);
+    let named = Some(NotifyLevel::Named);
+    refused(&mut shard, &set(None, Some(2), named), Code::Forbidden);
+    refused(&mut shard, &set(None, Some(9), named), Code::NotMember);
+    shard.reply(&put_role("admin", Permissions::MANAGE));
+    shard.reply(&assign(2, &["admin"]));
+    assert_eq!(shard.reply(&set(None, Some(2), named)), Reply::Done);
+    assert_eq!(shard.reply(&set(Some("hall"), Some(2), named)), Reply::Done);
+    unchanged(&mut shard, &set(Some("hall"), None, named), &Reply::Done);
+    let found = defaults(&shard);
+    assert_eq!(found.level, named);
+    assert_eq!(
+        found.channels,
+        [(number_of(&shard, "hall"), NotifyLevel::Named)].into()
+    );
+    shard.reply(&set(None, None, None));
+    shard.reply(&set(Some("hall"), None, None));
+    assert!(
+        !shard
+            .records
+            .contains_key(&keys::group_defaults(&app(), &group("g")))
+    );
+    assert_eq!(logged(&shard), 4);
+}
+
+#[test]
+fn an_invisible_channel_is_answered_like_an_unknown_one() {
+    let mut shard = town(3, 3);
+    shard.reply(&put_role("admin", Permissions::MANAGE));
+    shard.reply(&assign(2, &["admin"]));
+    shard.reply(&set(Some("vault"), None, Some(NotifyLevel::None)));
+    let Ok(NotifyReply::Defaults { defaults, channel }) = resolve(&shard, "hall", 2) else {
+        panic!("the channel is public");
+    };
+    assert_eq!(
+        (defaults.channels.len(), channel),
+        (0, Some(number_of(&shard, "hall")))
+    );
+    assert!(matches!(
+        resolve(&shard, "hall", 9),
+        Err(Reply::Refused {
+            code: Code::NotMember,
+            ..
+        })
+    ));
+
+    let write = set(Some("vault"), Some(2), None);
+    refused(&mut shard, &write, Code::ChannelUnknown);
+    let invisible = (resolve(&shard, "vault", 2), shard.reply(&write));
+    delete_channel(&mut shard, "vault");
+    assert_eq!(invisible, (resolve(&shard, "vault", 2), shard.reply(&write)));
+}
+
+#[test]
+fn defaults_do_not_pass_to_a_new_channel_or_group_of_the_name() {
+    let mut shard = town(3, 501);
+    for name in [None, Some("hall"), Some("vault")] {
+        shard.reply(&set(name, None, Some(NotifyLevel::None)));
+    }
+    shard.reply(&leave("g", 2));
+    delete_channel(&mut shard, "hall");
+    let old = defaults(&shard);
+    assert!(old.large && old.channels.keys().eq([&number_of(&shard, "vault")]));
+
+    shard.reply(&access(AccessChange::DeleteGroup { since: old.since }));
+    refused(&mut shard, &set(None, None, None), Code::GroupUnknown);
+    shard.reply(&create_group("g", 1));
+    let new = defaults(&shard);
+    assert!(new.since > old.since);
+    assert_eq!((new.large, new.level, new.channels.len()), (false, None, 0));
+}
+
+#[test]
+fn the_channel_defaults_of_a_group_are_bounded() {
+    let mut shard = town(3, 1);
+    let limits = GroupLimits {
+        channels: Some(2_000),
+        ..GroupLimits::default()
+    };
+    let (app, group) = (app(), group("g"));
+    shard.reply(&Command::Management(ManagementCommand::SetLimits {
+        app,
+        group,
+        limits,
+    }));
+    let none = Some(NotifyLevel::None);
+    for number in 0..CHANNEL_SETTINGS_MAX {
+        let name = number.to_string();
+        shard.reply(&create_private("g", &name, false));
+        assert_eq!(shard.reply(&set(Some(&name), None, none)), Reply::Done);
+    }
+    refused(&mut shard, &set(Some("hall"), None, none), Code::GroupLimit);
+    assert_eq!(
+        shard.reply(&set(Some("7"), None, Some(NotifyLevel::All))),
+        Reply::Done
+    );
+    delete_channel(&mut shard, "7");
+    assert_eq!(shard.reply(&set(Some("hall"), None, none)), Reply::Done);
+}
+
+#[test]
+fn a_group_stays_large_however_it_grows_and_shrinks() {
+    let erase = Command::Erase(Step {
+        task: Task::Leave,
+        subjects: vec![Subject {
+            app: app(),
+            user: user(2),
+            number: UserNumber(2),
+            messages: false,
+        }],
+        cursor: Bytes::new(),
+        proposed_ms: NOW,
+    });
+    for (grow, shrink) in [
+        (join("g", 501), leave("g", 2)),
+        (join_all("g", &[500, 501]), kick("g", 2, None)),
+        (join("g", 501), erase),
+    ] {
+        let mut shard = town(3, 500);
+        assert_eq!((defaults(&shard).large, logged(&shard)), (false, 0));
+        shard.reply(&grow);
+        assert_eq!((defaults(&shard).large, logged(&shard)), (true, 1));
+        shard.reply(&shrink);
+        assert!(
+            grant_now(&shard, 2).is_none() && defaults(&shard).large,
+            "{shrink:?}"
+        );
+        shard.reply(&join("g", 502));
+        assert_eq!((defaults(&shard).large, logged(&shard)), (true, 1));
+    }
+}
+
+#[test]
+fn a_group_that_is_large_at_the_upgrade_stays_large() {
+    let mut shard = town(2, 501);
+    shard.reply(&leave("g", 2));
+    shard.reply(&join("g", 2));
+    assert_eq!((defaults(&shard).large, logged(&shard)), (false, 0));
+    assert!(
+        !shard
+            .records
+            .contains_key(&keys::group_defaults(&app(), &group("g")))
+    );
+    shard.reply(&Command::Raise { level: 3 });
+    assert!(defaults(&shard).large);
+    shard.reply(&leave("g", 2));
+    shard.reply(&leave("g", 3));
+    assert!(defaults(&shard).large);
+}

@@ -1,0 +1,143 @@
+//! Notification settings and defaults on their shards.
+
+use throng_protocol::cluster::{
+    GroupRequest, NodeRequest, NotifyChange, NotifyReply, NotifyRequest, PeerId, Reply, Request,
+    UpgradeRequest, UserRequest,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ShardId, UserNumber};
+use throng_protocol::model::Level;
+use throng_protocol::notify::{
+    GroupDefaults, LocalTime, NotifyLevel, NotifySetting, QuietHours, UserSettings,
+};
+
+use crate::support::{TestCluster, TestPeer, app, channel, group, until_async, user};
+
+/// The one session shard of these clusters.
+const SESSION: ShardId = ShardId(201);
+
+/// 2026-01-04 23:30 UTC, a Sunday.
+const SUNDAY_NIGHT_MS: u64 = 1_767_569_400_000;
+
+fn change(number: UserNumber, change: NotifyChange) -> Request {
+    let (app, user) = (app(), user("ann"));
+    Request::Notify(NotifyRequest::Change {
+        app,
+        user,
+        number,
+        change,
+    })
+}
+
+fn set_default(by: Option<UserNumber>) -> Request {
+    Request::Notify(NotifyRequest::SetDefault {
+        app: app(),
+        group: group("town"),
+        channel: Some(channel("hall")),
+        by,
+        level: Some(NotifyLevel::Named),
+    })
+}
+
+async fn settings(edge: &TestPeer, number: UserNumber) -> (UserSettings, Option<LocalTime>) {
+    let request = Request::Notify(NotifyRequest::Settings {
+        app: app(),
+        user: user("ann"),
+        number,
+        group: Some(group("town")),
+        at_ms: SUNDAY_NIGHT_MS,
+    });
+    let Ok(Reply::Notify(reply)) = edge.ask(&request).await else {
+        panic!("no reply")
+    };
+    let NotifyReply::Settings { settings, local } = *reply else {
+        panic!("{reply:?}")
+    };
+    (settings, local)
+}
+
+/// The settings and the defaults of `town`, as an edge reads them for a list.
+async fn listed(edge: &TestPeer, number: UserNumber) -> (UserSettings, GroupDefaults) {
+    let request = UserRequest::Reads {
+        app: app(),
+        user: user("ann"),
+        channels: Vec::new(),
+        settings: Some((number, vec![group("town"), group("village")])),
+    };
+    let Ok(Reply::Reads(reads)) = edge.ask(&request.into()).await else {
+        panic!("no reads")
+    };
+    let request = GroupRequest::MemberChannels { number, after: None }.of(&app(), &group("town"));
+    let Ok(Reply::Memberships(mut page)) = edge.ask(&request).await else {
+        panic!("no channels")
+    };
+    (*reads.settings, page.groups.remove(0).open.unwrap().defaults)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn settings_are_stored_after_the_upgrade_and_survive_their_leader() {
+    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
+    let ann = edge.create_group("town", "ann").await;
+    let hall = edge.create_channel("town", "hall", ann).await.number;
+    let (unset, GroupDefaults { since, .. }) = listed(&edge, ann).await;
+    assert_eq!(unset, UserSettings::default());
+    assert_eq!(settings(&edge, ann).await, (unset, None));
+    let follow = NotifyChange::Level {
+        group: group("town"),
+        since,
+        channel: Some(hall),
+        setting: Some(NotifyLevel::All.into()),
+    };
+    let writes = [change(ann, follow), set_default(Some(ann))];
+    for write in &writes {
+        assert_eq!(edge.ask(write).await, Err(Code::NotSupported));
+    }
+
+    let finish = UpgradeRequest::Finish { without: Vec::new() };
+    admin
+        .ask(&Request::Node(NodeRequest::Upgrade(finish)))
+        .await
+        .unwrap();
+    for write in &writes {
+        until_async("the shard has the level", async || edge.ask(write).await.is_ok()).await;
+    }
+    assert_eq!(edge.ask(&set_default(None)).await, Err(Code::Forbidden));
+    let quiet = |zone| {
+        change(
+            ann,
+            NotifyChange::QuietHours(Some(QuietHours::daily(0, 60, zone))),
+        )
+    };
+    assert_eq!(edge.ask(&quiet("Mars/Olympus")).await, Err(Code::InvalidField));
+    assert_eq!(edge.ask(&quiet("europe/berlin")).await, Ok(Reply::Done));
+    let expired = NotifyChange::Global(Some(NotifySetting::until(NotifyLevel::None, 1)));
+    assert_eq!(edge.ask(&change(ann, expired)).await, Err(Code::InvalidField));
+
+    let leader = cluster.leader_of(SESSION).await;
+    cluster.kill(leader).await;
+    let (found, local) = settings(&edge, ann).await;
+    assert_eq!(found.quiet_hours, Some(QuietHours::daily(0, 60, "Europe/Berlin")));
+    assert_eq!(local, Some(LocalTime::new(0, 30)));
+    assert_eq!(
+        found.groups[&group("town")].channels,
+        [(hall, NotifyLevel::All.into())].into()
+    );
+    let (in_list, defaults) = listed(&edge, ann).await;
+    assert_eq!(in_list, found);
+    assert_eq!(defaults.channels, [(hall, NotifyLevel::Named)].into());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn without_session_shards_only_defaults_are_stored() {
+    let cluster = TestCluster::start_with(|config| config.shards.session = 0).await;
+    let edge = cluster.edge();
+    let ann = edge.create_group("town", "ann").await;
+    edge.create_channel("town", "hall", ann).await;
+    edge.ask(&set_default(Some(ann))).await.unwrap();
+    let mute = change(ann, NotifyChange::Global(Some(NotifyLevel::None.into())));
+    assert_eq!(edge.ask(&mute).await, Err(Code::NotSupported));
+    assert_eq!(settings(&edge, ann).await, (UserSettings::default(), None));
+    let (in_list, defaults) = listed(&edge, ann).await;
+    assert_eq!((in_list, defaults.channels.len()), (UserSettings::default(), 1));
+}
