@@ -179,7 +179,7 @@ async fn attempt(
     match result {
         Ok(answer) => answer,
         Err(error @ PeerError::Older(_)) => match request {
-            Request::Notify(request) => super::notifications::answer_for_older_node(request),
+            Request::Notify(_) => Err(super::notifications::needs_upgrade()),
             _ => Err(refused(Code::Unavailable, error.to_string())),
         },
         Err(error) => Err(match caller {

@@ -42,18 +42,6 @@ pub(super) fn route(ctx: &Context, request: &NotifyRequest) -> Result<ShardId, R
     Ok(request.shard(&ctx.cluster.state()?.map).unwrap_or(META_SHARD))
 }
 
-/// The answer in place of a leader of an older release, which cannot decode the request.
-pub(super) fn answer_for_older_node(request: &NotifyRequest) -> Answer {
-    match request {
-        // Unread counts include badges, and must keep working during an upgrade.
-        NotifyRequest::AppDefaults { apps } => Ok(reply(NotifyReply::AppDefaults {
-            index: 0,
-            levels: vec![None; apps.len()],
-        })),
-        _ => Err(needs_upgrade()),
-    }
-}
-
 pub(super) async fn execute(ctx: &Context, request: NotifyRequest) -> Answer {
     match request {
         NotifyRequest::Defaults {
@@ -235,7 +223,8 @@ fn reply(reply: NotifyReply) -> Reply {
     Reply::Notify(Box::new(reply))
 }
 
-fn needs_upgrade() -> Refusal {
+/// The refusal below cluster version 3, also in place of a leader of an older release, which cannot decode the request.
+pub(super) fn needs_upgrade() -> Refusal {
     let text = "notification settings need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
     refused(Code::NotSupported, text)
 }
