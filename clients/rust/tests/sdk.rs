@@ -8,6 +8,8 @@ mod absence;
 mod away;
 #[path = "sdk/calls.rs"]
 mod calls;
+#[path = "sdk/devices.rs"]
+mod devices;
 #[path = "sdk/moves.rs"]
 mod moves;
 #[path = "sdk/net.rs"]

@@ -60,6 +60,8 @@ pub struct World {
     display_names: Mutex<HashMap<String, String>>,
     /// The number of users or channels in each read of profiles.
     pub profile_reads: Mutex<Vec<usize>>,
+    /// The activity reports of all connections.
+    pub activity: watch::Sender<Vec<bool>>,
     /// What an edge tells all its clients.
     notice: watch::Sender<Option<(String, Message)>>,
     folder: tempfile::TempDir,
@@ -84,6 +86,7 @@ impl World {
             has_capabilities: AtomicBool::new(false),
             display_names: Mutex::default(),
             profile_reads: Mutex::default(),
+            activity: watch::Sender::default(),
             notice: watch::Sender::new(None),
             folder: tempfile::tempdir().unwrap(),
         })
@@ -416,6 +419,7 @@ impl Connection {
             Message::MarkRead(m) => self.mark_read(m).await,
             Message::ReadList(m) => self.list(m.request).await,
             Message::ReadHidden(m) => self.hidden(m).await,
+            Message::SetActivity(m) => self.set_activity(m).await,
             Message::ClientAck(_) => {}
             other => self.profiles(other).await,
         }
@@ -427,6 +431,13 @@ impl Connection {
             Some(response) => self.answer(response).await,
             None => panic!("the client sent {message:?}"),
         }
+    }
+
+    async fn set_activity(&mut self, set: SetActivity) {
+        self.world
+            .activity
+            .send_modify(|reports| reports.push(set.active));
+        self.answer(Done { request: set.request }).await;
     }
 
     async fn open_session(&mut self) {
