@@ -7,6 +7,7 @@ mod input;
 mod lines;
 mod listed;
 mod names;
+mod notifications;
 mod shown;
 mod talk;
 mod waiting;
@@ -18,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use throng_client::{ChannelId, Client, ConnectError, GroupId};
+use throng_client::{ChannelId, Client, ConnectError, DeviceId, GroupId};
 
 use super::cluster_file::ClusterFile;
 use super::failure::{Exit, Failure};
@@ -69,7 +70,7 @@ pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
     let named = args.channel.as_deref().map(sdk::channel).transpose()?;
     let file = ClusterFile::read(&args.cluster)?;
     let sdk = Sdk::new(&args.cluster, &file, PATIENCE)?;
-    let client = sdk.start(user.as_str(), args.token.as_deref(), "chat")?;
+    let client = sdk.start(user.as_str(), args.token.as_deref(), &device_name())?;
     let mut waiting = Waiting::new(&client, &file.edges);
     let arrived = async {
         // What is asked for goes out as soon as there is a session; if there never is one, the reason for that is told.
@@ -95,6 +96,16 @@ pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
     };
     client.close().await;
     outcome.map(|()| Exit::Holds)
+}
+
+/// `chat-HOST`, which distinguishes a user's terminals in the logs. Chat receives no pushes, so it registers no device.
+fn device_name() -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let name = format!("chat-{}", host.trim());
+    match !host.is_empty() && DeviceId::new(&name).is_ok() {
+        true => name,
+        false => "chat".to_owned(),
+    }
 }
 
 /// Waits until an edge has let the client in.

@@ -67,6 +67,21 @@ const COMMANDS: &[Command] = &[
     command("readall", &[""], "mark all channels as read, on all your devices"),
     command("unread", &[""], "show the group's unread counts by channel"),
     command("read", &[""], "mark this channel as read, on all your devices"),
+    command(
+        "notify",
+        &[
+            "[LEVEL [SECONDS]]",
+            "group|global LEVEL [SECONDS]",
+            "[group] default LEVEL",
+        ],
+        "show or set notifications: all, mentions, named, none or unset",
+    ),
+    command(
+        "quiet",
+        &["FROM-TO ZONE [DAYS]", "off"],
+        "set quiet hours, as in /quiet 22:00-07:00 Europe/Berlin mon,tue",
+    ),
+    command("devices", &[""], "list your registered devices"),
     command("kick", &["USER"], "remove a user from the group"),
     command("mute", &["USER SECONDS"], "mute a user; 0 seconds unmutes"),
     command("set", &["N KEY VALUE"], "set a key on message N"),

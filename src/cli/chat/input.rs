@@ -51,6 +51,10 @@ impl<R: AsyncBufRead + Unpin> Input<R> {
         }
     }
 
+    pub(super) fn is_terminal(&self) -> bool {
+        self.is_terminal
+    }
+
     /// The next line. Cancel-safe.
     pub(super) async fn next(&mut self) -> io::Result<Typed> {
         loop {

@@ -7,6 +7,7 @@ use throng_client::{Change, ChannelId, Mentions, NameError, RoleId, Seq, UserGro
 use super::TYPING;
 use super::commands::{unknown, usage};
 use super::names::read_piece;
+use super::notifications::{self, read_notify, read_quiet};
 
 /// What a line asks for.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub(super) enum Line {
     Unread,
     /// The user has read the channel.
     Read,
+    /// Notification settings or devices.
+    Notifications(notifications::Command),
     Kick(UserId),
     Mute(UserId, Duration),
     /// A change to the message at a place.
@@ -95,6 +98,9 @@ fn read_command(command: &str) -> Read {
         "readall" => alone(Line::ReadAll),
         "unread" => alone(Line::Unread),
         "read" => alone(Line::Read),
+        "notify" => read_notify(rest).map(Line::Notifications),
+        "quiet" => read_quiet(rest).map(Line::Notifications),
+        "devices" => alone(Line::Notifications(notifications::Command::Devices)),
         "help" => match word(rest) {
             ("", _) => Ok(Line::Help(None)),
             (command, _) => Ok(Line::Help(Some(command.to_owned()))),

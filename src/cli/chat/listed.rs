@@ -1,6 +1,6 @@
 //! Renders the user's channel list for `/list`, and implements `/readall`.
 
-use throng_client::{ChannelList, Client, GroupId, ListRow, RequestError};
+use throng_client::{ChannelList, Client, GroupId, ListRow, NotifyLevel, RequestError};
 
 use super::names::piece;
 
@@ -27,18 +27,26 @@ fn lines(list: &ChannelList) -> Vec<String> {
     let mut lines: Vec<String> = shown
         .iter()
         .take(SHOWN)
-        .map(|(group, row)| line(group, row))
+        .map(|(group, row)| line(group, row, list.level(group, &row.channel).level))
         .collect();
     if shown.len() > SHOWN {
         lines.push(format!("        and {} more", shown.len() - SHOWN));
     }
     let (unread, mentions) = list.unread();
-    lines.push(format!("{unread:>7} unread, {mentions} of them mention you"));
+    let badge = list.badge();
+    lines.push(format!(
+        "{unread:>7} unread, {mentions} of them mention you; badge {badge}"
+    ));
     lines
 }
 
-fn line(group: &GroupId, row: &ListRow) -> String {
-    let marks = [(row.pinned, " (pinned)"), (row.draft, " (draft)")];
+fn line(group: &GroupId, row: &ListRow, level: NotifyLevel) -> String {
+    let notify = format!(" (notify: {level})");
+    let marks = [
+        (row.pinned, " (pinned)"),
+        (row.draft, " (draft)"),
+        (level != NotifyLevel::All, notify.as_str()),
+    ];
     let marks = marks.iter().filter(|(is_so, _)| *is_so).map(|(_, mark)| *mark);
     let mentions = match row.mentions {
         0 => String::new(),

@@ -218,7 +218,11 @@ impl Talk {
                     }
                 },
                 typed = input.next(), if !has_ended && has_room => match typed {
-                    Ok(Typed::Line(line)) => self.take(line),
+                    Ok(Typed::Line(line)) => {
+                        // A script's input does not mean that the user is watching.
+                        self.client.set_active(input.is_terminal());
+                        self.take(line);
+                    }
                     Ok(Typed::Spoilt(line, why)) => self.tell_not_done(&line, &why, "not sent"),
                     // What was typed before the end is still carried out.
                     Ok(Typed::End) => has_ended = true,
@@ -431,6 +435,7 @@ impl Talk {
             Line::ReadAll => Asked::ReadAll,
             Line::Unread => Asked::Unread,
             Line::Read => Asked::Read,
+            Line::Notifications(command) => Asked::Notifications(command),
             Line::Wrong(why) => return Err(why),
             Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
                 return Err("this command is not queued".to_owned());

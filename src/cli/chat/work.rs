@@ -10,7 +10,7 @@ use throng_client::{
 };
 
 use super::names::piece;
-use super::{Room, history, listed};
+use super::{Room, history, listed, notifications};
 use crate::cli::when;
 
 /// Mentions shown at once.
@@ -41,6 +41,7 @@ pub(super) enum Asked {
     Read,
     /// The user has read all channels.
     ReadAll,
+    Notifications(notifications::Command),
 }
 
 /// What came of it.
@@ -88,7 +89,8 @@ pub(super) async fn carry_out(client: Client, place: Room, asked: Asked) -> Done
     })
 }
 
-async fn try_to(client: &Client, Room { group, channel }: &Room, asked: Asked) -> Result<Done, RequestError> {
+async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, RequestError> {
+    let Room { group, channel } = place;
     Ok(match asked {
         Asked::Message(draft) => Done::Stored(client.send(group, channel, draft).await?.seq),
         Asked::QuoteIn(of, seq, text) => {
@@ -120,6 +122,7 @@ async fn try_to(client: &Client, Room { group, channel }: &Room, asked: Asked) -
         }
         Asked::List => Done::Told(listed::list(client).await?),
         Asked::ReadAll => Done::Told(listed::read_all(client).await?),
+        Asked::Notifications(command) => Done::Told(notifications::execute(client, place, command).await?),
         Asked::Unread => Done::Told(unread(client, group).await?),
         Asked::Read => {
             read_all(client, group, channel).await?;

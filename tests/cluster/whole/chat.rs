@@ -38,6 +38,7 @@ fn chat_is_used_by_people_pipes_and_terminals() {
     whoever_may_gets_in_and_nobody_else(town("open"));
     who_comes_while_others_write_sees_everything_once(town("busy"));
     a_line_that_a_terminal_cuts_is_not_sent(town("typed"));
+    notification_settings_are_set_shown_and_listed(town("quiet"));
     who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town("waiting"));
 }
 
@@ -85,6 +86,25 @@ fn ask(town: Town<'_>, method: &str, path: &str, body: &Value) -> Value {
     let asked = asked.expect("it runs");
     assert!(asked.status.success(), "{path}: {asked:?}");
     serde_json::from_slice(&asked.stdout).expect("JSON")
+}
+
+fn notification_settings_are_set_shown_and_listed(town: Town<'_>) {
+    let lines = "/notify group named\n/notify none 3600\n/quiet 22:00-07:00 Europe/Berlin sat,sun\n/list\n/devices\n\
+                 /quiet 22:00-07:00 Mars/Olympus\n/notify unset\n";
+    let done = chat(town, "sleeper", "hall", lines);
+    let printed = text(&done.stderr);
+    for expected in [
+        "notifications here: named (group setting)",
+        "notifications here: none (channel setting)\n  channel setting: none until 2",
+        "  quiet hours: none, 22:00-07:00 Europe/Berlin sat,sun",
+        "quiet/hall (notify: none)",
+        "; badge 0",
+        "no registered devices",
+        "not done: /quiet 22:00-07:00 Mars/Olympus\n     why: ",
+        "1 of the input lines failed",
+    ] {
+        assert!(printed.contains(expected), "no {expected:?} in {printed}");
+    }
 }
 
 fn what_is_pasted_is_stored_and_carried_out_in_its_order(town: Town<'_>) {
