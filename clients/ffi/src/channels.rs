@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use crate::client::Session;
 use crate::failure::Failure;
 use crate::inside::inside;
+use crate::notifications::EffectiveLevel;
 use crate::types::{Place, read_place};
 
 /// A snapshot of the channel list.
@@ -51,6 +52,10 @@ pub struct ListRow {
     pub read: Place,
     /// The last message, if there is one.
     pub last: Option<Preview>,
+    /// The notification level, without quiet hours.
+    pub notifications: EffectiveLevel,
+    /// The channel's share of the badge count.
+    pub badge: u64,
 }
 
 impl From<ListItem<'_>> for ListRow {
@@ -70,6 +75,8 @@ impl From<ListItem<'_>> for ListRow {
             head: Position { epoch, seq: row.head }.into(),
             read: read_place(epoch, row.read),
             last: row.last.as_ref().map(Preview::from),
+            notifications: item.level.into(),
+            badge: item.badge,
         }
     }
 }

@@ -87,6 +87,8 @@ pub(crate) struct Session {
     pub(crate) client: throng_client::Client,
     /// The channel list as any view has read it last.
     pub(crate) newest_list: Mutex<LiveList>,
+    /// The name of this installation.
+    pub(crate) device: DeviceId,
     /// The user of the configuration.
     configured_user: Option<UserId>,
     /// The client only borrows it: a language that has ended must not be called to let go of it.
@@ -280,7 +282,7 @@ impl Client {
         };
         let device = DeviceId::new(&config.device).map_err(invalid)?;
         let user = config.user.as_deref().map(UserId::new);
-        let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device);
+        let mut settings = ClientConfig::new(config.edges, trust, token_source(&tokens), device.clone());
         settings.requests_max = REQUESTS_MAX;
         if let Some(server_name) = config.server_name {
             settings.server_name = server_name;
@@ -303,6 +305,7 @@ impl Client {
         let session = Session {
             newest_list: Mutex::new(client.channel_list()?),
             client,
+            device,
             configured_user: user.and_then(Result::ok),
             _tokens: tokens,
         };

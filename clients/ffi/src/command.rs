@@ -6,8 +6,10 @@
 
 use std::collections::HashMap;
 
+use crate::devices::{ListedDevice, Registration};
 use crate::log::{BlockVersions, EntryPage, Mentions, Outgoing, Reaction};
 use crate::members::{Heading, Member, MemberPage, Profile};
+use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
 use crate::records::{ChannelUnread, Fence, GroupChannel, GroupUnread, MentionPage, Rights};
 use crate::types::{Ack, Place};
 
@@ -44,6 +46,24 @@ pub enum Command {
         avatar_url: Option<String>,
         data: Option<String>,
     },
+    /// A command for the notification settings of a channel, a group, or without either the global ones.
+    Notify {
+        group: Option<String>,
+        channel: Option<String>,
+        command: NotifyCommand,
+    },
+    /// Sets or removes the user's quiet hours.
+    SetQuietHours { hours: Option<QuietHours> },
+    /// Registers this installation.
+    RegisterDevice { registration: Registration },
+    /// Removes this installation's registration, before a sign-out.
+    Unregister,
+    /// Lists the user's devices. Reply: `FoundDevices`.
+    Devices,
+    /// Removes a device of the user.
+    RemoveDevice { name: String },
+    /// Reports user input, or that the app is no longer visible. Complete when it is submitted.
+    SetActive { active: bool },
 }
 
 /// A command for a group. The reply is `Done` unless another is named.
@@ -195,6 +215,10 @@ pub enum Anchor {
 /// The result of a command.
 #[derive(Debug, Clone, uniffi::Enum)]
 #[non_exhaustive]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "UniFFI has no boxes, and a reply is moved once"
+)]
 pub enum Reply {
     // No variant is named like a record: in Kotlin it would shadow that record's class.
     Done,
@@ -256,5 +280,11 @@ pub enum Reply {
     FoundExpansion {
         expansion: HashMap<String, String>,
         reactions: Vec<Reaction>,
+    },
+    FoundNotifications {
+        settings: NotificationSettings,
+    },
+    FoundDevices {
+        devices: Vec<ListedDevice>,
     },
 }

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use throng_client::{
-    Change, ChannelId, Client, ClientMessageId, Direction, Epoch, GroupId, NameError, Position, Seq, Signal,
-    Ts, UserId,
+    Change, ChannelId, Client, ClientMessageId, DeviceId, Direction, Epoch, GroupId, NameError, Position,
+    Seq, Signal, Ts, UserId,
 };
 
 use crate::client::Session;
 use crate::command::{Anchor, ChannelCommand, Command, GroupCommand, MessageCommand, Reply};
 use crate::failure::Failure;
 use crate::log::{EntryPage, Reaction, sorted};
-use crate::members;
+use crate::notifications::{self, QuietHours};
 use crate::types::{Ack, convert, parse, texts};
+use crate::{devices, members};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -55,6 +56,25 @@ pub(crate) async fn execute(session: &Session, command: Command) -> Outcome {
                 .set_profile(members::profile_update(display_name, avatar_url, data))
                 .await,
         ),
+        Command::Notify {
+            group,
+            channel,
+            command,
+        } => notifications::execute(client, group, channel, command).await,
+        Command::SetQuietHours { hours } => {
+            let hours = hours.map(QuietHours::parse).transpose()?;
+            done(client.set_quiet_hours(hours).await)
+        }
+        Command::RegisterDevice { registration } => devices::register(session, registration).await,
+        Command::Unregister => devices::unregister(session).await,
+        Command::Devices => Ok(Reply::FoundDevices {
+            devices: convert(client.devices().await?),
+        }),
+        Command::RemoveDevice { name } => done(client.remove_device(&DeviceId::new(&name)?).await),
+        Command::SetActive { active } => {
+            client.set_active(active);
+            Ok(Reply::Done)
+        }
     }
 }
 
@@ -236,7 +256,7 @@ async fn on_message(
     stored(client.change(group, channel, target, change).await?)
 }
 
-fn done(outcome: Result<(), throng_client::RequestError>) -> Outcome {
+pub(crate) fn done(outcome: Result<(), throng_client::RequestError>) -> Outcome {
     outcome?;
     Ok(Reply::Done)
 }

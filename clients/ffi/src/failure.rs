@@ -1,6 +1,6 @@
 //! Error types.
 
-use throng_client::{CloseReason, ConnectError, NameError, RequestError, StoreError};
+use throng_client::{CloseReason, Code, ConnectError, NameError, RequestError, StoreError};
 
 /// The error of every exported operation.
 #[derive(Debug, thiserror::Error, uniffi::Error)]
@@ -51,6 +51,16 @@ impl From<uniffi::UnexpectedUniFFICallbackError> for NoToken {
 }
 
 impl Failure {
+    /// An argument is invalid.
+    pub(crate) fn invalid(detail: &str) -> Self {
+        Self::Refused {
+            code: Some(Code::InvalidField.name().to_owned()),
+            is_temporary: false,
+            outcome_unknown: false,
+            detail: detail.to_owned(),
+        }
+    }
+
     /// The application has closed a view.
     pub(crate) fn closed(view: &str) -> Self {
         Self::Closed {

@@ -9,7 +9,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any, TypeVar, cast
 
-from throng import Client, Error, Gone, Kind, Mentions, Status
+from throng import Client, Error, Gone, Kind, Mentions, QuietHours, Status
 
 T = TypeVar("T")
 
@@ -66,6 +66,12 @@ async def bad_arguments_are_refused(ann: Client) -> None:
         assert "['bob']" in str(error)
     else:
         raise AssertionError("sent to the users b, o and b")
+    try:
+        await ann.register_device("fcm", "token")
+    except Error as error:
+        assert error.code == "invalid_field" and "unique `device`" in str(error)
+    else:
+        raise AssertionError("registered under the name that all installations share")
     for path in ("missing.pem", ""):
         try:
             await Client([edge], path, ann_token).connect()
@@ -91,6 +97,11 @@ async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
         (TypeError, "`body`.*str or bytes", lambda: ann.send(*at, 5)),
         (TypeError, "`token`.*str.*not bytes", lambda: unchecked([edge], ca, ann_token.encode())),
         (TypeError, "`token`.*return a str", lambda: unchecked([edge], ca, lambda: None).connect()),
+        (TypeError, "`token`.*str.*not bytes", lambda: ann.register_device("apns", b"token")),
+        (TypeError, "`until`.*timedelta", lambda: ann.set_notifications(level="none", until=60)),
+        (TypeError, "`hours.start`.*time", lambda: ann.set_quiet_hours(cast(Any, QuietHours)(22, 7, "UTC"))),
+        (ValueError, "`level`.*mentions", lambda: ann.set_notifications(*at, level="loud")),
+        (ValueError, "`until`.*NotifyLevel.NONE", lambda: ann.set_notifications(level=None, until=timedelta(1))),
         (ValueError, "`limit`.*0 or more", lambda: ann.history(*at, limit=-1)),
         (ValueError, "`limit`.*0 or more", lambda: ann.members("idioms", limit=-1)),
         (ValueError, "`id`.*0 or more", lambda: ann.send(*at, "x", id=-1)),

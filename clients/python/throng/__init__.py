@@ -26,6 +26,7 @@ from ._messages import (
     Row,
     Signal,
 )
+from ._notifications import EffectiveLevel, ListedDevice, NotificationSettings, NotifyLevel, NotifySetting, QuietHours
 from ._rate_limits import RateLimit
 from ._session import State, Status, Token, Unsent
 from ._streams import Chat, Entries, Stream
@@ -37,6 +38,7 @@ __all__ = [
     "BlockVersions",
     "ChannelUnread",
     "Chat",
+    "EffectiveLevel",
     "Entries",
     "Entry",
     "Error",
@@ -51,6 +53,7 @@ __all__ = [
     "Kind",
     "LastMessage",
     "Listed",
+    "ListedDevice",
     "Member",
     "MemberPage",
     "Mention",
@@ -58,10 +61,14 @@ __all__ = [
     "Mentions",
     "Missing",
     "NotLoaded",
+    "NotificationSettings",
+    "NotifyLevel",
+    "NotifySetting",
     "Page",
     "Place",
     "Profile",
     "ProfileChange",
+    "QuietHours",
     "Quote",
     "RateLimit",
     "Reaction",

@@ -1,11 +1,12 @@
 """Checks an application's arguments and converts them for the generated bindings, whose errors name no argument."""
 
 from collections.abc import Iterable
-from datetime import timedelta
+from datetime import time, timedelta
 from operator import index
 
 from . import _native
 from ._messages import Mentions, Place, Quote
+from ._notifications import NotifyLevel, QuietHours
 from ._time import MILLISECOND
 
 
@@ -15,12 +16,20 @@ def wrong_type(name: str, expected: str, value: object) -> TypeError:
 
 
 def native_body(body: str | bytes) -> bytes:
-    if isinstance(body, str):
-        return body.encode()
+    return body.encode() if isinstance(body, str) else native_bytes("body", body, "str or bytes")
+
+
+def native_bytes(name: str, value: bytes, expected: str = "bytes") -> bytes:
     try:
-        return bytes(memoryview(body))
+        return bytes(memoryview(value))
     except TypeError:
-        raise wrong_type("body", "str or bytes", body) from None
+        raise wrong_type(name, expected, value) from None
+
+
+def native_text(name: str, value: str) -> str:
+    if not isinstance(value, str):
+        raise wrong_type(name, "a str", value)
+    return value
 
 
 def native_flag(name: str, value: bool) -> bool:
@@ -85,3 +94,30 @@ def native_mentions(of: Mentions) -> _native.Mentions:
         user_groups=native_names("mentions.user_groups", of.user_groups),
         users=native_names("mentions.users", of.users),
     )
+
+
+def native_level(name: str, level: NotifyLevel) -> str:
+    try:
+        return NotifyLevel(level).value
+    except ValueError:
+        raise ValueError(f"`{name}` must be a NotifyLevel: all, mentions, named or none") from None
+
+
+def native_quiet_hours(of: QuietHours) -> _native.QuietHours:
+    if not isinstance(of, QuietHours):
+        raise wrong_type("hours", "a QuietHours, such as `QuietHours(time(22), time(7), 'Europe/Berlin')`", of)
+    if not set(of.days) <= set(range(7)):
+        raise ValueError("`hours.days` must be numbers from 0 (Monday) to 6 (Sunday)")
+    return _native.QuietHours(
+        days=sum(1 << day for day in set(of.days)),
+        start=_minutes("hours.start", of.start),
+        end=_minutes("hours.end", of.end),
+        zone=native_text("hours.zone", of.zone),
+        level=native_level("hours.level", of.level),
+    )
+
+
+def _minutes(name: str, of: time) -> int:
+    if not isinstance(of, time):
+        raise wrong_type(name, "a datetime.time", of)
+    return of.hour * 60 + of.minute

@@ -11,13 +11,17 @@ from typing import Any, Self
 from . import _convert, _native, _session
 from ._arguments import (
     native_body,
+    native_bytes,
     native_flag,
+    native_level,
     native_mentions,
     native_millis,
     native_names,
     native_number,
     native_place,
+    native_quiet_hours,
     native_quote,
+    native_text,
     wrong_type,
 )
 from ._convert import ffi
@@ -25,6 +29,14 @@ from ._errors import Error, translated
 from ._fork import is_owned, owned
 from ._groups import Fence, GroupChannel, Heading, Member, MemberPage, Profile, ProfileChange, Rights
 from ._messages import Ack, BlockVersions, Expansion, Hidden, Mentions, Page, Place, Quote, Signal
+from ._notifications import (
+    ListedDevice,
+    NotificationSettings,
+    NotifyLevel,
+    QuietHours,
+    listed_device,
+    notification_settings,
+)
 from ._rate_limits import RateLimit, rate_limit
 from ._session import State, Status, Token, TokenSource, Unsent
 from ._streams import Chat, Entries, Stream
@@ -55,7 +67,7 @@ class Client:
         - `edges`: the addresses of all edges, as `HOST:PORT`.
         - `ca`: the certificate file of the CA that signed the edges' certificates; by default, the system's CAs.
         - `token`: required.
-        - `device`: the name of this installation.
+        - `device`: the name of this installation. `register_device` needs a stable, unique one, such as a stored UUID.
         - `server_name`: the name on the edges' certificates, if it differs from the hosts in `edges`.
         - `user`: the user that the tokens are issued to; required with `store`.
         - `store`: a local database file, one per user. It persists unacknowledged messages, subscription positions,
@@ -585,6 +597,100 @@ class Client:
     def profile_changes(self) -> Stream[ProfileChange]:
         """Listens for changes to the profiles that the client has read."""
         return Stream(self._started().profile_changes(), _convert.profile_change)
+
+    # Notifications
+
+    async def notifications(self, group: str | None = None, channel: str | None = None) -> NotificationSettings:
+        """Reads the settings that apply in a channel, in a group or, without either, globally."""
+        reply = await self._request(ffi.Command.NOTIFY(group, channel, ffi.NotifyCommand.READ()))
+        return notification_settings(reply.settings)
+
+    async def set_notifications(
+        self,
+        group: str | None = None,
+        channel: str | None = None,
+        *,
+        level: NotifyLevel | None,
+        until: datetime | timedelta | None = None,
+    ) -> None:
+        """Sets the user's level for a channel, a group or, without either, globally. `None` removes the setting.
+
+        `until` is a time or a duration, both by the cluster's clock. A global level only lowers other levels.
+        """
+        name = None if level is None else native_level("level", level)
+        if until is None:
+            command = ffi.NotifyCommand.SET_LEVEL(name, None)
+        elif name is None:
+            raise ValueError("`until` needs a `level`; to mute, pass `NotifyLevel.NONE`")
+        elif isinstance(until, datetime):
+            command = ffi.NotifyCommand.SET_LEVEL(name, to_millis(until))
+        elif isinstance(until, timedelta):
+            command = ffi.NotifyCommand.SET_LEVEL_FOR(name, native_millis("until", until))
+        else:
+            raise wrong_type("until", "a datetime or a timedelta", until)
+        await self._request(ffi.Command.NOTIFY(group, channel, command))
+
+    async def set_default_notifications(
+        self, group: str, channel: str | None = None, *, level: NotifyLevel | None
+    ) -> None:
+        """Sets or removes the level for members without a setting of their own. Needs the permission `manage`."""
+        command = ffi.NotifyCommand.SET_DEFAULT(None if level is None else native_level("level", level))
+        await self._request(ffi.Command.NOTIFY(group, channel, command))
+
+    async def set_quiet_hours(self, hours: QuietHours | None) -> None:
+        """Sets or removes the user's quiet hours. They affect neither the channel list nor the badge count."""
+        await self._request(ffi.Command.SET_QUIET_HOURS(None if hours is None else native_quiet_hours(hours)))
+
+    async def badge(self) -> int:
+        """Fetches the number for the app's icon: the sum of the `badge` of all rows of the channel list."""
+        return sum(row.badge for row in await self.current_channels())
+
+    # Devices
+
+    async def register_device(
+        self,
+        provider: str = "",
+        token: str = "",
+        *,
+        p256dh: bytes = b"",
+        auth: bytes = b"",
+        language: str = "",
+        hide_previews: bool = False,
+    ) -> None:
+        """Registers this installation under its `device` name, which must not be the default. Call it on every start.
+
+        - `provider`, `token`: the push address, if there is one. Any other device loses the token.
+        - `p256dh`, `auth`: the keys that encrypt pushes (RFC 8291); required for the provider `webpush`.
+        - `language`: a BCP 47 tag.
+        - `hide_previews`: whether notifications omit the message text.
+        """
+        registration = _native.Registration(
+            provider=native_text("provider", provider),
+            token=native_text("token", token),
+            p256dh=native_bytes("p256dh", p256dh),
+            auth=native_bytes("auth", auth),
+            language=native_text("language", language),
+            hide_previews=native_flag("hide_previews", hide_previews),
+        )
+        await self._request(ffi.Command.REGISTER_DEVICE(registration))
+
+    async def devices(self) -> list[ListedDevice]:
+        """Lists the user's registered devices, ordered by name."""
+        return [listed_device(one) for one in (await self._request(ffi.Command.DEVICES())).devices]
+
+    async def remove_device(self, name: str) -> None:
+        """Removes a device of the user. Idempotent. The device's sessions stay open."""
+        await self._request(ffi.Command.REMOVE_DEVICE(native_text("name", name)))
+
+    async def sign_out(self) -> None:
+        """Removes this device's registration, and then closes. After an `Error` the client stays open."""
+        await self._request(ffi.Command.UNREGISTER())
+        await self.close()
+
+    def set_active(self, active: bool = True) -> None:
+        """Reports user input, which lapses after 60 seconds, or that the user has left. Only changes are sent."""
+        with translated():
+            self._started().submit(ffi.Command.SET_ACTIVE(native_flag("active", active)))
 
     # Calls of the native library
 

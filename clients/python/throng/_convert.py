@@ -21,6 +21,7 @@ from ._messages import (
     Row,
     Signal,
 )
+from ._notifications import effective_level
 from ._time import from_millis
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
 
@@ -121,6 +122,8 @@ def listed(view: _native.ListView, *, include_hidden: bool) -> list[Listed]:
             is_hidden=of.is_hidden,
             head=place(of.head),
             read=place(of.read),
+            notifications=effective_level(of.notifications),
+            badge=of.badge,
         )
         for of in view.rows
         if include_hidden or not of.is_hidden

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from ._messages import Place
+from ._notifications import EffectiveLevel
 from ._time import from_millis
 
 
@@ -53,6 +54,10 @@ class Listed:
     """The last entry of the channel."""
     read: Place = field(default_factory=lambda: Place(0, 0))
     """The user's read position; its `seq` is 0 if nothing was read."""
+    notifications: EffectiveLevel = field(default_factory=EffectiveLevel)
+    """The notification level, without quiet hours."""
+    badge: int = 0
+    """The channel's share of the badge count, which is the sum over all rows."""
 
 
 @dataclass(frozen=True, kw_only=True)

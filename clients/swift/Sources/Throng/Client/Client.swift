@@ -17,7 +17,7 @@ public final class Client: Sendable {
     /// - Parameters:
     ///   - edges: The addresses of all edges, as `HOST:PORT`.
     ///   - ca: The certificate file of the CA that signed the edges' certificates. By default, the system's CAs.
-    ///   - device: The name of this installation.
+    ///   - device: The name of this installation. `registerDevice` needs a stable, unique one, such as a stored UUID.
     ///   - store: A local database file, one per user, which persists unacknowledged messages, the channel list and the
     ///     newest messages.
     ///   - user: The user that the tokens are issued to; required with `store`.

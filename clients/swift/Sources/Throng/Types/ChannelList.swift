@@ -29,6 +29,10 @@ public struct ListedChannel: Hashable, Sendable {
     public private(set) var read = Place(epoch: 0, seq: 0)
     /// The last message, if there is one.
     public let last: LastMessage?
+    /// The notification level, without quiet hours.
+    public private(set) var notifications = EffectiveLevel()
+    /// The channel's share of the badge count, which is the sum over all rows.
+    public private(set) var badge: UInt64 = 0
 
     /// Creates a row for a preview or a test.
     public init(
@@ -55,6 +59,8 @@ public struct ListedChannel: Hashable, Sendable {
         isHidden = native.isHidden
         head = Place(native.head)
         read = Place(native.read)
+        notifications = EffectiveLevel(native.notifications)
+        badge = native.badge
     }
 }
 

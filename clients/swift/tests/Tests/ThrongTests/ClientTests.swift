@@ -21,6 +21,17 @@ final class ClientTests: XCTestCase {
         await client.close()
     }
 
+    func testTheDefaultDeviceNameCannotBeRegistered() async throws {
+        let client = try connect(offline: true)
+        do {
+            try await client.registerDevice(provider: "apns", token: "00ff")
+            XCTFail("no error")
+        } catch let error as ThrongError {
+            XCTAssertEqual(error.code, "invalid_field")
+        }
+        await client.close()
+    }
+
     func testCancellationEndsEverySequenceAndLeavesTheClientUsable() async throws {
         let (client, group) = try await clientWithGroup()
         try await cancelAfterFirstElement(of: client.state)

@@ -14,7 +14,9 @@ import throng.ffi.Config
 import throng.ffi.GroupCommand
 import throng.ffi.MessageCommand
 import throng.ffi.Notices
+import throng.ffi.NotifyCommand
 import throng.ffi.Outgoing
+import throng.ffi.Registration
 import throng.ffi.Reply
 import throng.ffi.SessionState
 import throng.ffi.StreamEvent
@@ -32,7 +34,7 @@ import kotlin.time.Duration.Companion.days
  *
  * @param edges the addresses of all edges, as `HOST:PORT`
  * @param ca the certificate file of the CA that signed the edges' certificates; by default, the operating system's CAs
- * @param device the name of this installation
+ * @param device the name of this installation; [registerDevice] needs a stable, unique one, such as a stored UUID
  * @param store a local database file, one per user, which persists unacknowledged messages, the channel list and the newest messages
  * @param user the user that the tokens are issued to; required with `store`
  * @param serverName the name on the edges' certificates, if it differs from the hosts in `edges`
@@ -445,6 +447,69 @@ class Client(
     /** The changes to profiles that the client has read, from the start of collection until the client closes. */
     val profileChanges: Flow<ProfileChange> =
         notices(native::profileChanges) { (it as StreamEvent.ProfilesChanged).run { ProfileChange(users, groups, all) } }
+
+    // Notifications
+
+    /** Reads the settings that apply in a channel, in a group or, without either, globally. */
+    suspend fun notifications(group: String? = null, channel: String? = null): NotificationSettings =
+        (request(Command.Notify(group, channel, NotifyCommand.Read)) as Reply.FoundNotifications).settings.translated()
+
+    /**
+     * Sets the user's level for a channel, a group or, without either, globally; null removes the setting. [until] is compared with the
+     * cluster's clock. A global level only lowers other levels.
+     */
+    suspend fun setNotifications(group: String? = null, channel: String? = null, level: NotifyLevel?, until: Instant? = null): Unit =
+        perform(Command.Notify(group, channel, NotifyCommand.SetLevel(level?.native(), until?.native())))
+
+    /** Sets the user's level for a time, even if the device's clock is wrong. */
+    suspend fun setNotifications(group: String? = null, channel: String? = null, level: NotifyLevel, time: Duration): Unit =
+        perform(Command.Notify(group, channel, NotifyCommand.SetLevelFor(level.native(), time.inWholeMilliseconds.unsigned("time"))))
+
+    /** Sets or removes the level for members without a setting of their own. Needs the permission `manage`. */
+    suspend fun setDefaultNotifications(group: String, channel: String? = null, level: NotifyLevel?): Unit =
+        perform(Command.Notify(group, channel, NotifyCommand.SetDefault(level?.native())))
+
+    /** Sets or removes the user's quiet hours. They affect neither the channel list nor the badge count. */
+    suspend fun setQuietHours(hours: QuietHours?): Unit = perform(Command.SetQuietHours(hours?.native()))
+
+    /** Fetches the number for the app's icon: the sum of [ListedChannel.badge] over the channel list. */
+    suspend fun badge(): Long = currentChannels().sumOf { it.badge }
+
+    // Devices
+
+    /**
+     * Registers this installation under its [device][Client] name, which must not be the default. Call it on every start.
+     *
+     * @param provider the push provider, such as `fcm`; empty if the device receives no pushes
+     * @param token the push token, which any other device loses
+     * @param language a BCP 47 tag
+     * @param hidePreviews whether notifications omit the message text
+     * @param p256dh the public key that encrypts pushes (RFC 8291); required for the provider `webpush`
+     * @param auth its authentication secret
+     */
+    suspend fun registerDevice(
+        provider: String = "",
+        token: String = "",
+        language: String = "",
+        hidePreviews: Boolean = false,
+        p256dh: ByteArray = byteArrayOf(),
+        auth: ByteArray = byteArrayOf(),
+    ): Unit = perform(Command.RegisterDevice(Registration(provider, token, p256dh, auth, language, hidePreviews)))
+
+    /** Lists the user's registered devices, ordered by name. */
+    suspend fun devices(): List<ListedDevice> = (request(Command.Devices) as Reply.FoundDevices).devices.map { it.translated() }
+
+    /** Removes a device of the user. Idempotent. The device's sessions stay open. */
+    suspend fun removeDevice(name: String): Unit = perform(Command.RemoveDevice(name))
+
+    /** Removes this device's registration, and then disconnects. After an exception the client stays open. */
+    suspend fun signOut() {
+        perform(Command.Unregister)
+        disconnect()
+    }
+
+    /** Reports user input, which lapses after 60 seconds, or that the user has left. Only changes are sent. Does not block. */
+    fun setActive(active: Boolean = true): Unit = native.submit(Command.SetActive(active)).close()
 
     // Released signatures
 

@@ -76,6 +76,8 @@ private fun throng.ffi.ListRow.translated() =
         isHidden = isHidden,
         head = head.translated(),
         read = read.translated(),
+        notifications = notifications.translated(),
+        badge = badge.toLong(),
     )
 
 private fun throng.ffi.Preview.translated() =

@@ -23,6 +23,10 @@ data class ListedChannel(
     val head: Place = Place(0, 0),
     /** The user's read position; its `seq` is 0 if nothing was read. */
     val read: Place = Place(0, 0),
+    /** The notification level, without quiet hours. */
+    val notifications: EffectiveLevel = EffectiveLevel(),
+    /** The channel's share of the badge count, which is the sum over all rows. */
+    val badge: Long = 0,
 ) {
     @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
     constructor(

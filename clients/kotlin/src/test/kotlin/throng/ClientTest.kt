@@ -50,6 +50,14 @@ class ClientTest {
     }
 
     @Test
+    fun `the default device name cannot be registered`() =
+        test {
+            val refusal = client("ann").use { assertFailsWith<ThrongException> { it.registerDevice("fcm", "token") } }
+            assertEquals("invalid_field", refusal.code)
+            assertTrue("unique `device`" in refusal.message.orEmpty())
+        }
+
+    @Test
     fun `a screen follows a channel and is there before the network`(
         @TempDir folder: Path,
     ) = test {
