@@ -9,6 +9,7 @@ from collections.abc import AsyncIterable, Callable
 from contextlib import suppress
 from dataclasses import asdict, is_dataclass
 from datetime import UTC, datetime, timedelta
+from datetime import time as clock
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -35,6 +36,15 @@ def place(value: Any) -> Place:
     return Place(**value)
 
 
+def millis(at: datetime | None) -> int | None:
+    return None if at is None else (at - time(0)) // timedelta(milliseconds=1)
+
+
+def quiet_hours(value: Any) -> throng.QuietHours:
+    start, end = (clock(value[key] // 60, value[key] % 60) for key in ("start", "end"))
+    return throng.QuietHours(start, end, value["zone"], frozenset(value["days"]), value["level"])
+
+
 #: By JSON key: the SDK's name of the argument, and its parser. Other arguments are passed as they are.
 ARGUMENTS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "target": ("target", place),
@@ -43,6 +53,10 @@ ARGUMENTS: dict[str, tuple[str, Callable[[Any], Any]]] = {
     "after": ("after", lambda value: value if isinstance(value, int) else place(value)),
     "after_ms": ("after", time),
     "before_ms": ("before", time),
+    "until_ms": ("until", time),
+    "hours": ("hours", quiet_hours),
+    "p256dh": ("p256dh", bytes),
+    "auth": ("auth", bytes),
     "to": ("last", int),
     "seconds": ("seconds", lambda value: timedelta(seconds=value)),
     "mentions": ("mentions", lambda value: Mentions(**value)),
@@ -71,7 +85,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
     same = ("sender", "text", "target", "version", "content_type", "mentions", "targets", "uncounted", "low_priority")
     return {name: getattr(entry, name) for name in same} | {
         "position": entry.place,
-        "ts_ms": (entry.stored_at - time(0)) // timedelta(milliseconds=1),
+        "ts_ms": millis(entry.stored_at),
         "kind": KINDS.get(entry.kind, "other"),
         "gone": GONE.get(entry.gone, "other"),
         "quote": entry.quote and {"channel": entry.quote.channel, "position": entry.quote.place},
@@ -109,18 +123,38 @@ def encode(value: Any) -> Any:
         case throng.ChannelUnread():
             return {"channel": value.channel, "unread": value.unread, "mentions": value.mentions}
         case Listed():
-            same = ("group", "channel", "group_title", "title", "unread", "mentions")
-            own = {"pinned": value.is_pinned, "draft": value.has_draft, "read_seq": value.read.seq}
+            same = ("group", "channel", "group_title", "title", "unread", "mentions", "badge")
+            own: dict[str, Any] = {"pinned": value.is_pinned, "draft": value.has_draft, "read_seq": value.read.seq}
+            own |= {"level": value.notifications.level, "rule": value.notifications.rule}
             return {name: getattr(value, name) for name in same} | own | {"last_text": value.last and value.last.text}
         case throng.Profile():
             return {"display_name": value.display_name, "avatar_url": value.avatar_url, "data": value.data}
         case throng.RateLimit():
-            until_ms = (value.until - time(0)) // timedelta(milliseconds=1)
-            return {name: getattr(value, name) for name in ("scope", "kind", "group", "channel")} | {
-                "until_ms": until_ms
-            }
+            expiry = {"until_ms": millis(value.until)}
+            return {name: getattr(value, name) for name in ("scope", "kind", "group", "channel")} | expiry
         case throng.State():
             return value.status.value
+    return encode_setting(value)
+
+
+def encode_setting(value: Any) -> Any:
+    match value:
+        case throng.NotificationSettings():
+            own = {scope: getattr(value, f"{scope}_setting") for scope in ("channel", "group", "global")}
+            same = ("channel_default", "group_default", "app_default", "quiet_hours")
+            current = {
+                "level": value.current.level,
+                "rule": value.current.rule,
+                "until_ms": millis(value.current.until),
+            }
+            return {name: getattr(value, name) for name in same} | own | current
+        case throng.NotifySetting():
+            return {"level": value.level, "until_ms": millis(value.until)}
+        case throng.QuietHours():
+            start, end = (at.hour * 60 + at.minute for at in (value.start, value.end))
+            return {"days": sorted(value.days), "start": start, "end": end, "zone": value.zone, "level": value.level}
+        case throng.ListedDevice():
+            return asdict(value) | {"seen_at": None}
     assert is_dataclass(value) and not isinstance(value, type), value
     return asdict(value)
 
@@ -167,6 +201,18 @@ class Driver:
 
     async def rate_limits(self) -> list[throng.RateLimit]:
         return await anext(self.client.rate_limits())
+
+    async def set_notifications(self, level: Any = None, seconds: timedelta | None = None, **given: Any) -> None:
+        await self.client.set_notifications(level=level, **({"until": seconds} | given))
+
+    async def set_default_notifications(self, level: Any = None, **scope: Any) -> None:
+        await self.client.set_default_notifications(level=level, **scope)
+
+    async def set_quiet_hours(self, hours: throng.QuietHours | None = None) -> None:
+        await self.client.set_quiet_hours(hours)
+
+    async def set_active(self, active: bool) -> None:
+        self.client.set_active(active)
 
     async def send_cancelled(self, **message: Any) -> None:
         sending = asyncio.create_task(self.client.send(**message))
@@ -223,7 +269,7 @@ def emit_error(error: Error) -> None:
 
 async def main(cluster: dict[str, Any], user: str, token: str) -> None:
     ca = None if os.environ.get("THRONG_SYSTEM_CA") == "1" else cluster["ca_cert"]
-    client = Client(cluster["edges"], ca, token, user=user)
+    client = Client(cluster["edges"], ca, token, user=user, device=user)
     await client.connect()
     async with asyncio.TaskGroup() as tasks:
         driver = Driver(client, tasks)

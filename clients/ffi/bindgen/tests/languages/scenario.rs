@@ -2,9 +2,11 @@
 //!
 //! Each SDK is one user. The peers form a ring: every SDK takes every role once, and its neighbour or all others observe the effect.
 
+mod devices;
 mod groups;
 mod lists;
 mod messages;
+mod notifications;
 mod peer;
 mod people;
 mod rate_limits;
@@ -151,11 +153,18 @@ fn all_sdks_use_every_feature_and_see_each_other() {
     groups::moderate(&cast);
     if released.is_some() {
         people::are_not_supported(&cast);
+        notifications::are_not_supported(&cast);
     } else {
         people::list_members(&cast);
         people::set_profiles(&cast);
         people::set_titles(&cast);
+        notifications::set_levels(&cast);
+        notifications::lower(&cast);
+        devices::register(&cast);
+        devices::report_activity(&cast);
+        devices::are_signed_out(&cast);
         rate_limits::wait(&cast);
+        devices::sign_out(&cast);
         for peer in &cast.peers {
             let unused: Vec<String> = methods().difference(&peer.used()).cloned().collect();
             assert!(unused.is_empty(), "{} never used {unused:?}", peer.user);

@@ -3,6 +3,7 @@
 //! Arguments: `CLUSTER_JSON_PATH USER TOKEN`.
 
 mod json;
+mod notifications;
 mod requests;
 mod streams;
 
@@ -47,12 +48,12 @@ async fn run() -> Result<()> {
 
 async fn connect() -> Result<Client> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [cluster, _user, token] = &arguments[..] else {
+    let [cluster, user, token] = &arguments[..] else {
         anyhow::bail!("usage: rust-driver CLUSTER_JSON_PATH USER TOKEN");
     };
     let cluster: Value = serde_json::from_slice(&std::fs::read(cluster)?)?;
     let edges = serde_json::from_value(cluster["edges"].clone())?;
-    let (token, device) = (Arc::new(StaticToken(token.clone())), DeviceId::new("rust")?);
+    let (token, device) = (Arc::new(StaticToken(token.clone())), DeviceId::new(user)?);
     let config = if std::env::var("THRONG_SYSTEM_CA").is_ok_and(|value| value == "1") {
         ClientConfig::with_system_trust(edges, token, device)?
     } else {

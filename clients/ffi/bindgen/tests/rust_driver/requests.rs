@@ -12,9 +12,13 @@ use throng_client::{
 };
 
 use crate::json::{self, Arguments};
+use crate::notifications;
 use crate::streams::Streams;
 
 pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'_>) -> Result<Value> {
+    if let Some(result) = notifications::handle(client, request).await? {
+        return Ok(result);
+    }
     match request.text("op") {
         "subscribe" => streams.subscribe(request).await?,
         "unsubscribe" => streams.unsubscribe(&request.key()?).await,

@@ -45,6 +45,32 @@ final class Driver {
         case "profiles": return try await client.profiles(users: a.required("users")).mapValues(json)
         case "set_profile":
             try await client.setProfile(displayName: a["display_name"], avatarURL: a["avatar_url"], data: a["data"])
+        default: return try await notify(op, a, a["group"], a["channel"])
+        }
+        return nil
+    }
+
+    private func notify(_ op: String, _ a: Arguments, _ group: String?, _ channel: String?) async throws -> Any? {
+        switch op {
+        case "notifications": return json(try await client.notifications(group: group, channel: channel))
+        case "set_notifications":
+            if let seconds: TimeInterval = a["seconds"], let level = a.level {
+                try await client.setNotifications(level, group: group, channel: channel, for: seconds)
+            } else {
+                try await client.setNotifications(a.level, group: group, channel: channel, until: a.date("until_ms"))
+            }
+        case "set_default_notifications":
+            try await client.setDefaultNotifications(a.level, group: a.group, channel: channel)
+        case "set_quiet_hours": try await client.setQuietHours(a.object("hours")?.quietHours)
+        case "badge": return try await client.badge()
+        case "register_device":
+            try await client.registerDevice(
+                provider: a.required("provider"), token: a.required("token"), language: a.required("language"),
+                hidePreviews: a.required("hide_previews"), p256dh: a.bytes("p256dh"), auth: a.bytes("auth"))
+        case "devices": return try await client.devices().map(json)
+        case "remove_device": try await client.removeDevice(a.required("name"))
+        case "sign_out": try await client.signOut()
+        case "set_active": client.setActive(a.required("active"))
         default: return try await inGroup(op, a, a.group)
         }
         return nil

@@ -41,6 +41,17 @@ struct Arguments {
 
     var quote: Quote? { object("quote").map { Quote($0.place("position"), channel: $0["channel"]) } }
 
+    func bytes(_ name: String) -> Data { Data(self[name] as [UInt8]? ?? []) }
+
+    var level: NotifyLevel? { self["level"].flatMap(NotifyLevel.init(rawValue:)) }
+
+    var quietHours: QuietHours {
+        let days = (required("days") as [UInt8]).compactMap(QuietHours.Day.init(rawValue:))
+        return QuietHours(
+            start: required("start"), end: required("end"), zone: required("zone"), days: Set(days),
+            level: level ?? .off)
+    }
+
     var mentions: Mentions? {
         guard let given = object("mentions") else { return nil }
         return Mentions(
@@ -91,9 +102,9 @@ func json(_ entry: Entry) -> Object {
     let kind: String = entry.entryKind == .quoted ? "other" : "\(entry.entryKind)"
     let gone: String? = entry.gone.map { $0 == .recalled || $0 == .deleted ? "\($0)" : "other" }
     let reactions = Dictionary(uniqueKeysWithValues: entry.reactions.map { ($0.reaction, $0.count) })
-    let milliseconds = UInt64((entry.storedAt.timeIntervalSince1970 * 1000).rounded())
+    let stored = milliseconds(entry.storedAt)
     return [
-        "position": json(entry.place), "ts_ms": milliseconds, "kind": kind, "sender": entry.sender, "text": entry.text,
+        "position": json(entry.place), "ts_ms": stored, "kind": kind, "sender": entry.sender, "text": entry.text,
         "target": entry.target, "version": entry.version, "gone": gone, "content_type": entry.contentType,
         "quote": entry.quote.map(json), "mentions": json(entry.mentions), "targets": entry.targets,
         "uncounted": entry.isUncounted, "low_priority": entry.isLowPriority, "expansion": entry.expansion,
@@ -116,6 +127,36 @@ func json(_ row: ListedChannel) -> Object {
     [
         "group": row.group, "channel": row.channel, "group_title": row.groupTitle, "title": row.title,
         "unread": row.unread, "mentions": row.mentions, "pinned": row.isPinned, "draft": row.hasDraft,
-        "read_seq": row.read.seq, "last_text": row.last?.text,
+        "read_seq": row.read.seq, "last_text": row.last?.text, "level": row.notifications.level.rawValue,
+        "rule": row.notifications.rule, "badge": row.badge,
+    ]
+}
+
+func milliseconds(_ date: Date) -> UInt64 { UInt64((date.timeIntervalSince1970 * 1000).rounded()) }
+
+func json(_ setting: NotifySetting) -> Object {
+    ["level": setting.level.rawValue, "until_ms": setting.until.map(milliseconds)]
+}
+
+func json(_ hours: QuietHours) -> Object {
+    let days = hours.days.map(\.rawValue).sorted()
+    return ["days": days, "start": hours.start, "end": hours.end, "zone": hours.zone, "level": hours.level.rawValue]
+}
+
+func json(_ all: NotificationSettings) -> Object {
+    let own: [Object?] = [all.channelSetting, all.groupSetting, all.globalSetting].map { $0.map(json) }
+    let hours: Object? = all.quietHours.map(json)
+    let until: UInt64? = all.current.until.map(milliseconds)
+    return [
+        "level": all.current.level.rawValue, "rule": all.current.rule, "until_ms": until, "quiet_hours": hours,
+        "channel": own[0], "group": own[1], "global": own[2], "channel_default": all.channelDefault?.rawValue,
+        "group_default": all.groupDefault?.rawValue, "app_default": all.appDefault?.rawValue,
+    ]
+}
+
+func json(_ device: ListedDevice) -> Object {
+    [
+        "name": device.name, "provider": device.provider, "token_hint": device.tokenHint, "language": device.language,
+        "hide_previews": device.hidePreviews,
     ]
 }

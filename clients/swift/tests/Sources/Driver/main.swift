@@ -8,7 +8,8 @@ let token = CommandLine.arguments[3]
 let driver: Driver
 do {
     let ca = usesSystemCAs ? nil : URL(fileURLWithPath: cluster.required("ca_cert"))
-    driver = Driver(client: try Client(edges: cluster.required("edges"), ca: ca) { token })
+    let device = CommandLine.arguments[2]
+    driver = Driver(client: try Client(edges: cluster.required("edges"), ca: ca, device: device) { token })
     try await driver.client.opened()
 } catch {
     emit(failure(error))

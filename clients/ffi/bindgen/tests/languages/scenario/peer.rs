@@ -14,7 +14,7 @@ use super::{matches, with};
 use crate::stage::Stage;
 
 /// The timeout of one reply or event, on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(45);
+pub const TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Lines that were read from a driver and not processed yet. A full queue blocks the driver.
 const LINES_MAX: usize = 10_000;

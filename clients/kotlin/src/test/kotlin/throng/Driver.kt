@@ -33,14 +33,19 @@ import throng.GroupUnread
 import throng.Heading
 import throng.Kind
 import throng.ListedChannel
+import throng.ListedDevice
 import throng.Member
 import throng.MemberPage
 import throng.Mention
 import throng.MentionPage
 import throng.Mentions
+import throng.NotificationSettings
+import throng.NotifyLevel
+import throng.NotifySetting
 import throng.Page
 import throng.Place
 import throng.Profile
+import throng.QuietHours
 import throng.Quote
 import throng.RateLimit
 import throng.Rights
@@ -49,7 +54,9 @@ import throng.State
 import throng.Subscription
 import throng.ThrongException
 import java.nio.file.Path
+import java.time.DayOfWeek
 import java.time.Instant
+import java.time.LocalTime
 import kotlin.io.path.readText
 import kotlin.system.exitProcess
 import kotlin.time.Duration.Companion.seconds
@@ -61,7 +68,7 @@ fun main(args: Array<String>) {
     val input = System.`in`.bufferedReader()
     try {
         runBlocking {
-            val client = Client(cluster.list("edges"), ca, user = user) { token }
+            val client = Client(cluster.list("edges"), ca, device = user, user = user) { token }
             client.opened()
             val driver = Driver(client, this)
             report("ready" to true)
@@ -131,9 +138,33 @@ private class Driver(
                 "set_profile" -> client.setProfile(optional("display_name"), optional("avatar_url"), optional("data"))
                 "group_profile" -> client.groupProfile(group)
                 "set_group_profile" -> client.setGroupProfile(group, optional("title"), optional("topic"))
-                else -> inChannel(text("channel"))
+                else -> notifications()
             }
         }
+
+    private suspend fun Arguments.notifications(): Any? =
+        when (text("op")) {
+            "notifications" -> client.notifications(optional("group"), optional("channel"))
+            "set_notifications" -> setNotifications(optional("group"), optional("channel"))
+            "set_default_notifications" -> client.setDefaultNotifications(group, optional("channel"), level)
+            "set_quiet_hours" -> client.setQuietHours(nested("hours")?.quietHours)
+            "badge" -> client.badge()
+            "register_device" -> registerDevice()
+            "devices" -> client.devices()
+            "remove_device" -> client.removeDevice(text("name"))
+            "sign_out" -> client.signOut()
+            "set_active" -> client.setActive(flag("active"))
+            else -> inChannel(text("channel"))
+        }
+
+    private suspend fun Arguments.setNotifications(group: String?, channel: String?) =
+        when (optional("seconds")) {
+            null -> client.setNotifications(group, channel, level, time("until_ms"))
+            else -> client.setNotifications(group, channel, checkNotNull(level), number("seconds").seconds)
+        }
+
+    private suspend fun Arguments.registerDevice() =
+        client.registerDevice(text("provider"), text("token"), text("language"), flag("hide_previews"), bytes("p256dh"), bytes("auth"))
 
     private suspend fun Arguments.inChannel(channel: String): Any? =
         when (val op = text("op")) {
@@ -232,6 +263,13 @@ private class Arguments(
     val limit get() = optional("limit")?.toInt() ?: 0
     val seqs get() = list("seqs").map { it.toLong() }
     val mentions get() = nested("mentions")?.run { Mentions(list("users"), list("roles"), list("user_groups"), flag("all")) }
+    val level get() = optional("level")?.let { NotifyLevel.valueOf(it.uppercase()) }
+    val days get() = list("days").map { DayOfWeek.of(it.toInt() + 1) }.toSet()
+    val quietHours get() = QuietHours(clock("start"), clock("end"), text("zone"), days, checkNotNull(level))
+
+    fun clock(key: String): LocalTime = LocalTime.MIDNIGHT.plusMinutes(number(key))
+
+    fun bytes(key: String) = list(key).map { it.toInt().toByte() }.toByteArray()
 
     fun optional(key: String) = (json[key] as? JsonPrimitive)?.takeIf { it != JsonNull }?.content
 
@@ -296,6 +334,12 @@ private fun Any.plain(): Any =
         is Member -> mapOf("user" to user, "roles" to roles)
         is Profile -> mapOf("display_name" to displayName, "avatar_url" to avatarUrl, "data" to data)
         is Heading -> mapOf("title" to title, "topic" to topic)
+        is NotifyLevel -> name.lowercase()
+        is NotifySetting -> mapOf("level" to level, "until_ms" to until?.toEpochMilli())
+        is NotificationSettings -> fields()
+        is LocalTime -> hour * 60 + minute
+        is QuietHours -> mapOf("days" to days.map { it.ordinal }, "start" to start, "end" to end, "zone" to zone, "level" to level)
+        is ListedDevice -> fields()
         else -> error("cannot encode $this")
     }
 
@@ -331,4 +375,13 @@ private fun Mention.fields() =
 
 private fun ListedChannel.fields() =
     mapOf("group" to group, "channel" to channel, "group_title" to groupTitle, "title" to title, "unread" to unread, "mentions" to mentions) +
-        mapOf("pinned" to isPinned, "draft" to hasDraft, "read_seq" to read.seq, "last_text" to last?.text)
+        mapOf("pinned" to isPinned, "draft" to hasDraft, "read_seq" to read.seq, "last_text" to last?.text) +
+        mapOf("level" to notifications.level, "rule" to notifications.rule, "badge" to badge)
+
+private fun NotificationSettings.fields() =
+    mapOf("level" to current.level, "rule" to current.rule, "until_ms" to current.until?.toEpochMilli(), "quiet_hours" to quietHours) +
+        mapOf("channel" to channelSetting, "group" to groupSetting, "global" to globalSetting) +
+        mapOf("channel_default" to channelDefault, "group_default" to groupDefault, "app_default" to appDefault)
+
+private fun ListedDevice.fields() =
+    mapOf("name" to name, "provider" to provider, "token_hint" to tokenHint, "language" to language, "hide_previews" to hidePreviews)
