@@ -32,6 +32,7 @@ mod metrics;
 mod monitoring;
 mod names;
 mod nodes;
+mod notifications;
 mod observed;
 mod offline;
 mod output;
