@@ -17,6 +17,8 @@ use crate::summary::Counts;
 
 /// Every so many seeds one runs twice, and both traces must be equal.
 const TWICE_EVERY: u64 = 10;
+/// Every so many seeds one also runs the scenario `notifications`, which takes about as long as a seed.
+const NOTIFICATIONS_EVERY: u64 = 20;
 /// Seeds below which what they did is not judged: a few say little about a mean.
 const JUDGED_FROM: u64 = 20;
 /// A checked promise does not hold; the numbers are those of the product's own commands.
@@ -45,7 +47,7 @@ struct Args {
     /// Prints everything that happened, with --one.
     #[arg(long, requires = "one")]
     trace: bool,
-    /// Runs a scripted scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound or slow_mode.
+    /// Runs a scenario with the seed of --one, or 1, and prints its measurements: noisy_neighbour, error_bound, slow_mode or notifications.
     #[arg(long, value_name = "NAME", value_parser = scenario::named, conflicts_with_all = ["seeds", "start", "jobs", "trace", "planted_all"])]
     scenario: Option<Scenario>,
     /// The disk bandwidth for Raft logs in a scenario, which sets the throughput of a shard.
@@ -172,7 +174,7 @@ fn exit(passed: bool) -> ExitCode {
     }
 }
 
-/// Runs a seed; every so often twice.
+/// Runs a seed; every so often twice, or also as the scenario `notifications`.
 fn checked(seed: u64) -> Report {
     let mut report = runner::run_apart(seed, None);
     if seed.is_multiple_of(TWICE_EVERY) && report.passed() {
@@ -182,6 +184,16 @@ fn checked(seed: u64) -> Report {
             report.broken = Some(format!(
                 "two runs have different traces: {one:016x} and {two:016x}"
             ));
+        }
+    }
+    if seed.is_multiple_of(NOTIFICATIONS_EVERY) && report.passed() {
+        let scenario = scenario::notifications::SCENARIO;
+        let ran = runner::run_scenario_apart(scenario, seed);
+        report.cpu_ms += ran.cpu_ms;
+        if !ran.passed() {
+            let replay = format!("replay: throng-sim --scenario {} --one {seed}", scenario.name);
+            report.figures = ran.figures.into_iter().chain([replay]).collect();
+            (report.violations, report.broken) = (ran.violations, ran.broken);
         }
     }
     report

@@ -143,6 +143,15 @@ impl Core {
         core
     }
 
+    /// A node that founds the cluster at the newest version, with one session shard per node and a single message shard.
+    pub fn with_session_shards(net: &Network, id: u8, seed: u64) -> Self {
+        let mut core = Self::new(net, id, seed);
+        core.initial_level = Level::NEWEST.number();
+        core.config.shards.session = CORES.into();
+        core.config.shards.message = 1;
+        core
+    }
+
     /// Starts the process.
     pub fn start(&mut self, net: &Network, now: Us) -> std::io::Result<()> {
         let clock = self.host.boot(now)?;

@@ -46,7 +46,7 @@ mod pages;
 mod qualities_shown;
 mod quotes_told;
 mod refusals;
-mod replicas;
+pub(crate) mod replicas;
 mod resume;
 mod retention;
 mod roles;

@@ -18,7 +18,7 @@ const RETRIED_US: u64 = 20_000;
 
 /// How long after its answer an attempt of an operation may still be carried out: a proposal waits for
 /// as long as its leader is cut off, and is committed with the next one's first entry.
-const LATE_US: u64 = 5_000_000;
+pub(crate) const LATE_US: u64 = 5_000_000;
 
 /// An operation with its answer.
 #[derive(Clone, Debug)]

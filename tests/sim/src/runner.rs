@@ -174,14 +174,23 @@ fn cpu_ms() -> u64 {
 
 /// Runs a seed in a process of its own, with a bug injected if one is given. A bug that a scenario detects runs in it.
 pub fn run_apart(seed: u64, planted: Option<Mistake>) -> Report {
-    match child(seed, planted).and_then(|child| wait(child, seed)) {
+    let scenario = planted.and_then(|mistake| scenario::named(mistake.found_by).ok());
+    report_of(child(seed, planted, scenario), seed)
+}
+
+/// Runs a scenario in a process of its own.
+pub fn run_scenario_apart(scenario: Scenario, seed: u64) -> Report {
+    report_of(child(seed, None, Some(scenario)), seed)
+}
+
+fn report_of(child: io::Result<Child>, seed: u64) -> Report {
+    match child.and_then(|child| wait(child, seed)) {
         Ok(report) => report,
         Err(error) => lost(seed, error.to_string()),
     }
 }
 
-fn child(seed: u64, planted: Option<Mistake>) -> io::Result<Child> {
-    let scenario = planted.and_then(|mistake| scenario::named(mistake.found_by).ok());
+fn child(seed: u64, planted: Option<Mistake>, scenario: Option<Scenario>) -> io::Result<Child> {
     Command::new(std::env::current_exe()?)
         .args(["--one", &seed.to_string(), "--json"])
         .args(planted.iter().flat_map(|mistake| ["--planted", mistake.name]))

@@ -1,12 +1,13 @@
-//! Scripted scenarios: a fixed load and fixed faults on a simulated cluster, with measurements that must stay within bounds.
+//! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
 //!
-//! Seeds check safety under random faults. Scenarios check latency and throughput, which need a steady load. The seed still
-//! decides network delays, disk latencies and jitter.
+//! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
+//! latencies and jitter. `notifications` checks safety under the seed's random faults.
 
 use std::num::NonZeroU32;
 
 mod error_bound;
 mod noisy_neighbour;
+pub(crate) mod notifications;
 mod slow_mode;
 mod testbed;
 
@@ -16,6 +17,7 @@ pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 const ALL: &[Scenario] = &[
     error_bound::SCENARIO,
     noisy_neighbour::SCENARIO,
+    notifications::SCENARIO,
     slow_mode::SCENARIO,
 ];
 

@@ -3,21 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use throng_protocol::cluster::NewNode;
 use throng_protocol::ids::{NodeId, ShardId};
+use tokio::sync::oneshot;
 
 use crate::clients::Device;
 use crate::cluster::{CORES, Core, EDGES, Edge, core_address};
 use crate::dumps::Dump;
 use crate::exchange::{self, Exchange, Step};
 use crate::faults::Faults;
-use crate::history::{Host as Where, Phase, What};
+use crate::history::{Client, Host as Where, Phase, What};
 use crate::host::Host;
-use crate::net::{Conditions, Network, Us};
+use crate::net::{Conditions, HostId, Network, Us};
 use crate::rate_limits::{self, Rollout};
 use crate::recorder::Recorder;
 use crate::run::Run;
@@ -28,7 +28,7 @@ pub(crate) const WINDOW: Us = 5_000;
 /// How long the cluster may take to begin and to make the groups; nothing goes wrong meanwhile.
 const SETUP_MAX: Us = 20_000_000;
 /// How long things go wrong.
-const SAFETY: Us = 14_000_000;
+pub(crate) const SAFETY: Us = 14_000_000;
 /// How long everything may take to converge once nothing goes wrong any more: links that have to be
 /// given up, elections, and requests that are tried again.
 const LIVENESS_MAX: Us = 60_000_000;
@@ -82,10 +82,27 @@ pub struct Outcome {
 impl Simulation {
     /// All hosts of a seed, down.
     pub fn new(seed: u64) -> Self {
+        Self::with_hosts(seed, Core::new, world::clients())
+    }
+
+    /// The hosts for a scenario that brings its own clients, down: the newest cluster version, and one session shard per node.
+    pub(crate) fn without_workload(seed: u64) -> Self {
+        Self {
+            has_risen: true,
+            recording: true,
+            ..Self::with_hosts(seed, Core::with_session_shards, std::iter::empty())
+        }
+    }
+
+    fn with_hosts(
+        seed: u64,
+        core: fn(&Network, u8, u64) -> Core,
+        clients: impl Iterator<Item = Client>,
+    ) -> Self {
         let net = Network::new(seed, WINDOW);
-        let cores = (1..=CORES).map(|id| Core::new(&net, id, seed)).collect();
+        let cores = (1..=CORES).map(|id| core(&net, id, seed)).collect();
         let edges = (1..=EDGES).map(|id| Edge::new(&net, id)).collect();
-        let devices = world::clients().map(|client| Device::new(&net, client)).collect();
+        let devices = clients.map(|client| Device::new(&net, client)).collect();
         let mut simulation = Self {
             seed,
             now: 0,
@@ -129,11 +146,18 @@ impl Simulation {
         for place in 0..self.devices.len() {
             self.start_device(place);
         }
+        self.inject_faults(levels::due(self.seed, SAFETY).map(|after| self.now + after));
+        self.converge();
+        self.flush();
+        self.finish()
+    }
+
+    /// Runs under faults for [`SAFETY`], and starts raising the cluster version at `rise`.
+    pub(crate) fn inject_faults(&mut self, mut rise: Option<Us>) {
         let mut faults = Faults::new(self.seed, self.now);
-        let mut rise = levels::due(self.seed, SAFETY).map(|after| self.now + after);
         let until = self.now + SAFETY;
         while self.now < until {
-            faults.due(&mut self);
+            faults.due(self);
             if rise.is_some_and(|at| at <= self.now) {
                 rise = None;
                 self.raise_level();
@@ -141,7 +165,11 @@ impl Simulation {
             }
             self.window();
         }
-        faults.stop(&mut self);
+        faults.stop(self);
+    }
+
+    /// Runs until the cluster and the workload have recovered.
+    pub(crate) fn converge(&mut self) {
         self.record(Where::World, What::Phase(Phase::Liveness));
         let until = self.now + LIVENESS_MAX;
         while self.now < until && self.unsettled().is_some() {
@@ -156,39 +184,53 @@ impl Simulation {
             );
             self.broken.get_or_insert(reason);
         }
+    }
+
+    /// Runs until the disks of all replicas hold the same entries.
+    pub(crate) fn flush(&mut self) {
         self.record(Where::World, What::Phase(Phase::Scan));
         let until = self.now + QUIET;
         while self.now < until || (self.now < until + QUIET && self.uneven()) {
             self.window();
         }
-        self.finish()
     }
 
     fn set_up(&mut self) -> Result<(), String> {
+        let host = self.boot().map_err(|error| error.to_string())?;
+        let made = self.spawn(setup::run(self.net.clone(), host, self.seed));
+        let made = self.wait_for(made, SETUP_MAX);
+        self.setup.crash();
+        made.ok_or_else(|| format!("the groups were not made within {} s", SETUP_MAX / 1_000_000))?
+    }
+
+    /// Starts the cluster, and the operator's host, which it returns.
+    pub(crate) fn boot(&mut self) -> std::io::Result<HostId> {
         for place in 0..self.cores.len() {
             self.start_core(place);
         }
         for place in 0..self.edges.len() {
             self.start_edge(place);
         }
-        self.setup.boot(self.now).map_err(|error| error.to_string())?;
-        let done = Arc::new(Mutex::new(None));
-        let (told, net, host, seed) = (Arc::clone(&done), self.net.clone(), self.setup.id, self.seed);
-        self.setup.spawn(async move {
-            let made = setup::run(net, host, seed).await;
-            *told.lock() = Some(made);
-        });
-        while self.now < SETUP_MAX {
+        self.setup.boot(self.now)?;
+        Ok(self.setup.id)
+    }
+
+    /// Starts a task on the operator's host.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (done, result) = oneshot::channel();
+        self.setup.spawn(async move { drop(done.send(task.await)) });
+        result
+    }
+
+    /// Runs until a task is done; `None` if that takes more than `limit`.
+    pub(crate) fn wait_for<T>(&mut self, mut result: oneshot::Receiver<T>, limit: Us) -> Option<T> {
+        (0..limit / WINDOW).find_map(|_| {
             self.window();
-            if let Some(made) = done.lock().take() {
-                self.setup.crash();
-                return made;
-            }
-        }
-        Err(format!(
-            "the groups were not made within {} s",
-            SETUP_MAX / 1_000_000
-        ))
+            result.try_recv().ok()
+        })
     }
 
     /// Has somebody ask for the rise of the level from now on, until it is done.
@@ -258,6 +300,7 @@ impl Simulation {
     /// Records what happened to the world.
     pub fn record(&self, host: Where, what: What) {
         if self.recording {
+            tracing::debug!("{} us: {host:?} {what:?}", self.now);
             self.recorder.record(self.now, host, what);
         }
     }
@@ -305,7 +348,7 @@ impl Simulation {
                     .map(|_| "a core node lacks the rate limits".to_owned())
             })
             .or_else(|| edges.next())
-            .or_else(|| self.recorder.settled().err())
+            .or_else(|| self.recorder.settled().err().filter(|_| !self.devices.is_empty()))
             .or_else(|| self.lagging())
     }
 
@@ -482,7 +525,8 @@ impl Simulation {
         });
     }
 
-    fn finish(mut self) -> Outcome {
+    /// Stops all hosts and reads the disks.
+    pub(crate) fn finish(mut self) -> Outcome {
         let threads = self.hosts_mut().any(|host| host.has_started_threads());
         if threads {
             self.broken

@@ -46,11 +46,18 @@ pub fn source(net: &Network, user: User) -> Arc<dyn TokenSource> {
 /// The same for another app, which has the same key.
 pub fn source_in(app: &'static str, net: &Network, user: User) -> Arc<dyn TokenSource> {
     let net = net.clone();
-    token_fn(move || std::future::ready(sign(app, &net, user)))
+    token_fn(move || {
+        let iat = (EPOCH_MS + net.now() / 1_000) / 1_000 - ISSUED_BEFORE_S;
+        std::future::ready(sign(app, user, iat))
+    })
 }
 
-fn sign(app: &'static str, net: &Network, user: User) -> Result<String, TokenError> {
-    let iat = (EPOCH_MS + net.now() / 1_000) / 1_000 - ISSUED_BEFORE_S;
+/// One token of a user, issued at a time in Unix seconds.
+pub fn issued_at(user: User, iat: u64) -> Arc<dyn TokenSource> {
+    token_fn(move || std::future::ready(sign(APP, user, iat)))
+}
+
+fn sign(app: &'static str, user: User, iat: u64) -> Result<String, TokenError> {
     let claims = Claims {
         app,
         sub: user.to_string(),

@@ -56,6 +56,11 @@ fn a_retry_gets_its_ack_under_a_slow_mode_of_six_hours() {
 }
 
 #[test]
+fn notification_settings_and_devices_survive_faults() {
+    passes("notifications");
+}
+
+#[test]
 fn arguments_that_make_no_sense_are_a_usage_error() {
     assert_eq!(sim(&["--seeds", "many"]).status.code(), Some(2));
     assert_eq!(sim(&["--scenario", "unknown"]).status.code(), Some(2));

@@ -121,6 +121,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the changes of rate limits; the time is simulated",
     ),
     (
+        "tests/sim/src/scenario/notifications.rs",
+        "paces the clients of the scenario; the time is simulated",
+    ),
+    (
         "tests/sim/src/setup.rs",
         "waits in simulated time before what was refused is asked for again",
     ),
