@@ -5,8 +5,8 @@ import axe from 'axe-core';
 import type { Browser } from 'puppeteer-core';
 import { Group, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
-import { link } from './cluster.ts';
-import { choose, dismiss, fill, go, has, keys, rowOf, submit } from './shell.ts';
+import { api, link } from './cluster.ts';
+import { choose, dismiss, fill, go, has, keys, openAccount, rowOf, submit } from './shell.ts';
 
 let browser: Browser;
 before(async () => {
@@ -45,6 +45,7 @@ async function furnish(name: string, longest: string): Promise<Group> {
   const mentions = { users: [name] };
   const first = await group.say('general', 'Bob Miller', 'See **this**, `code` and https://example.com/docs\n```\nlet x = 1;\n```');
   await Promise.all([
+    api('PUT', `../users/${name}/devices/${longest}`, { provider: 'apns', token: name }),
     group.api('PATCH', `channels/${longest}/profile`, { topic: longest }),
     group.api('POST', `channels/general/messages/${first}/expansion`, { by: name, set: { [`👍/${name}`]: '', '🎉/Bob Miller': '' } }),
     group.say('general', longest, `@${name} مرحبا`, { mentions, quote: { place: first } }),
@@ -87,6 +88,11 @@ async function tourChannel(user: User, check: Check): Promise<void> {
   await check('emoji', '.emoji-picker .grid button');
   await click('.message [aria-label=More]');
   await check('message-menu', '[role=menu]');
+  await choose(user, 'Channel actions', 'Notifications');
+  await user.click('input[value=named]');
+  await has(user, 'select[name=duration]');
+  await user.page.select('select[name=duration]', 'time');
+  await check('level', 'input[name=until]');
   await user.press('Search');
   await fill(user, '.panel input', 'e');
   await check('search', '.excerpt');
@@ -118,10 +124,14 @@ async function tourSidebar(user: User, group: Group, check: Check): Promise<void
   await choose(user, 'Add a group or chat', 'Create a group');
   await check('new-group', 'dialog form');
   for (const [item, selector] of Object.entries({ 'Edit profile': '.avatars', 'Keyboard shortcuts': '.shortcuts' })) {
-    await user.click('.account');
-    await user.press(item);
+    await openAccount(user, item);
     await check(selector.slice(1), selector);
   }
+  await openAccount(user, 'Notifications');
+  await user.click('input[name=quiet]');
+  await check('quiet-hours', '.days');
+  await openAccount(user, 'Devices');
+  await check('devices', '.devices li');
   await user.click('a[title=Mentions]');
   await check('mentions', '.excerpt');
 }
@@ -159,7 +169,9 @@ for (const width of WIDTHS) {
     await check('closed', '.closed');
     await go(user, group.url(longest));
     await user.placed();
-    await choose(user, 'Channel actions', 'Mute for 1 hour', 'Channel actions', 'Copy link');
+    await choose(user, 'Channel actions', 'Mute for 1 hour');
+    await has(user, '.bar [aria-label^=Muted]');
+    await choose(user, 'Channel actions', 'Copy link');
     await check('long-names', '.toast');
     assert.deepEqual(faults, []);
     await checkRows(user, group, longest);

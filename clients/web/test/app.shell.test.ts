@@ -5,7 +5,7 @@ import type { Browser } from 'puppeteer-core';
 import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
 import { launch } from './browser.ts';
 import { api, link } from './cluster.ts';
-import { choose, dismiss, fill, forgive, go, has, keys, lacks, rowOf, submit, textsOf } from './shell.ts';
+import { choose, dismiss, fill, forgive, go, has, keys, lacks, notifies, openAccount, recordNotifications, rowOf, submit, textsOf } from './shell.ts';
 
 let browser: Browser;
 before(async () => {
@@ -51,12 +51,6 @@ async function openMember(user: User, name: string): Promise<void> {
   await user.page.focus('.members li button');
   await keys(user, 'Enter');
   await has(user, 'dialog .card');
-}
-
-async function openAccount(user: User, item: string): Promise<void> {
-  await user.showList();
-  await user.click('.account');
-  await user.press(item);
 }
 
 for (const width of WIDTHS) {
@@ -337,9 +331,6 @@ scene('the member panel', async ({ context, width, ann, bob, group }) => {
 
 scene('the sidebar', async ({ context, width, ann, bob, group }) => {
   const row = rowOf('other', group.name);
-  const inAnHour = (): Promise<string> => ann.page.evaluate(() => new Date(Date.now() + 3_600_000).toLocaleTimeString(undefined, { timeStyle: 'short' }));
-  /** The clock may show another minute after the click than before it. */
-  const ends: string[] = [];
 
   await context.test('marks a draft, and shows the sender and the start of the last message', async () => {
     await fill(ann, 'textarea', 'unsent');
@@ -383,26 +374,15 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     });
   }
 
-  await context.test('notifies of mentions and direct messages, except in a muted channel', async () => {
-    ends.push(await inAnHour());
+  await context.test('notifies of messages, mentions and direct messages, except in a muted channel', async () => {
     await choose(ann, 'Channel actions', 'Mute for 1 hour');
-    ends.push(await inAnHour());
+    await has(ann, `${row}.muted`);
     await go(ann, link);
-    await ann.page.evaluate(() => {
-      // A headless browser shows no notifications.
-      const titles: string[] = [];
-      class Notification {
-        static permission = 'granted';
-        constructor(title: string) {
-          titles.push(title);
-        }
-      }
-      Object.assign(window, { titles, Notification });
-      document.hasFocus = () => false;
-    });
+    await recordNotifications(ann);
     await group.say('other', bob, 'muted', mentioning(ann));
     await ann.sees(row, 'muted');
     await group.say('general', bob, 'no mention');
+    await notifies(ann, [`New message in general · ${group.name}`]);
     await group.say('general', bob, 'a mention', mentioning(ann));
     await has(ann, `${rowOf('general', group.name)} .mentions`);
     const chat = encodeURIComponent(`${ann.name} & ${bob}`);
@@ -411,7 +391,7 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     await api('PUT', `${chat}/channels/direct`);
     await api('POST', `${chat}/channels/direct/messages`, { sender: bob, text: 'hello' });
     await has(ann, `.row[aria-label="${bob}, 1 unread"]`);
-    assert.deepEqual(await ann.page.evaluate('titles'), [`You were mentioned in general · ${group.name}`, `New message from ${bob}`]);
+    await notifies(ann, [`You were mentioned in general · ${group.name}`, `New message from ${bob}`]);
   });
 
   await context.test('makes direct messages stand out as mentions do, also in the title', async () => {
@@ -423,7 +403,7 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     await ann.until('a mark in the title', () => /^\(\d+\) @2 throng$/.test(document.title));
   });
 
-  await context.test('pins a channel, and keeps the end of a mute over a reload, for this user only', async () => {
+  await context.test('pins a channel, and keeps the end of a mute over a reload', async () => {
     await ann.open(group, 'other');
     await choose(ann, 'Channel actions', 'Pin');
     await ann.showList();
@@ -435,15 +415,9 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     await ann.open(group, 'other');
     await ann.page.reload();
     await has(ann, '.bar [aria-label^="Muted until"]');
-    const label = await ann.page.$eval('.bar [aria-label^=Muted]', (button) => button.ariaLabel ?? '');
-    assert.ok(
-      ends.some((end) => label.includes(end)),
-      label,
-    );
-    await openAccount(ann, 'Sign out');
-    await submit(ann, 'name', bob);
-    await ann.placed();
-    await ann.showList();
+    const { until_ms } = await api<{ until_ms: number }>('GET', `../users/${ann.name}/groups/${group.name}/channels/other/notifications`);
+    const end = await ann.page.evaluate((ms) => new Date(ms).toLocaleTimeString(undefined, { timeStyle: 'short' }), until_ms);
+    await ann.click(`.bar [aria-label^="Muted until"][aria-label*="${end}"]`);
     await has(ann, `${row}:not(.muted)`);
   });
 });

@@ -56,3 +56,30 @@ export async function dismiss(user: User): Promise<void> {
 export function forgive(user: User, expected: RegExp): void {
   user.errors.splice(0, user.errors.length, ...user.errors.filter((error) => !expected.test(error)));
 }
+
+export async function openAccount(user: User, item: string): Promise<void> {
+  await user.showList();
+  await user.click('.account');
+  await user.press(item);
+}
+
+/** Takes the focus away from the window, and records its notifications, which a headless browser does not show. */
+export function recordNotifications(user: User): Promise<void> {
+  return user.page.evaluate(() => {
+    const shown = new Map<string, string>();
+    class Notification {
+      static permission = 'granted';
+      constructor(title: string, { tag }: { tag: string }) {
+        shown.set(tag, title);
+      }
+    }
+    Object.assign(window, { shown, Notification });
+    document.hasFocus = () => false;
+  });
+}
+
+/** Waits until exactly these notifications are shown. As in a browser, one replaces an earlier one with its tag. */
+export function notifies(user: User, titles: string[]): Promise<void> {
+  const holds = (wanted: string): boolean => [...(Reflect.get(window, 'shown') as Map<string, string>).values()].join() === wanted;
+  return user.until(`the notifications ${titles}`, holds, titles.join());
+}

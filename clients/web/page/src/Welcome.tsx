@@ -6,7 +6,7 @@ import { Name } from './people/Name.tsx';
 import { BrowseGroups, CreateGroup } from './sidebar/GroupDialogs.tsx';
 import { AppError, enter, isDemo } from './site.ts';
 import { navigate, route, urlOf } from './state/route.ts';
-import { recentUsers, signIn } from './state/session.ts';
+import { recentUsers, signIn, wasSignedOut } from './state/session.ts';
 import { useStore } from './state/store.ts';
 import { Field, useSubmit } from './ui/Form.tsx';
 import { openOverlay } from './ui/Overlay.tsx';
@@ -40,6 +40,11 @@ export function SignIn(): ReactElement {
         <img src="/icon.svg" alt="" width={56} height={56} />
         <h1>Welcome to throng</h1>
         <p>Group chat without a member limit, running on this machine.</p>
+        {wasSignedOut.get() && (
+          <p className="note" role="alert">
+            You were signed out on all devices. Your drafts and unsent messages are kept.
+          </p>
+        )}
         <Field label="Your name" name="name" autoComplete="nickname" hint="Any name will do. There are no passwords here." required />
         <p className="form-error" role="alert">
           {error || demo.error}

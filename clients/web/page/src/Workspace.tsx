@@ -8,10 +8,12 @@ import { Conversation } from './conversation/Conversation.tsx';
 import { delaysSends } from './conversation/Delay.tsx';
 import { limitSentenceOf } from './errors.ts';
 import { Mentions } from './Mentions.tsx';
+import { useBadgeTitle, useDesktopNotifications } from './notifications/alerts.ts';
+import { useDevice } from './notifications/device.ts';
+import { useLocalMutes } from './notifications/mutes.ts';
 import { ensureProfile } from './people/person.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
 import { addresses, token } from './site.ts';
-import { useDesktopNotifications, useMuteExpiry, useUnreadTitle } from './state/notifications.ts';
 import { route } from './state/route.ts';
 import { keyOf, signedIn, storeName } from './state/session.ts';
 import { isStorageFull, useStore } from './state/store.ts';
@@ -23,7 +25,6 @@ function createClient(user: string): Client {
   return new Client({
     addresses,
     token: () => token(user),
-    device: 'page',
     store: indexedStore(storeName(), () => isStorageFull.set(true)),
     storeName: storeName(),
     worker: new Worker('/worker.js', { type: 'module' }),
@@ -54,9 +55,10 @@ export function Workspace({ user }: { user: string }): ReactNode {
 function Background(): null {
   const client = useClient();
   const isFull = useStore(isStorageFull);
-  useUnreadTitle();
+  useBadgeTitle();
   useDesktopNotifications();
-  useMuteExpiry();
+  useLocalMutes();
+  useDevice();
   useEffect(() => syncDrafts(client), [client]);
   useEffect(() => void ensureProfile(client, signedIn.get()), [client]);
   useEffect(() => void resumeSending(client), [client]);
@@ -76,7 +78,7 @@ function ConnectionStatus(): ReactElement {
   }, [state]);
   return (
     <div className="connection" role="status">
-      {state.is === 'closed' && (
+      {state.is === 'closed' && state.code !== 'closed' && (
         <p>
           You are disconnected.
           <button type="button" className="link" onClick={() => location.reload()}>

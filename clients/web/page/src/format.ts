@@ -1,5 +1,6 @@
-// Formats times and counts in the user's locale, and validates names.
-import { AppError } from './site.ts';
+// Formats times and counts in the user's locale, and formats and validates names.
+import type { Listed } from '@throng/client';
+import { AppError, partner } from './site.ts';
 
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
 const shortDate = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' });
@@ -35,6 +36,9 @@ export function countdownOf(ms: number): string {
 }
 
 export const plural = (count: number, noun: string): string => `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
+
+/** The name of a channel as plain text. */
+export const labelOf = (row: Listed, user: string): string => partner(row, user) ?? `${row.title || row.channel} · ${row.groupTitle || row.group}`;
 
 export const byteLength = (text: string): number => new TextEncoder().encode(text).length;
 

@@ -2,20 +2,22 @@
 import type { Listed } from '@throng/client';
 import { useChannelProfile, useClient } from '@throng/client/react';
 import { ArrowLeft, BellOff, Ellipsis, Hash, Info, Lock, Pencil, Search, Users } from 'lucide-react';
-import type { MouseEvent, ReactElement } from 'react';
-import { deadlineOf, TOPIC_CHARS_MAX } from '../format.ts';
+import type { MouseEvent, ReactElement, ReactNode } from 'react';
+import { TOPIC_CHARS_MAX } from '../format.ts';
+import { describeLevel, isMuted, isMutedByChoice, levelOf, untilOf } from '../notifications/levels.ts';
+import { localMutes, unmute } from '../notifications/mutes.ts';
 import { noteMemberChange, useMemberCount } from '../people/members.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import type { Scope } from '../people/PersonCard.tsx';
-import { channelActions } from '../sidebar/channelActions.ts';
+import { channelActions, openChannelLevel } from '../sidebar/channelActions.ts';
 import { type Place, partner } from '../site.ts';
-import { FOREVER, mutes } from '../state/notifications.ts';
 import { goHome } from '../state/route.ts';
 import { signedIn, useEntry } from '../state/session.ts';
 import { Field, FormDialog } from '../ui/Form.tsx';
 import { IconButton } from '../ui/IconButton.tsx';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
+import { showError } from '../ui/Toasts.tsx';
 
 export type PanelName = 'Members' | 'Search';
 
@@ -30,7 +32,6 @@ interface Props {
 export function Header({ scope: { place, permissions }, row, panel, setPanel }: Props): ReactElement {
   const client = useClient();
   const topic = useChannelProfile(place.group, place.channel).data?.topic ?? '';
-  const mutedUntil = useEntry(mutes, place);
   const other = partner(place, signedIn.get());
   const count = useMemberCount(place.group, row?.private === false && !other && permissions.includes('list_members'));
   const Icon = row?.private ? Lock : Hash;
@@ -79,13 +80,7 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
           </p>
         )}
       </div>
-      {mutedUntil && (
-        <IconButton
-          icon={BellOff}
-          label={mutedUntil === FOREVER ? 'Muted; unmute' : `Muted until ${deadlineOf(new Date(mutedUntil))}; unmute`}
-          onClick={() => mutes.set(place, undefined)}
-        />
-      )}
+      {row && <MutedButton row={row} />}
       {row && !other && (
         <button type="button" className="icon-button" title="Members" {...toggle('Members')}>
           <Users size={18} />
@@ -97,6 +92,14 @@ export function Header({ scope: { place, permissions }, row, panel, setPanel }: 
       {row && <IconButton icon={Ellipsis} label="Channel actions" aria-haspopup="menu" onClick={more} />}
     </header>
   );
+}
+
+function MutedButton({ row }: { row: Listed }): ReactNode {
+  const client = useClient();
+  useEntry(localMutes, row);
+  if (isMutedByChoice(row))
+    return <IconButton icon={BellOff} label={`Muted${untilOf(levelOf(row))}; unmute`} onClick={() => unmute(client, row).catch(showError)} />;
+  return isMuted(row) && <IconButton icon={BellOff} label={`Notifications: ${describeLevel(row)}`} onClick={() => openChannelLevel(client, row)} />;
 }
 
 function TopicDialog({ place, topic }: { place: Place; topic: string }): ReactElement {

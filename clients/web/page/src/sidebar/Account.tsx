@@ -1,9 +1,14 @@
 // The user's own name and avatar, with the settings of this window.
-import { AppWindow, Bell, Keyboard, LogOut, Monitor, Moon, Pencil, Settings, Sun } from 'lucide-react';
+import type { Client } from '@throng/client';
+import { useClient } from '@throng/client/react';
+import { AppWindow, Bell, Keyboard, LogOut, Monitor, MonitorSmartphone, Moon, Pencil, Settings, Sun } from 'lucide-react';
 import type { MouseEvent, ReactElement } from 'react';
+import { DevicesDialog } from '../notifications/DevicesDialog.tsx';
+import { signOut } from '../notifications/device.ts';
+import { GlobalDialog } from '../notifications/GlobalDialog.tsx';
 import { Avatar, Name } from '../people/Name.tsx';
 import { ProfileDialog } from '../people/ProfileDialog.tsx';
-import { signedIn, signOut } from '../state/session.ts';
+import { signedIn } from '../state/session.ts';
 import { theme } from '../state/theme.ts';
 import { anchorOf, openMenu } from '../ui/Menu.tsx';
 import { Dialog, openOverlay } from '../ui/Overlay.tsx';
@@ -19,23 +24,25 @@ const SHORTCUTS = [
   ['**bold** *italics* `code`', 'Markdown, also with ``` blocks, > quotes and lists'],
 ];
 
-function openSettings(event: MouseEvent): void {
+function openSettings(client: Client, event: MouseEvent): void {
   openMenu(anchorOf(event), 'Account', [
     { label: 'Edit profile', icon: Pencil, run: () => openOverlay(<ProfileDialog />) },
+    { label: 'Notifications', icon: Bell, run: () => openOverlay(<GlobalDialog />) },
+    { label: 'Devices', icon: MonitorSmartphone, run: () => openOverlay(<DevicesDialog />) },
     theme.get() !== 'Light' && { label: 'Light theme', icon: Sun, run: () => theme.set('Light') },
     theme.get() !== 'Dark' && { label: 'Dark theme', icon: Moon, run: () => theme.set('Dark') },
     theme.get() !== 'System' && { label: 'System theme', icon: Monitor, run: () => theme.set('System') },
-    globalThis.Notification?.permission === 'default' && { label: 'Turn on notifications', icon: Bell, run: () => Notification.requestPermission() },
     { label: 'Keyboard shortcuts', icon: Keyboard, run: () => openOverlay(<Shortcuts />) },
     { label: 'Open a second window', icon: AppWindow, run: openSecondWindow },
-    { label: 'Sign out', icon: LogOut, run: signOut },
+    { label: 'Sign out', icon: LogOut, run: () => signOut(client) },
   ]);
 }
 
 export function Account(): ReactElement {
+  const client = useClient();
   const user = signedIn.get();
   return (
-    <button type="button" className="account" aria-haspopup="menu" title="Account and settings" onClick={openSettings}>
+    <button type="button" className="account" aria-haspopup="menu" title="Account and settings" onClick={(event) => openSettings(client, event)}>
       <Avatar user={user} />
       <Name user={user} />
       <small>

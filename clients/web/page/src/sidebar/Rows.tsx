@@ -2,15 +2,17 @@
 
 import type { Entry, LastMessage, Listed } from '@throng/client';
 import { useClient } from '@throng/client/react';
-import { BellOff, ChevronDown, ChevronRight, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
+import { Bell, BellOff, ChevronDown, ChevronRight, Ellipsis, Hash, Link2, Lock, LogOut, Plus } from 'lucide-react';
 import { type MouseEvent, memo, type ReactElement, type ReactNode, useEffect, useState } from 'react';
 import { drafts } from '../composer/drafts.ts';
 import { Summary } from '../content/Excerpt.tsx';
-import { briefTimeOf, plural } from '../format.ts';
+import { briefTimeOf, labelOf, plural } from '../format.ts';
+import { openLevelDialog } from '../notifications/LevelDialog.tsx';
+import { badgeOf, levelOf } from '../notifications/levels.ts';
+import { localMutes } from '../notifications/mutes.ts';
 import { Avatar, Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
 import { partner } from '../site.ts';
-import { labelOf, mutes } from '../state/notifications.ts';
 import { navigate, urlOf } from '../state/route.ts';
 import { signedIn, useEntry } from '../state/session.ts';
 import { countsOf, readHere } from '../state/unread.ts';
@@ -27,7 +29,9 @@ import type { Section } from './sections.ts';
 const PREVIEW_AFTER_MS = 300;
 const BADGE_MAX = 999;
 
-const badgeOf = (count: number): string => (count > BADGE_MAX ? `${BADGE_MAX}+` : String(count));
+const LEVEL_FACTS = { all: '', mentions: 'notifies of mentions', named: 'notifies of mentions by name', none: 'muted' };
+
+const capped = (count: number): string => (count > BADGE_MAX ? `${BADGE_MAX}+` : String(count));
 
 export function SectionRow({ section, tabIndex, onToggle }: { section: Section; tabIndex: number; onToggle: () => void }): ReactElement {
   const client = useClient();
@@ -39,6 +43,7 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
     const first = [...section.rows, ...client.list.snapshot].find((row) => row.group === group && !row.private);
     openMenu(anchorOf(event), 'Group actions', [
       { label: 'Create a channel', icon: Plus, run: create },
+      { label: 'Notifications', icon: Bell, run: () => group && openLevelDialog({ group, title }) },
       first !== undefined && { label: 'Copy invite link', icon: Link2, run: () => copy(urlOf(first), 'Link copied.') },
       { label: 'Leave group', icon: LogOut, isDangerous: true, run: () => group && leaveGroup(client, group, title) },
     ]);
@@ -59,14 +64,18 @@ export function SectionRow({ section, tabIndex, onToggle }: { section: Section; 
 export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { row: Listed; isOpen: boolean; tabIndex: number }): ReactElement {
   const client = useClient();
   const user = signedIn.get();
-  const isMuted = useEntry(mutes, row) !== undefined;
+  useEntry(localMutes, row);
+  const { level } = levelOf(row);
+  const isMuted = level === 'none';
   const draft = useEntry(drafts, row);
   useEntry(readHere, row);
-  const { unread, mentions } = countsOf(row);
+  const { unread } = countsOf(row);
+  // Only the counts that the title sums up are in colour.
+  const mentions = level === 'named' ? badgeOf(row) : countsOf(row).mentions;
   const other = partner(row, user);
   const Icon = row.private ? Lock : Hash;
   const hasDraft = !isOpen && (draft ? draft.text.trim() !== '' : row.draft);
-  const facts = [labelOf(row, user), unread > 0 && `${unread} unread`, mentions > 0 && plural(mentions, 'mention'), isMuted && 'muted', hasDraft && 'draft'];
+  const facts = [labelOf(row, user), unread > 0 && `${unread} unread`, mentions > 0 && plural(mentions, 'mention'), LEVEL_FACTS[level], hasDraft && 'draft'];
   const onContextMenu = (event: MouseEvent): void => {
     event.preventDefault();
     openMenu(new DOMRect(event.clientX, event.clientY), 'Channel actions', channelActions(client, row));
@@ -77,7 +86,7 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
     // biome-ignore lint/a11y/useKeyWithClickEvents: the keyboard uses the link
     <div
       role="group"
-      className={`row${unread > 0 ? ' has-unread' : ''}${isMuted ? ' muted' : ''}`}
+      className={`row${unread > 0 ? ' has-unread' : ''}${level === 'all' ? '' : ' quiet'}${isMuted ? ' muted' : ''}`}
       aria-label={facts.filter(Boolean).join(', ')}
       onClick={(event) => (event.target as Element).closest('a') ?? navigate(row)}
       onContextMenu={onContextMenu}
@@ -93,8 +102,8 @@ export const ChannelRow = memo(function ChannelRow({ row, isOpen, tabIndex }: { 
         {hasDraft ? <span className="draft">Draft</span> : <Preview row={row} />} {hasDraft && <bdi>{draft?.text.slice(0, 100)}</bdi>}
       </span>
       <span className="badges">
-        {mentions > 0 && <b className="mentions">@{badgeOf(mentions)}</b>}
-        {unread > mentions && <b className={other ? 'count direct' : 'count'}>{badgeOf(unread)}</b>}
+        {mentions > 0 && <b className="mentions">@{capped(mentions)}</b>}
+        {unread > mentions && <b className={other ? 'count direct' : 'count'}>{capped(unread)}</b>}
       </span>
     </div>
   );

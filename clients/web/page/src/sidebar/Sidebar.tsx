@@ -3,8 +3,8 @@ import { useChannelList, useClient, useProfiles } from '@throng/client/react';
 import { AtSign, CheckCheck, Compass, MessageCircle, Plus, UsersRound } from 'lucide-react';
 import { type KeyboardEvent, type ReactElement, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
 import { flushSync } from 'react-dom';
+import { isMuted } from '../notifications/levels.ts';
 import { partner } from '../site.ts';
-import { isMuted } from '../state/notifications.ts';
 import { navigate, route } from '../state/route.ts';
 import { keyOf, signedIn, storeName } from '../state/session.ts';
 import { persisted, Store, stringsOf, useStore } from '../state/store.ts';
@@ -40,7 +40,12 @@ export function Sidebar(): ReactElement {
   const profiles = useProfiles(filter ? rows.flatMap((row) => partner(row, user) ?? []).slice(0, PROFILES_MAX) : []).data;
   const items = useMemo(
     () =>
-      itemsOf(findRows(rows, user, filter, profiles), user, filter ? [] : collapsed, (row) => keyOf(row) === openKey || (row.mentions > 0 && !isMuted(row))),
+      itemsOf(
+        findRows(rows, user, filter, profiles),
+        user,
+        filter ? [] : collapsed,
+        (row) => keyOf(row) === openKey || (row.mentions > 0 && row.badge > 0 && !isMuted(row)),
+      ),
     [rows, user, filter, profiles, collapsed, openKey],
   );
   const toggle = (key: string): void => collapsedStore.set(collapsed.includes(key) ? collapsed.filter((other) => other !== key) : [...collapsed, key]);

@@ -1,8 +1,10 @@
 // The actions on a channel, for its header and its row.
 import type { Client, Listed } from '@throng/client';
-import { Bell, BellOff, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff } from 'lucide-react';
+import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff } from 'lucide-react';
+import { openLevelDialog } from '../notifications/LevelDialog.tsx';
+import { isMuted, isMutedByChoice } from '../notifications/levels.ts';
+import { mute, unmute } from '../notifications/mutes.ts';
 import { changeAccess, partner } from '../site.ts';
-import { FOREVER, isMuted, mutes } from '../state/notifications.ts';
 import { navigate, route, urlOf } from '../state/route.ts';
 import { countsOf, isCounted } from '../state/unread.ts';
 import { confirm } from '../ui/Form.tsx';
@@ -23,6 +25,11 @@ async function markLastUnread(client: Client, { group, channel }: Listed): Promi
   else showNotice('There is no recent message from somebody else.');
 }
 
+export function openChannelLevel(client: Client, row: Listed): void {
+  const other = partner(row, client.user);
+  openLevelDialog({ group: row.group, channel: row.channel, title: other ?? (row.title || row.channel), isDirect: other !== undefined });
+}
+
 export function channelActions(client: Client, row: Listed): MenuItems {
   const { group, channel, epoch, head, pinned } = row;
   const place = { group, channel };
@@ -35,9 +42,10 @@ export function channelActions(client: Client, row: Listed): MenuItems {
     countsOf(row).unread > 0
       ? { label: 'Mark read', icon: CheckCheck, run: () => client.markRead(group, channel, { epoch, seq: head }) }
       : { label: 'Mark unread', icon: MailWarning, run: () => markLastUnread(client, row) },
-    isMuted(place) && { label: 'Unmute', icon: Bell, run: () => mutes.set(place, undefined) },
-    !isMuted(place) && { label: 'Mute for 1 hour', icon: BellOff, run: () => mutes.set(place, Date.now() + HOUR_MS) },
-    !isMuted(place) && { label: 'Mute until I unmute', icon: BellOff, run: () => mutes.set(place, FOREVER) },
+    isMutedByChoice(row) && { label: 'Unmute', icon: BellRing, run: () => unmute(client, place) },
+    !isMuted(row) && { label: 'Mute for 1 hour', icon: BellOff, run: () => mute(client, place, HOUR_MS) },
+    !isMuted(row) && { label: 'Mute until I unmute', icon: BellOff, run: () => mute(client, place) },
+    { label: 'Notifications', icon: Bell, run: () => openChannelLevel(client, row) },
     !partner(place, client.user) && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(place), 'Link copied.') },
     row.private && {
       label: 'Leave channel',

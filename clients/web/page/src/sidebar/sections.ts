@@ -1,8 +1,8 @@
 // Arranges the channel list into sections: pinned channels, direct chats, and one for each group.
 import type { Listed, Profile } from '@throng/client';
+import { labelOf } from '../format.ts';
 import { hasWords, wordsOf } from '../search.ts';
 import { partner } from '../site.ts';
-import { labelOf } from '../state/notifications.ts';
 import { keyOf } from '../state/session.ts';
 
 export interface Section {

@@ -8,6 +8,8 @@ const SYSTEM = `throng ${key.slice(0, 8)}`;
 const RECENT_USERS_MAX = 5;
 
 export const signedIn: Store<string> = persisted(sessionStorage, `${SYSTEM} user`, (stored) => (typeof stored === 'string' ? stored : ''));
+/** Whether the back end has ended this window's last session. */
+export const wasSignedOut: Store<boolean> = persisted(sessionStorage, `${SYSTEM} signed out`, (stored) => stored === true);
 export const recentUsers: Store<string[]> = persisted(localStorage, `${SYSTEM} recent users`, stringsOf);
 
 /** The name of the user's storage. */
@@ -15,11 +17,12 @@ export const storeName = (): string => `${SYSTEM} ${signedIn.get()}`;
 
 export function signIn(user: string): void {
   recentUsers.set([user, ...recentUsers.get().filter((other) => other !== user)].slice(0, RECENT_USERS_MAX));
+  wasSignedOut.set(false);
   signedIn.set(user);
 }
 
 /** Drafts and unsent messages stay for the user's next sign-in. The reload discards all state in memory. */
-export function signOut(): void {
+export function endSession(): void {
   sessionStorage.removeItem(`${SYSTEM} user`);
   history.replaceState(history.state, '', `#${key}`);
   location.reload();

@@ -1,5 +1,5 @@
 // Forms that wait for the server. After a failure they show the reason and keep the input.
-import { type InputHTMLAttributes, type ReactElement, type ReactNode, type SyntheticEvent, useRef, useState } from 'react';
+import { type InputHTMLAttributes, type ReactElement, type ReactNode, type SelectHTMLAttributes, type SyntheticEvent, useRef, useState } from 'react';
 import { describe } from '../errors.ts';
 import { closeOverlay, Dialog, openOverlay } from './Overlay.tsx';
 
@@ -76,6 +76,38 @@ export function Field({ label, hint, ...input }: InputHTMLAttributes<HTMLInputEl
       <input dir="auto" autoComplete="off" {...input} />
       {hint && <small>{hint}</small>}
     </label>
+  );
+}
+
+interface SelectProps extends SelectHTMLAttributes<HTMLSelectElement> {
+  label: string;
+  hint?: string;
+  /** The labels, by value. */
+  options: Record<string, string>;
+}
+
+export function Select({ label, hint, options, ...select }: SelectProps): ReactElement {
+  return (
+    <label className="field">
+      <span>{label}</span>
+      <select {...select}>
+        {Object.entries(options).map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+      {hint && <small>{hint}</small>}
+    </label>
+  );
+}
+
+/** Stands in for content that is loading, or has failed to. */
+export function Loading({ error }: { error: string | undefined }): ReactElement {
+  return (
+    <p className={error ? 'form-error' : 'empty'} role="status">
+      {error ?? 'Loading…'}
+    </p>
   );
 }
 

@@ -1,0 +1,109 @@
+// The settings for all groups: the global level, quiet hours, and this browser's permission.
+import type { Level } from '@throng/client';
+import { type Day, notifier, type QuietHours } from '@throng/client/notifications';
+import { useClient } from '@throng/client/react';
+import { type ReactElement, type ReactNode, useCallback, useState } from 'react';
+import { explain } from '../errors.ts';
+import { AppError } from '../site.ts';
+import { Field, type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { LevelFields, saveLevel } from './LevelFields.tsx';
+import { LEVEL_NAMES } from './levels.ts';
+
+const DAYS: Record<Day, string> = { mon: 'Mon', tue: 'Tue', wed: 'Wed', thu: 'Thu', fri: 'Fri', sat: 'Sat', sun: 'Sun' };
+const EVERY_DAY = Object.keys(DAYS) as Day[];
+const NIGHTS: QuietHours = { days: EVERY_DAY, start: '22:00', end: '07:00', zone: Intl.DateTimeFormat().resolvedOptions().timeZone, level: 'none' };
+
+const textOf = (hours: QuietHours | undefined): string => (hours ? [hours.days, hours.start, hours.end, hours.zone, hours.level].join() : '');
+
+function hoursOf(fields: Fields): QuietHours | undefined {
+  if (!fields('quiet')) return undefined;
+  const days = EVERY_DAY.filter(fields);
+  if (days.length === 0) throw new AppError('Choose at least one day.');
+  return { days, start: fields('start'), end: fields('end'), zone: fields('zone').trim(), level: fields('quietLevel') as Level };
+}
+
+export function GlobalDialog(): ReactElement {
+  const api = notifier(useClient());
+  const { data: settings, error } = useLoad(useCallback(() => api.notifications('global'), [api]));
+  // As an upper bound, `all` is the same as no setting.
+  const global = settings?.global?.level === 'all' ? undefined : settings?.global;
+  const save = async (fields: Fields): Promise<void> => {
+    if (!settings) return;
+    const hours = hoursOf(fields);
+    await saveLevel(fields, global, (setting) => api.setNotifications('global', setting));
+    if (textOf(hours) === textOf(settings.quietHours)) return;
+    await api.setQuietHours(hours).catch(explain('invalid_field', 'This time zone is unknown. Enter one such as Europe/Berlin.'));
+  };
+  return (
+    <FormDialog title="Notifications" action="Save" submit={save}>
+      <Permission />
+      {!settings && <Loading error={error} />}
+      {settings && (
+        <>
+          <LevelFields
+            legend="In all groups, notify me about at most"
+            setting={global}
+            unset={['No limit', 'Each group and channel keeps its level']}
+            levels={['mentions', 'named', 'none']}
+          />
+          <QuietFields hours={settings.quietHours} />
+        </>
+      )}
+    </FormDialog>
+  );
+}
+
+function Permission(): ReactNode {
+  const [permission, setPermission] = useState(globalThis.Notification?.permission);
+  if (permission === 'denied') return <p className="note">This browser blocks notifications. Allow them in its settings for this site.</p>;
+  return (
+    permission === 'default' && (
+      <p className="note">
+        This browser shows no notifications yet.{' '}
+        <button type="button" className="link" onClick={() => Notification.requestPermission().then(setPermission)}>
+          Turn on notifications
+        </button>
+      </p>
+    )
+  );
+}
+
+function QuietFields({ hours }: { hours: QuietHours | undefined }): ReactElement {
+  const [isOn, setOn] = useState(hours !== undefined);
+  const { days, start, end, zone, level } = hours ?? NIGHTS;
+  return (
+    <>
+      <label className="check divided">
+        <input type="checkbox" name="quiet" checked={isOn} onChange={(event) => setOn(event.currentTarget.checked)} />
+        Quiet hours
+      </label>
+      {isOn && (
+        <>
+          <div className="pair">
+            <Field label="From" type="time" name="start" defaultValue={start} required />
+            <Field label="To" type="time" name="end" defaultValue={end} required />
+          </div>
+          <fieldset className="days">
+            <legend>Starting on</legend>
+            {EVERY_DAY.map((day) => (
+              <label key={day}>
+                <input type="checkbox" name={day} defaultChecked={days.includes(day)} />
+                {DAYS[day]}
+              </label>
+            ))}
+          </fieldset>
+          <div className="pair">
+            <Field label="Time zone" name="zone" list="zones" defaultValue={zone} required />
+            <Select label="Still notify me about" name="quietLevel" options={LEVEL_NAMES} defaultValue={level} />
+          </div>
+          <datalist id="zones">
+            {Intl.supportedValuesOf('timeZone').map((name) => (
+              <option key={name} value={name} />
+            ))}
+          </datalist>
+        </>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,61 @@
+// The user's level for a group or a channel, and for moderators the default of all members.
+import type { Level } from '@throng/client';
+import { effectiveLevel, notifier } from '@throng/client/notifications';
+import { useClient } from '@throng/client/react';
+import { type ReactElement, useCallback } from 'react';
+import { type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
+import { openOverlay } from '../ui/Overlay.tsx';
+import { useLoad } from '../ui/useLoad.ts';
+import { LevelFields, saveLevel } from './LevelFields.tsx';
+import { describeLevel, LEVEL_NAMES } from './levels.ts';
+import { localMutes } from './mutes.ts';
+
+interface Props {
+  group: string;
+  /** Absent for the whole group. */
+  channel?: string | undefined;
+  title: string;
+  /** A direct chat has no moderator, though one of its users has created it. */
+  isDirect?: boolean;
+}
+
+export const openLevelDialog = (props: Props): void => openOverlay(<LevelDialog {...props} />);
+
+function LevelDialog({ group, channel, title, isDirect = false }: Props): ReactElement {
+  const client = useClient();
+  const api = notifier(client);
+  const { data, error } = useLoad(useCallback(() => Promise.all([api.notifications({ group, channel }), client.rights(group)]), [api, client, group, channel]));
+  const [settings, rights] = data ?? [];
+  const [own, shared] = channel ? [settings?.channel, settings?.channelDefault] : [settings?.group, settings?.groupDefault];
+  const mayManage = !isDirect && rights?.permissions.includes('manage');
+  const inherited = effectiveLevel({ ...settings, [channel ? 'channel' : 'group']: undefined, global: undefined });
+  const save = async (fields: Fields): Promise<void> => {
+    if (!settings) return;
+    await saveLevel(fields, own, async (setting) => {
+      await api.setNotifications({ group, channel }, setting);
+      if (channel) localMutes.set({ group, channel }, undefined);
+    });
+    const level = (fields('default') as Level | '') || undefined;
+    if (mayManage && level !== shared) await api.setDefaultNotifications(group, channel, level);
+  };
+  return (
+    <FormDialog title={`Notifications for ${title}`} action="Save" submit={save}>
+      {!settings && <Loading error={error} />}
+      {settings && (
+        <>
+          <p className="note">Now: {describeLevel(settings.current)}.</p>
+          <LevelFields legend="Notify me about" setting={own} unset={['Default', describeLevel(inherited)]} levels={['all', 'mentions', 'named', 'none']} />
+        </>
+      )}
+      {mayManage && (
+        <Select
+          label="Default for all members"
+          name="default"
+          hint="It applies to those who have not chosen a level."
+          options={{ '': 'Not set', ...LEVEL_NAMES }}
+          defaultValue={shared ?? ''}
+        />
+      )}
+    </FormDialog>
+  );
+}

@@ -1,0 +1,92 @@
+// The badge count in the window's title, and desktop notifications.
+import type { Client, Listed } from '@throng/client';
+import { decide, localTime, notifier, type QuietHours, type Relevance } from '@throng/client/notifications';
+import { useChannelList, useClient } from '@throng/client/react';
+import { useEffect } from 'react';
+import { labelOf } from '../format.ts';
+import { partner } from '../site.ts';
+import { hasAttention } from '../state/attention.ts';
+import { navigate } from '../state/route.ts';
+import { keyOf } from '../state/session.ts';
+import { useStore } from '../state/store.ts';
+import { countsOf, readHere } from '../state/unread.ts';
+import { badgeOf, levelOf } from './levels.ts';
+import { localMutes } from './mutes.ts';
+
+/** The part of a row's badge that is meant for the user: mentions, and all of a direct chat. */
+const personalOf = (row: Listed, user: string): number => Math.min(badgeOf(row), countsOf(row)[partner(row, user) ? 'unread' : 'mentions']);
+
+export function useBadgeTitle(): void {
+  const { user } = useClient();
+  const rows = useChannelList().filter((row) => row.badge > 0);
+  useStore(localMutes.store);
+  useStore(readHere.store);
+  const badge = rows.reduce((sum, row) => sum + badgeOf(row), 0);
+  const personal = rows.reduce((sum, row) => sum + personalOf(row, user), 0);
+  useEffect(() => {
+    document.title = [badge > 0 && `(${badge})`, personal > 0 && `@${personal}`, 'throng'].filter(Boolean).join(' ');
+  }, [badge, personal]);
+}
+
+/** A row that has new unread messages, and the number of new mentions in it. */
+interface Arrival {
+  row: Listed;
+  mentions: number;
+}
+
+const mayNotify = (): boolean => !hasAttention() && globalThis.Notification?.permission === 'granted';
+
+/** Announces new messages while the user is in another window, if the decision function admits them. */
+export function useDesktopNotifications(): void {
+  const client = useClient();
+  useEffect(() => {
+    let before: Map<string, Listed> | undefined;
+    let reading: Promise<QuietHours | undefined> | undefined;
+    // No event reports a change of quiet hours, so they are read when needed. Arrivals share a request in flight.
+    const readQuietHours = async (): Promise<QuietHours | undefined> => {
+      try {
+        const { quietHours } = await notifier(client).notifications('global');
+        return quietHours && localTime(quietHours.zone, new Date()) && quietHours;
+      } catch {
+        // The cluster has no settings, or this browser does not know the zone.
+        return undefined;
+      } finally {
+        reading = undefined;
+      }
+    };
+    return client.on('list', (list) => {
+      if (!list.isCurrent) return;
+      const known = before;
+      before = new Map(list.all.filter((row) => row.unread > 0 || row.generation > 0).map((row) => [keyOf(row), row]));
+      if (!known || !mayNotify()) return;
+      for (const arrival of list.snapshot.flatMap((row) => arrivalOf(row, known.get(keyOf(row))) ?? [])) {
+        reading ??= readQuietHours();
+        reading.then((hours) => announce(client, arrival, hours)).catch((error) => console.info(`throng: no notification: ${error}`));
+      }
+    });
+  }, [client]);
+}
+
+function arrivalOf(row: Listed, old: Pick<Listed, 'unread' | 'mentions' | 'generation'> = { unread: 0, mentions: 0, generation: 0 }): Arrival | undefined {
+  // A new generation means that the user has marked old messages as unread.
+  if (row.badge === 0 || row.generation > old.generation) return undefined;
+  const mentions = Math.max(0, row.mentions - old.mentions);
+  return mentions > 0 || (row.unread > old.unread && row.level === 'all') ? { row, mentions } : undefined;
+}
+
+async function announce(client: Client, { row, mentions }: Arrival, quietHours: QuietHours | undefined): Promise<void> {
+  const admits = (message: Relevance): boolean => decide({ channel: levelOf(row), quietHours }, message, new Date(client.now)).notify;
+  const isNamed = async (): Promise<boolean> => {
+    const newest = (await client.mentions(row.group)).mentions.filter(({ channel }) => channel === row.channel);
+    return newest.slice(0, mentions).some(({ user }) => user);
+  };
+  const isAdmitted = mentions === 0 ? admits('ordinary') : admits('mention') || (admits('named') && (await isNamed()));
+  if (!isAdmitted || !mayNotify()) return;
+  const lead = partner(row, client.user) ? 'New message from' : row.mentions > 0 ? 'You were mentioned in' : 'New message in';
+  // Browsers on phones throw: they show notifications only from a service worker.
+  const notification = new Notification(`${lead} ${labelOf(row, client.user)}`, { tag: `${client.user}\n${keyOf(row)}`, icon: '/icon.svg' });
+  notification.onclick = () => {
+    focus();
+    navigate(row);
+  };
+}

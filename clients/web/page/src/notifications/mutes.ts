@@ -1,0 +1,72 @@
+// Muting a channel, and the migration of mutes that only this browser knows: those of earlier versions, or made on a cluster without settings.
+import { type Client, type EffectiveLevel, ThrongError } from '@throng/client';
+import { notifier } from '@throng/client/notifications';
+import { useClient, useConnectionState } from '@throng/client/react';
+import { useEffect } from 'react';
+import type { Place } from '../site.ts';
+import { ChannelTable, placeOf } from '../state/session.ts';
+import { useStore } from '../state/store.ts';
+
+const MUTES_MAX = 1_000;
+const FOREVER = Number.MAX_SAFE_INTEGER;
+/** The refusals after which a mute is obsolete: its channel is gone, or it has just ended. */
+const OBSOLETE = ['group_unknown', 'channel_unknown', 'not_member', 'invalid_field'];
+
+/** The time until which a channel is muted in this browser. An entry applies until the cluster has it. */
+export const localMutes = new ChannelTable<number>(localStorage, 'mutes', MUTES_MAX, FOREVER);
+
+export function localMuteOf(place: Place): EffectiveLevel | undefined {
+  const until = localMutes.get(place) ?? 0;
+  return until > Date.now() ? { level: 'none', rule: 'channel_setting', until: until < FOREVER ? new Date(until) : undefined } : undefined;
+}
+
+const isRefusal = (error: unknown, codes: string[]): boolean => error instanceof ThrongError && codes.includes(error.code);
+
+/** Mutes a channel for a duration, or for good. */
+export const mute = (client: Client, place: Place, forMs?: number): Promise<void> =>
+  change(place, notifier(client).setNotifications(place, { level: 'none', until: forMs }), forMs ? Date.now() + forMs : FOREVER);
+
+export function unmute(client: Client, place: Place): Promise<void> {
+  localMutes.set(place, undefined);
+  return change(place, notifier(client).setNotifications(place, undefined), undefined);
+}
+
+async function change(place: Place, write: Promise<void>, localUntil: number | undefined): Promise<void> {
+  try {
+    await write;
+  } catch (error) {
+    if (!isRefusal(error, ['not_supported'])) throw error;
+    localMutes.set(place, localUntil);
+  }
+}
+
+/** Moves each mute to the cluster, unless the channel has a setting there. Any other failure leaves the rest for the next connection. */
+async function migrate(client: Client): Promise<void> {
+  for (const place of Object.keys(localMutes.store.get()).map(placeOf)) {
+    try {
+      const { channel: chosen } = await notifier(client).notifications(place);
+      // Read after the wait, in which the user or another window may have removed it.
+      const setting = localMuteOf(place);
+      if (setting && !chosen) await notifier(client).setNotifications(place, setting);
+    } catch (error) {
+      if (!isRefusal(error, OBSOLETE)) return;
+    }
+    localMutes.set(place, undefined);
+  }
+}
+
+/** Migrates local mutes at each connection, and removes each when it ends, so that everything that depends on it renders again. */
+export function useLocalMutes(): void {
+  const client = useClient();
+  const isOpen = useConnectionState().is === 'open';
+  const all = useStore(localMutes.store);
+  useEffect(() => {
+    if (isOpen) void migrate(client);
+  }, [client, isOpen]);
+  useEffect(() => {
+    const expire = (): void => localMutes.store.set(Object.fromEntries(Object.entries(all).filter(([, until]) => until > Date.now())));
+    const next = Math.min(...Object.values(all));
+    const timer = next < FOREVER ? setTimeout(expire, next - Date.now()) : undefined;
+    return () => clearTimeout(timer);
+  }, [all]);
+}

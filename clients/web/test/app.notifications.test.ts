@@ -1,0 +1,119 @@
+// Notification settings and devices, with one user in two browsers: a desktop and a phone.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Browser } from 'puppeteer-core';
+import { DESKTOP, Group, PHONE, User, unique } from './app.ts';
+import { launch, PATIENCE_MS } from './browser.ts';
+import { api, link } from './cluster.ts';
+import { choose, dismiss, go, has, lacks, notifies, openAccount, recordNotifications, rowOf, textsOf } from './shell.ts';
+
+const POLL_MS = 50;
+
+let browser: Browser;
+before(async () => {
+  browser = await launch();
+});
+after(() => browser.close());
+
+interface Devices {
+  devices: { name: string }[];
+  active: boolean;
+}
+
+const titled = (user: User, title: string): Promise<void> => user.until(`the title ${title}`, (title) => document.title === title, title);
+
+/** The Server API has no events, so it is polled. */
+async function devicesWhen(user: string, holds: (found: Devices) => boolean): Promise<Devices> {
+  for (const deadline = performance.now() + PATIENCE_MS; ; await pause(POLL_MS)) {
+    const found = await api<Devices>('GET', `../users/${user}/devices`);
+    if (holds(found)) return found;
+    assert.ok(performance.now() < deadline, JSON.stringify(found));
+  }
+}
+
+async function save(user: User): Promise<void> {
+  await user.press('Save');
+  await lacks(user, 'dialog');
+}
+
+test('one user in two browsers', async (context) => {
+  const [ann, bob] = [unique('ann'), unique('bob')];
+  const group = await Group.create([ann, bob], ['general', 'other', 'loud', 'old']);
+  const signIn = (width: number): Promise<User> => User.signIn(context, browser, width, ann, group.url('general'));
+  const [desk, phone] = await Promise.all([signIn(DESKTOP), signIn(PHONE)]);
+  const row = (channel: string): string => rowOf(channel, group.name);
+  const settingOf = (path: string): Promise<{ level: string | null; until_ms: number | null }> =>
+    api('GET', `../users/${ann}/groups/${group.name}${path}/notifications`);
+
+  await context.test('is two devices, and muting in one changes the other’s title', async () => {
+    await Promise.all(['other', 'other', 'loud', 'old'].map((channel) => group.say(channel, bob, 'hello')));
+    await Promise.all([desk, phone].map((user) => titled(user, '(4) throng')));
+    await desk.page.$eval(row('other'), (row) => row.dispatchEvent(new MouseEvent('contextmenu', { bubbles: true })));
+    await desk.press('Mute until I unmute');
+    await titled(phone, '(2) throng');
+    await desk.page.keyboard.press('Shift');
+    await devicesWhen(ann, ({ devices, active }) => devices.length === 2 && active);
+  });
+
+  await context.test('migrates the mutes of an earlier version, except over a setting', async () => {
+    await api('PUT', `../users/${ann}/groups/${group.name}/channels/loud/notifications`, { level: 'all' });
+    const [key, until] = [`throng ${new URL(link).hash.slice(1, 9)} ${ann}\nmutes`, Date.now() + 3_600_000];
+    const mutes = Object.fromEntries(['deleted', 'loud', 'old'].map((channel) => [`${group.name}\n${channel}`, until]));
+    await desk.page.evaluate((key, mutes) => localStorage.setItem(key, mutes), key, JSON.stringify(mutes));
+    await desk.page.reload();
+    await desk.until('no local mutes', (key) => localStorage.getItem(key) === '{}', key);
+    await titled(phone, '(1) throng');
+    assert.deepEqual([(await settingOf('/channels/loud')).level, (await settingOf('/channels/old')).until_ms], ['all', until]);
+  });
+
+  await context.test('chooses a level and a default for a group, and sees where a level comes from', async () => {
+    await choose(desk, `Actions for ${group.name}`, 'Notifications');
+    await desk.click('input[value=mentions]');
+    await has(desk, 'select[name=duration]');
+    await desk.page.select('select[name=duration]', '8h');
+    await desk.page.select('select[name=default]', 'named');
+    await save(desk);
+    const [own, shared] = await Promise.all([settingOf(''), group.api<{ level: string }>('GET', 'notifications')]);
+    assert.deepEqual([own.level, own.until_ms !== null, shared.level], ['mentions', true, 'named']);
+    await choose(phone, 'Channel actions', 'Notifications');
+    await phone.sees('.note', 'set by your choice for the group');
+    await dismiss(phone);
+  });
+
+  await context.test('is notified in quiet hours only at their level', async () => {
+    await openAccount(desk, 'Notifications');
+    await desk.click('input[name=quiet]');
+    await has(desk, 'input[name=end]');
+    // Equal times mean the whole day.
+    await desk.page.$eval('input[name=end]', (end) => Object.assign(end, { value: '22:00' }));
+    await desk.page.select('select[name=quietLevel]', 'named');
+    await save(desk);
+    await group.api('PUT', 'roles/everyone', { permissions: ['send', 'mention_all'] });
+    // An open channel would read its messages.
+    for (const user of [desk, phone]) {
+      await go(user, link);
+      await has(user, `.at-home ${row('general')}.quiet`);
+    }
+    await recordNotifications(phone);
+    await group.say('loud', bob, 'ordinary');
+    await titled(phone, '(2) throng');
+    await group.say('loud', bob, 'everybody', { mentions: { all: true } });
+    await titled(phone, '(3) @1 throng');
+    await group.say('general', bob, 'by name', { mentions: { users: [ann] } });
+    await notifies(phone, [`You were mentioned in general · ${group.name}`]);
+  });
+
+  await context.test('removes a device, and is signed out by the back end', async () => {
+    await openAccount(desk, 'Devices');
+    await desk.click('.devices [aria-label^=Remove]');
+    await lacks(desk, '.devices [aria-label^=Remove]');
+    const { devices } = await api<Devices>('GET', `../users/${ann}/devices`);
+    assert.deepEqual(
+      await textsOf(desk, '.devices small'),
+      devices.map(({ name }) => name),
+    );
+    await api('POST', `../users/${ann}/sign-out`);
+    await Promise.all([desk, phone].map((user) => user.sees('.choose .note', 'You were signed out')));
+  });
+});
