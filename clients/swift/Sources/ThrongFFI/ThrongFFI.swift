@@ -441,6 +441,22 @@ fileprivate struct FfiConverterUInt8: FfiConverterPrimitive {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterUInt16: FfiConverterPrimitive {
+    typealias FfiType = UInt16
+    typealias SwiftType = UInt16
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> UInt16 {
+        return try lift(readInt(&buf))
+    }
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterUInt32: FfiConverterPrimitive {
     typealias FfiType = UInt32
     typealias SwiftType = UInt32
@@ -3384,6 +3400,85 @@ public func FfiConverterTypeConfig_lower(_ value: Config) -> RustBuffer {
 
 
 /**
+ * A level and its origin.
+ */
+public struct EffectiveLevel: Equatable, Hashable {
+    /**
+     * The level.
+     */
+    public let level: String
+    /**
+     * The deciding rule.
+     */
+    public let rule: String
+    /**
+     * The expiry of the deciding setting, in Unix milliseconds.
+     */
+    public let untilMs: UInt64?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The level.
+         */level: String, 
+        /**
+         * The deciding rule.
+         */rule: String, 
+        /**
+         * The expiry of the deciding setting, in Unix milliseconds.
+         */untilMs: UInt64?) {
+        self.level = level
+        self.rule = rule
+        self.untilMs = untilMs
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension EffectiveLevel: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeEffectiveLevel: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> EffectiveLevel {
+        return
+            try EffectiveLevel(
+                level: FfiConverterString.read(from: &buf), 
+                rule: FfiConverterString.read(from: &buf), 
+                untilMs: FfiConverterOptionUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: EffectiveLevel, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.level, into: &buf)
+        FfiConverterString.write(value.rule, into: &buf)
+        FfiConverterOptionUInt64.write(value.untilMs, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeEffectiveLevel_lift(_ buf: RustBuffer) throws -> EffectiveLevel {
+    return try FfiConverterTypeEffectiveLevel.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeEffectiveLevel_lower(_ value: EffectiveLevel) -> RustBuffer {
+    return FfiConverterTypeEffectiveLevel.lower(value)
+}
+
+
+/**
  * A log entry: a message, or a change to one.
  */
 public struct Entry: Equatable, Hashable {
@@ -4062,6 +4157,14 @@ public struct ListRow: Equatable, Hashable {
      * The last message, if there is one.
      */
     public let last: Preview?
+    /**
+     * The notification level, without quiet hours.
+     */
+    public let notifications: EffectiveLevel
+    /**
+     * The channel's share of the badge count.
+     */
+    public let badge: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4104,7 +4207,13 @@ public struct ListRow: Equatable, Hashable {
          */read: Place, 
         /**
          * The last message, if there is one.
-         */last: Preview?) {
+         */last: Preview?, 
+        /**
+         * The notification level, without quiet hours.
+         */notifications: EffectiveLevel, 
+        /**
+         * The channel's share of the badge count.
+         */badge: UInt64) {
         self.group = group
         self.channel = channel
         self.groupTitle = groupTitle
@@ -4118,6 +4227,8 @@ public struct ListRow: Equatable, Hashable {
         self.head = head
         self.read = read
         self.last = last
+        self.notifications = notifications
+        self.badge = badge
     }
 
     
@@ -4148,7 +4259,9 @@ public struct FfiConverterTypeListRow: FfiConverterRustBuffer {
                 hasDraft: FfiConverterBool.read(from: &buf), 
                 head: FfiConverterTypePlace.read(from: &buf), 
                 read: FfiConverterTypePlace.read(from: &buf), 
-                last: FfiConverterOptionTypePreview.read(from: &buf)
+                last: FfiConverterOptionTypePreview.read(from: &buf), 
+                notifications: FfiConverterTypeEffectiveLevel.read(from: &buf), 
+                badge: FfiConverterUInt64.read(from: &buf)
         )
     }
 
@@ -4166,6 +4279,8 @@ public struct FfiConverterTypeListRow: FfiConverterRustBuffer {
         FfiConverterTypePlace.write(value.head, into: &buf)
         FfiConverterTypePlace.write(value.read, into: &buf)
         FfiConverterOptionTypePreview.write(value.last, into: &buf)
+        FfiConverterTypeEffectiveLevel.write(value.notifications, into: &buf)
+        FfiConverterUInt64.write(value.badge, into: &buf)
     }
 }
 
@@ -4380,6 +4495,115 @@ public func FfiConverterTypeListed_lift(_ buf: RustBuffer) throws -> Listed {
 #endif
 public func FfiConverterTypeListed_lower(_ value: Listed) -> RustBuffer {
     return FfiConverterTypeListed.lower(value)
+}
+
+
+/**
+ * A registered device, without its secrets.
+ */
+public struct ListedDevice: Equatable, Hashable {
+    /**
+     * The device's name.
+     */
+    public let name: String
+    /**
+     * The push provider; empty if the device receives no pushes.
+     */
+    public let provider: String
+    /**
+     * The last characters of the push token.
+     */
+    public let tokenHint: String
+    /**
+     * A BCP 47 language tag; empty if unknown.
+     */
+    public let language: String
+    /**
+     * Whether notifications omit the message text.
+     */
+    public let hidePreviews: Bool
+    /**
+     * The time of the last registration, to within a day, in Unix milliseconds.
+     */
+    public let seenMs: UInt64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The device's name.
+         */name: String, 
+        /**
+         * The push provider; empty if the device receives no pushes.
+         */provider: String, 
+        /**
+         * The last characters of the push token.
+         */tokenHint: String, 
+        /**
+         * A BCP 47 language tag; empty if unknown.
+         */language: String, 
+        /**
+         * Whether notifications omit the message text.
+         */hidePreviews: Bool, 
+        /**
+         * The time of the last registration, to within a day, in Unix milliseconds.
+         */seenMs: UInt64) {
+        self.name = name
+        self.provider = provider
+        self.tokenHint = tokenHint
+        self.language = language
+        self.hidePreviews = hidePreviews
+        self.seenMs = seenMs
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension ListedDevice: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeListedDevice: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ListedDevice {
+        return
+            try ListedDevice(
+                name: FfiConverterString.read(from: &buf), 
+                provider: FfiConverterString.read(from: &buf), 
+                tokenHint: FfiConverterString.read(from: &buf), 
+                language: FfiConverterString.read(from: &buf), 
+                hidePreviews: FfiConverterBool.read(from: &buf), 
+                seenMs: FfiConverterUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ListedDevice, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.name, into: &buf)
+        FfiConverterString.write(value.provider, into: &buf)
+        FfiConverterString.write(value.tokenHint, into: &buf)
+        FfiConverterString.write(value.language, into: &buf)
+        FfiConverterBool.write(value.hidePreviews, into: &buf)
+        FfiConverterUInt64.write(value.seenMs, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeListedDevice_lift(_ buf: RustBuffer) throws -> ListedDevice {
+    return try FfiConverterTypeListedDevice.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeListedDevice_lower(_ value: ListedDevice) -> RustBuffer {
+    return FfiConverterTypeListedDevice.lower(value)
 }
 
 
@@ -5167,6 +5391,204 @@ public func FfiConverterTypeNext_lower(_ value: Next) -> RustBuffer {
 
 
 /**
+ * The notification settings that apply in a scope.
+ */
+public struct NotificationSettings: Equatable, Hashable {
+    /**
+     * The level at the time of the response, with quiet hours applied.
+     */
+    public let current: EffectiveLevel
+    /**
+     * The user's setting for the channel.
+     */
+    public let channelSetting: NotifySetting?
+    /**
+     * The user's setting for the group.
+     */
+    public let groupSetting: NotifySetting?
+    /**
+     * The user's global level.
+     */
+    public let globalSetting: NotifySetting?
+    /**
+     * The channel's default.
+     */
+    public let channelDefault: String?
+    /**
+     * The group's default.
+     */
+    public let groupDefault: String?
+    /**
+     * The app's default.
+     */
+    public let appDefault: String?
+    /**
+     * The user's quiet hours.
+     */
+    public let quietHours: QuietHours?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The level at the time of the response, with quiet hours applied.
+         */current: EffectiveLevel, 
+        /**
+         * The user's setting for the channel.
+         */channelSetting: NotifySetting?, 
+        /**
+         * The user's setting for the group.
+         */groupSetting: NotifySetting?, 
+        /**
+         * The user's global level.
+         */globalSetting: NotifySetting?, 
+        /**
+         * The channel's default.
+         */channelDefault: String?, 
+        /**
+         * The group's default.
+         */groupDefault: String?, 
+        /**
+         * The app's default.
+         */appDefault: String?, 
+        /**
+         * The user's quiet hours.
+         */quietHours: QuietHours?) {
+        self.current = current
+        self.channelSetting = channelSetting
+        self.groupSetting = groupSetting
+        self.globalSetting = globalSetting
+        self.channelDefault = channelDefault
+        self.groupDefault = groupDefault
+        self.appDefault = appDefault
+        self.quietHours = quietHours
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension NotificationSettings: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeNotificationSettings: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> NotificationSettings {
+        return
+            try NotificationSettings(
+                current: FfiConverterTypeEffectiveLevel.read(from: &buf), 
+                channelSetting: FfiConverterOptionTypeNotifySetting.read(from: &buf), 
+                groupSetting: FfiConverterOptionTypeNotifySetting.read(from: &buf), 
+                globalSetting: FfiConverterOptionTypeNotifySetting.read(from: &buf), 
+                channelDefault: FfiConverterOptionString.read(from: &buf), 
+                groupDefault: FfiConverterOptionString.read(from: &buf), 
+                appDefault: FfiConverterOptionString.read(from: &buf), 
+                quietHours: FfiConverterOptionTypeQuietHours.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: NotificationSettings, into buf: inout [UInt8]) {
+        FfiConverterTypeEffectiveLevel.write(value.current, into: &buf)
+        FfiConverterOptionTypeNotifySetting.write(value.channelSetting, into: &buf)
+        FfiConverterOptionTypeNotifySetting.write(value.groupSetting, into: &buf)
+        FfiConverterOptionTypeNotifySetting.write(value.globalSetting, into: &buf)
+        FfiConverterOptionString.write(value.channelDefault, into: &buf)
+        FfiConverterOptionString.write(value.groupDefault, into: &buf)
+        FfiConverterOptionString.write(value.appDefault, into: &buf)
+        FfiConverterOptionTypeQuietHours.write(value.quietHours, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeNotificationSettings_lift(_ buf: RustBuffer) throws -> NotificationSettings {
+    return try FfiConverterTypeNotificationSettings.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeNotificationSettings_lower(_ value: NotificationSettings) -> RustBuffer {
+    return FfiConverterTypeNotificationSettings.lower(value)
+}
+
+
+/**
+ * A level that the user has chosen.
+ */
+public struct NotifySetting: Equatable, Hashable {
+    /**
+     * The level.
+     */
+    public let level: String
+    /**
+     * Its expiry, in Unix milliseconds.
+     */
+    public let untilMs: UInt64?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The level.
+         */level: String, 
+        /**
+         * Its expiry, in Unix milliseconds.
+         */untilMs: UInt64?) {
+        self.level = level
+        self.untilMs = untilMs
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension NotifySetting: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeNotifySetting: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> NotifySetting {
+        return
+            try NotifySetting(
+                level: FfiConverterString.read(from: &buf), 
+                untilMs: FfiConverterOptionUInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: NotifySetting, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.level, into: &buf)
+        FfiConverterOptionUInt64.write(value.untilMs, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeNotifySetting_lift(_ buf: RustBuffer) throws -> NotifySetting {
+    return try FfiConverterTypeNotifySetting.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeNotifySetting_lower(_ value: NotifySetting) -> RustBuffer {
+    return FfiConverterTypeNotifySetting.lower(value)
+}
+
+
+/**
  * A message to send.
  */
 public struct Outgoing: Equatable, Hashable {
@@ -5652,6 +6074,105 @@ public func FfiConverterTypeProfile_lower(_ value: Profile) -> RustBuffer {
 
 
 /**
+ * A period of the day in which the user's level is lowered.
+ */
+public struct QuietHours: Equatable, Hashable {
+    /**
+     * The days on which a period starts: bit 0 is Monday, and bit 6 Sunday.
+     */
+    public let days: UInt8
+    /**
+     * The first minute of a period, since midnight.
+     */
+    public let start: UInt16
+    /**
+     * The first minute after it.
+     */
+    public let end: UInt16
+    /**
+     * The IANA name of the time zone.
+     */
+    public let zone: String
+    /**
+     * The highest level during a period.
+     */
+    public let level: String
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The days on which a period starts: bit 0 is Monday, and bit 6 Sunday.
+         */days: UInt8, 
+        /**
+         * The first minute of a period, since midnight.
+         */start: UInt16, 
+        /**
+         * The first minute after it.
+         */end: UInt16, 
+        /**
+         * The IANA name of the time zone.
+         */zone: String, 
+        /**
+         * The highest level during a period.
+         */level: String) {
+        self.days = days
+        self.start = start
+        self.end = end
+        self.zone = zone
+        self.level = level
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension QuietHours: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeQuietHours: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> QuietHours {
+        return
+            try QuietHours(
+                days: FfiConverterUInt8.read(from: &buf), 
+                start: FfiConverterUInt16.read(from: &buf), 
+                end: FfiConverterUInt16.read(from: &buf), 
+                zone: FfiConverterString.read(from: &buf), 
+                level: FfiConverterString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: QuietHours, into buf: inout [UInt8]) {
+        FfiConverterUInt8.write(value.days, into: &buf)
+        FfiConverterUInt16.write(value.start, into: &buf)
+        FfiConverterUInt16.write(value.end, into: &buf)
+        FfiConverterString.write(value.zone, into: &buf)
+        FfiConverterString.write(value.level, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeQuietHours_lift(_ buf: RustBuffer) throws -> QuietHours {
+    return try FfiConverterTypeQuietHours.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeQuietHours_lower(_ value: QuietHours) -> RustBuffer {
+    return FfiConverterTypeQuietHours.lower(value)
+}
+
+
+/**
  * A reference to a quoted message.
  */
 public struct Quote: Equatable, Hashable {
@@ -5974,6 +6495,115 @@ public func FfiConverterTypeReceived_lift(_ buf: RustBuffer) throws -> Received 
 #endif
 public func FfiConverterTypeReceived_lower(_ value: Received) -> RustBuffer {
     return FfiConverterTypeReceived.lower(value)
+}
+
+
+/**
+ * The registration of this installation.
+ */
+public struct Registration: Equatable, Hashable {
+    /**
+     * The push provider; empty if the device receives no pushes.
+     */
+    public let provider: String
+    /**
+     * The push token.
+     */
+    public let token: String
+    /**
+     * The public key that encrypts pushes; empty if there is none.
+     */
+    public let p256dh: Data
+    /**
+     * Its authentication secret.
+     */
+    public let auth: Data
+    /**
+     * A BCP 47 language tag; empty if unknown.
+     */
+    public let language: String
+    /**
+     * Whether notifications omit the message text.
+     */
+    public let hidePreviews: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The push provider; empty if the device receives no pushes.
+         */provider: String, 
+        /**
+         * The push token.
+         */token: String, 
+        /**
+         * The public key that encrypts pushes; empty if there is none.
+         */p256dh: Data, 
+        /**
+         * Its authentication secret.
+         */auth: Data, 
+        /**
+         * A BCP 47 language tag; empty if unknown.
+         */language: String, 
+        /**
+         * Whether notifications omit the message text.
+         */hidePreviews: Bool) {
+        self.provider = provider
+        self.token = token
+        self.p256dh = p256dh
+        self.auth = auth
+        self.language = language
+        self.hidePreviews = hidePreviews
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension Registration: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRegistration: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Registration {
+        return
+            try Registration(
+                provider: FfiConverterString.read(from: &buf), 
+                token: FfiConverterString.read(from: &buf), 
+                p256dh: FfiConverterData.read(from: &buf), 
+                auth: FfiConverterData.read(from: &buf), 
+                language: FfiConverterString.read(from: &buf), 
+                hidePreviews: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Registration, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.provider, into: &buf)
+        FfiConverterString.write(value.token, into: &buf)
+        FfiConverterData.write(value.p256dh, into: &buf)
+        FfiConverterData.write(value.auth, into: &buf)
+        FfiConverterString.write(value.language, into: &buf)
+        FfiConverterBool.write(value.hidePreviews, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRegistration_lift(_ buf: RustBuffer) throws -> Registration {
+    return try FfiConverterTypeRegistration.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRegistration_lower(_ value: Registration) -> RustBuffer {
+    return FfiConverterTypeRegistration.lower(value)
 }
 
 
@@ -6977,6 +7607,39 @@ public enum Command: Equatable, Hashable {
      */
     case setProfile(displayName: String?, avatarUrl: String?, data: String?
     )
+    /**
+     * A command for the notification settings of a channel, a group, or without either the global ones.
+     */
+    case notify(group: String?, channel: String?, command: NotifyCommand
+    )
+    /**
+     * Sets or removes the user's quiet hours.
+     */
+    case setQuietHours(hours: QuietHours?
+    )
+    /**
+     * Registers this installation.
+     */
+    case registerDevice(registration: Registration
+    )
+    /**
+     * Removes this installation's registration, before a sign-out.
+     */
+    case unregister
+    /**
+     * Lists the user's devices. Reply: `FoundDevices`.
+     */
+    case devices
+    /**
+     * Removes a device of the user.
+     */
+    case removeDevice(name: String
+    )
+    /**
+     * Reports user input, or that the app is no longer visible. Complete when it is submitted.
+     */
+    case setActive(active: Bool
+    )
 
 
 
@@ -7017,6 +7680,25 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
         )
         
         case 8: return .setProfile(displayName: try FfiConverterOptionString.read(from: &buf), avatarUrl: try FfiConverterOptionString.read(from: &buf), data: try FfiConverterOptionString.read(from: &buf)
+        )
+        
+        case 9: return .notify(group: try FfiConverterOptionString.read(from: &buf), channel: try FfiConverterOptionString.read(from: &buf), command: try FfiConverterTypeNotifyCommand.read(from: &buf)
+        )
+        
+        case 10: return .setQuietHours(hours: try FfiConverterOptionTypeQuietHours.read(from: &buf)
+        )
+        
+        case 11: return .registerDevice(registration: try FfiConverterTypeRegistration.read(from: &buf)
+        )
+        
+        case 12: return .unregister
+        
+        case 13: return .devices
+        
+        case 14: return .removeDevice(name: try FfiConverterString.read(from: &buf)
+        )
+        
+        case 15: return .setActive(active: try FfiConverterBool.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -7070,6 +7752,41 @@ public struct FfiConverterTypeCommand: FfiConverterRustBuffer {
             FfiConverterOptionString.write(displayName, into: &buf)
             FfiConverterOptionString.write(avatarUrl, into: &buf)
             FfiConverterOptionString.write(data, into: &buf)
+            
+        
+        case let .notify(group,channel,command):
+            writeInt(&buf, Int32(9))
+            FfiConverterOptionString.write(group, into: &buf)
+            FfiConverterOptionString.write(channel, into: &buf)
+            FfiConverterTypeNotifyCommand.write(command, into: &buf)
+            
+        
+        case let .setQuietHours(hours):
+            writeInt(&buf, Int32(10))
+            FfiConverterOptionTypeQuietHours.write(hours, into: &buf)
+            
+        
+        case let .registerDevice(registration):
+            writeInt(&buf, Int32(11))
+            FfiConverterTypeRegistration.write(registration, into: &buf)
+            
+        
+        case .unregister:
+            writeInt(&buf, Int32(12))
+        
+        
+        case .devices:
+            writeInt(&buf, Int32(13))
+        
+        
+        case let .removeDevice(name):
+            writeInt(&buf, Int32(14))
+            FfiConverterString.write(name, into: &buf)
+            
+        
+        case let .setActive(active):
+            writeInt(&buf, Int32(15))
+            FfiConverterBool.write(active, into: &buf)
             
         }
     }
@@ -8040,6 +8757,113 @@ public func FfiConverterTypeNoToken_lower(_ value: NoToken) -> RustBuffer {
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
 /**
+ * A command for the notification settings of a scope. The reply is `Done` unless another is named.
+ */
+
+public enum NotifyCommand: Equatable, Hashable {
+    
+    /**
+     * Reads the settings. Reply: `FoundNotifications`.
+     */
+    case read
+    /**
+     * Sets the user's level, optionally until a time by the cluster's clock; without a level, removes it.
+     */
+    case setLevel(level: String?, untilMs: UInt64?
+    )
+    /**
+     * Sets the user's level for a time.
+     */
+    case setLevelFor(level: String, durationMs: UInt64
+    )
+    /**
+     * Sets the default of a group or channel; without a level, removes it.
+     */
+    case setDefault(level: String?
+    )
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension NotifyCommand: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeNotifyCommand: FfiConverterRustBuffer {
+    typealias SwiftType = NotifyCommand
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> NotifyCommand {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .read
+        
+        case 2: return .setLevel(level: try FfiConverterOptionString.read(from: &buf), untilMs: try FfiConverterOptionUInt64.read(from: &buf)
+        )
+        
+        case 3: return .setLevelFor(level: try FfiConverterString.read(from: &buf), durationMs: try FfiConverterUInt64.read(from: &buf)
+        )
+        
+        case 4: return .setDefault(level: try FfiConverterOptionString.read(from: &buf)
+        )
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: NotifyCommand, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .read:
+            writeInt(&buf, Int32(1))
+        
+        
+        case let .setLevel(level,untilMs):
+            writeInt(&buf, Int32(2))
+            FfiConverterOptionString.write(level, into: &buf)
+            FfiConverterOptionUInt64.write(untilMs, into: &buf)
+            
+        
+        case let .setLevelFor(level,durationMs):
+            writeInt(&buf, Int32(3))
+            FfiConverterString.write(level, into: &buf)
+            FfiConverterUInt64.write(durationMs, into: &buf)
+            
+        
+        case let .setDefault(level):
+            writeInt(&buf, Int32(4))
+            FfiConverterOptionString.write(level, into: &buf)
+            
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeNotifyCommand_lift(_ buf: RustBuffer) throws -> NotifyCommand {
+    return try FfiConverterTypeNotifyCommand.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeNotifyCommand_lower(_ value: NotifyCommand) -> RustBuffer {
+    return FfiConverterTypeNotifyCommand.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
  * The result of a command.
  */
 
@@ -8083,6 +8907,10 @@ public enum Reply: Equatable, Hashable {
     case foundDraft(body: Data
     )
     case foundExpansion(expansion: [String: String], reactions: [Reaction]
+    )
+    case foundNotifications(settings: NotificationSettings
+    )
+    case foundDevices(devices: [ListedDevice]
     )
 
 
@@ -8162,6 +8990,12 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         )
         
         case 20: return .foundExpansion(expansion: try FfiConverterDictionaryStringString.read(from: &buf), reactions: try FfiConverterSequenceTypeReaction.read(from: &buf)
+        )
+        
+        case 21: return .foundNotifications(settings: try FfiConverterTypeNotificationSettings.read(from: &buf)
+        )
+        
+        case 22: return .foundDevices(devices: try FfiConverterSequenceTypeListedDevice.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -8271,6 +9105,16 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             writeInt(&buf, Int32(20))
             FfiConverterDictionaryStringString.write(expansion, into: &buf)
             FfiConverterSequenceTypeReaction.write(reactions, into: &buf)
+            
+        
+        case let .foundNotifications(settings):
+            writeInt(&buf, Int32(21))
+            FfiConverterTypeNotificationSettings.write(settings, into: &buf)
+            
+        
+        case let .foundDevices(devices):
+            writeInt(&buf, Int32(22))
+            FfiConverterSequenceTypeListedDevice.write(devices, into: &buf)
             
         }
     }
@@ -9190,6 +10034,30 @@ fileprivate struct FfiConverterOptionTypeNext: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeNotifySetting: FfiConverterRustBuffer {
+    typealias SwiftType = NotifySetting?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeNotifySetting.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeNotifySetting.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypePlace: FfiConverterRustBuffer {
     typealias SwiftType = Place?
 
@@ -9230,6 +10098,30 @@ fileprivate struct FfiConverterOptionTypePreview: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypePreview.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeQuietHours: FfiConverterRustBuffer {
+    typealias SwiftType = QuietHours?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeQuietHours.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeQuietHours.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -9649,6 +10541,31 @@ fileprivate struct FfiConverterSequenceTypeListed: FfiConverterRustBuffer {
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeListed.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeListedDevice: FfiConverterRustBuffer {
+    typealias SwiftType = [ListedDevice]
+
+    public static func write(_ value: [ListedDevice], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeListedDevice.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [ListedDevice] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [ListedDevice]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeListedDevice.read(from: &buf))
         }
         return seq
     }
