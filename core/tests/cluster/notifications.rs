@@ -67,7 +67,7 @@ async fn listed(edge: &TestPeer, number: UserNumber) -> (UserSettings, GroupDefa
     let Ok(Reply::Reads(reads)) = edge.ask(&request.into()).await else {
         panic!("no reads")
     };
-    let request = GroupRequest::MemberChannels { number, after: None }.of(&app(), &group("town"));
+    let request = GroupRequest::Membership { number, after: None }.of(&app(), &group("town"));
     let Ok(Reply::Memberships(mut page)) = edge.ask(&request).await else {
         panic!("no channels")
     };
