@@ -87,14 +87,18 @@ async fn messages_that_nobody_is_there_for_are_not_timed_when_somebody_comes() {
 #[tokio::test]
 async fn an_edge_tells_its_region_and_the_way_to_each_core_node() {
     let edge = Edge::with_dead_follower().await;
+    // Once the edge knows the leader, a login spends none of its budget on the dead node.
+    edge.core
+        .reports_leads
+        .store(true, std::sync::atomic::Ordering::SeqCst);
+    let ready = timeout(PATIENCE, edge.gateway.as_ref().unwrap().ready()).await;
+    assert!(ready.is_ok(), "no leader answers");
     let _ann = Client::open(&edge, "ann").await;
     let mut place = edge.core.presence.place.subscribe();
     let told = timeout(PATIENCE, place.wait_for(Option::is_some)).await;
     let told = told.expect("it says where it is").unwrap().clone().unwrap();
     assert_eq!(told.region.map(String::from).as_deref(), Some("europe"));
     assert_eq!(told.address, Some(edge.addr.to_string()));
-    let ready = timeout(PATIENCE, edge.gateway.as_ref().unwrap().ready()).await;
-    assert!(ready.is_ok(), "no leader answers");
     // A round trip on loopback takes no virtual time. The edge's polls now measure real ones.
     tokio::time::resume();
     let (mut metrics, deadline) = (edge.metrics().await, Instant::now() + PATIENCE);

@@ -173,6 +173,7 @@ async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_
 
 #[tokio::test]
 async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached() {
+    crate::virtual_time::start();
     let edge = Edge::with_dead_follower().await;
     let mut client = Client::open(&edge, "ann").await;
     // Each call begins with another node.

@@ -117,7 +117,7 @@ pub struct State {
     pub page_held: Notify,
     pub no_leader: AtomicBool,
     /// While set, nodes report the shards that they lead. Otherwise an edge finds the leader by trial, as with an older release.
-    reports_leads: AtomicBool,
+    pub reports_leads: AtomicBool,
     /// Bumped to end all feed lanes.
     pub cut_feeds: watch::Sender<usize>,
     /// Entries that the next batch leaves out at its beginning.
@@ -854,9 +854,8 @@ impl Edge {
         Self::with_cores(GatewayLimits::default(), None, &[LEADER, FOLLOWER], None, 1).await
     }
 
-    /// With a follower that nobody reaches, in virtual time.
+    /// With a follower that nobody reaches. It has one worker, so that it can run in virtual time.
     pub async fn with_dead_follower() -> Self {
-        virtual_time::start();
         Self::with_cores(GatewayLimits::default(), Some(1), &[LEADER], Some(FOLLOWER), 1).await
     }
 

@@ -2,7 +2,7 @@
 
 use tokio::time::Duration;
 
-/// The step of the clock. A packet on loopback takes about one.
+/// The step of the clock. A packet on loopback takes at most one.
 const TICK: Duration = Duration::from_millis(1);
 
 /// The real time of a step, in which the kernel delivers what was sent.
