@@ -160,9 +160,9 @@ async fn quiet_hours_follow_the_wall_clock(world: &World) {
     assert!(!is_quiet(SPRING_MS + 25 * HOUR_MS - 1).await && !is_quiet(SPRING_MS + 25 * HOUR_MS).await);
     assert_period(AUTUMN_MS, 24, 26).await;
     let far = world
-        .ask("GET", &format!("{IN_HALL}?at_ms={}", u64::MAX), Value::Null)
+        .invalid("GET", &format!("{IN_HALL}?at_ms={}", u64::MAX), Value::Null)
         .await;
-    assert!(!far.0.is_server_error(), "{far:?}");
+    assert!(far.starts_with("at_ms: "), "{far}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -23,7 +23,7 @@ pub(super) fn normalize(hours: &mut QuietHours) -> Result<(), Refusal> {
 pub(super) fn local_time(zone: &str, at_ms: u64) -> Result<LocalTime, Refusal> {
     let at = i64::try_from(at_ms).ok();
     let Some(at) = at.and_then(|ms| Timestamp::from_millisecond(ms).ok()) else {
-        let text = format!("at: {at_ms} is too far in the future; it is a time in Unix milliseconds");
+        let text = format!("at_ms: {at_ms} is too far in the future; give Unix milliseconds");
         return Err(refused(Code::InvalidField, text));
     };
     let local = find(zone)?.to_datetime(at);
