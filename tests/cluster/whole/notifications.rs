@@ -488,6 +488,7 @@ async fn ctl_user(cluster: Cluster) {
         ("--level loud", 2, "expected all, mentions, named, none or unset"),
         ("--level all --group crew --channel attic", 2, "channel_unknown"),
         ("--quiet-hours 22:00-07:00", 2, "--zone Europe/Berlin"),
+        ("--quiet-hours 22-7 --zone UTC", 2, "such as 22:00-07:00"),
         ("--sign-out --group crew", 2, "--group does not apply"),
         ("--sign-out --devices", 2, "cannot be used with"),
     ] {

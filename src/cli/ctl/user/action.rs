@@ -153,9 +153,10 @@ fn level_or_unset(text: &str) -> Result<Removable<NotifyLevel>, &'static str> {
     }
 }
 
-/// The Server API validates the two times.
+/// The Server API validates the ranges of the two times.
 fn period_or_off(text: &str) -> Result<Removable<(String, String)>, &'static str> {
-    match text.split_once('-') {
+    let has_minutes = |(start, end): &(&str, &str)| start.contains(':') && end.contains(':');
+    match text.split_once('-').filter(has_minutes) {
         Some((start, end)) => Ok(Removable(Some((start.to_owned(), end.to_owned())))),
         None if text == "off" => Ok(Removable(None)),
         None => Err("expected a period such as 22:00-07:00, or off"),
