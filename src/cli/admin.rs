@@ -248,6 +248,20 @@ impl Admin {
         self.fence(request).await
     }
 
+    /// Makes `role` the only role of a member.
+    pub async fn assign_role(
+        &self,
+        app: &str,
+        group: &str,
+        user: &str,
+        role: &str,
+    ) -> Result<Fencing, Failure> {
+        let (app, group, user, number) = self.who(app, group, user).await?;
+        let roles = vec![RoleId::new(role).map_err(|error| name("role", &error))?];
+        let request = FenceRequest::AssignRoles { user, number, roles };
+        self.fence(request.of(&app, &group)).await
+    }
+
     async fn fence(&self, request: Request) -> Result<Fencing, Failure> {
         match self.ask(request).await? {
             Reply::Fenced {

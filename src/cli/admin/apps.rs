@@ -86,6 +86,11 @@ impl Admin {
             clients_set_titles: Some(true),
             ..AppSettingsUpdate::default()
         };
+        self.update_settings(app, update).await
+    }
+
+    /// Changes some of an app's settings.
+    pub async fn update_settings(&self, app: &str, update: AppSettingsUpdate) -> Result<(), Failure> {
         let app = app_id(app)?;
         match self
             .ask(Request::Profile(ProfileRequest::SetSettings { app, update }))

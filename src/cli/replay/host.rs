@@ -4,8 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use throng_client::{ChannelId, Client, GroupId};
-use throng_protocol::cluster::{AppChange, AppOutcome, FenceAt, NodeStatus, Permissions, Retention};
+use hyper::{Method, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
+use throng_protocol::cluster::{
+    AppChange, AppOutcome, AppSettingsUpdate, FenceAt, NodeStatus, Permissions, Retention,
+};
 use throng_protocol::ids::NodeId;
 use throng_protocol::model::Level;
 use throng_replay::{Error, Fenced, Host, Login, Node};
@@ -14,7 +18,7 @@ use crate::cli::admin::{Admin, ChannelOf, Fencing};
 use crate::cli::cluster_file::{ClusterFile, NodeRecord};
 use crate::cli::failure::Failure;
 use crate::cli::sdk::{self, Sdk};
-use crate::cli::{tell, token};
+use crate::cli::{api_client, tell, token};
 
 /// Client and operator access to one cluster.
 #[derive(Debug)]
@@ -142,6 +146,32 @@ impl Host for ClusterHost {
         versions.is_ok_and(|versions| Level::new(versions.level).is_none_or(Level::counts_unread))
     }
 
+    fn is_embedded(&self) -> bool {
+        self.is_embedded
+    }
+
+    async fn set_app_default(&self, level: Option<NotifyLevel>) -> Result<(), Error> {
+        let update = AppSettingsUpdate {
+            notification_level: Some(level),
+            ..AppSettingsUpdate::default()
+        };
+        Ok(self.admin.update_settings(&self.app, update).await?)
+    }
+
+    async fn badge(&self, user: &str) -> Result<u64, Error> {
+        let file = ClusterFile::read(&self.dir)?;
+        let path = format!("/v1/users/{}/unread", utf8_percent_encode(user, NON_ALPHANUMERIC));
+        let (status, body) = api_client::ask(&file, Method::GET, &path, String::new()).await?;
+        let json: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        match json["badge"].as_u64() {
+            Some(badge) if status == StatusCode::OK => Ok(badge),
+            _ => {
+                let what = format!("the Server API returned no badge count ({status}): {json}");
+                Err(Failure::new(what, path, "check the core nodes' logs").into())
+            }
+        }
+    }
+
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error> {
         Ok(fenced(&self.admin.kick(&self.app, group.as_str(), user).await?))
     }
@@ -156,6 +186,13 @@ impl Host for ClusterHost {
     async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error> {
         self.admin
             .put_role(&self.app, group.as_str(), role, permissions)
+            .await?;
+        Ok(())
+    }
+
+    async fn assign_role(&self, group: &GroupId, user: &str, role: &str) -> Result<(), Error> {
+        self.admin
+            .assign_role(&self.app, group.as_str(), user, role)
             .await?;
         Ok(())
     }

@@ -233,7 +233,7 @@ impl Changes {
                     users: UserId::new(&name).into_iter().collect(),
                     ..Mentions::default()
                 }),
-                Mentioned::Nobody | Mentioned::Everybody => draft,
+                _ => draft,
             };
         }
         if let Some((original, ack)) = quoted(context, index) {

@@ -19,6 +19,7 @@ use super::external::ExternalObservers;
 use super::gate::Gate;
 use super::members::Member;
 use super::readers::ledger::Ledger;
+use super::readers::notify::History;
 use super::readers::recount::Span;
 use super::readers::scenario::Scenario;
 use super::rotation::RotationReport;
@@ -46,6 +47,8 @@ pub struct Setup {
     pub changes: Changes,
     /// See [`Context`].
     pub scenario: Scenario,
+    /// See [`Context`].
+    pub notify_cases: bool,
 }
 
 /// The shared state of one replay.
@@ -74,6 +77,10 @@ pub struct Context {
     pub changes: Changes,
     /// The extra traffic of `--unread-cases`.
     pub scenario: Scenario,
+    /// Whether `--notify-cases` is set.
+    pub notify_cases: bool,
+    /// All writes of notification settings.
+    pub settings: Mutex<History>,
     /// What is stored beside the messages of the trace, for what must be unread.
     pub ledger: Ledger,
     /// The running external observers.
@@ -108,6 +115,7 @@ impl Context {
             owner,
             changes,
             scenario,
+            notify_cases,
         } = setup;
         let count = trace.lines.len();
         Self {
@@ -122,6 +130,8 @@ impl Context {
             owner,
             changes,
             scenario,
+            notify_cases,
+            settings: Mutex::default(),
             ledger: Ledger::default(),
             programs: ExternalObservers::default(),
             rotations: Mutex::default(),

@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use throng_client::{ChannelId, Client, GroupId};
+use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::{FenceAt, NodeStatus, Permissions, Retention};
 use throng_protocol::ids::NodeId;
 
@@ -51,6 +51,15 @@ pub trait Host: fmt::Debug + Send + Sync {
     /// Whether the cluster version supports unread counts.
     async fn counts_unread(&self) -> bool;
 
+    /// Whether the cluster exists only for this replay, which may then change the settings of its app.
+    fn is_embedded(&self) -> bool;
+
+    /// Sets or removes the app's default notification level.
+    async fn set_app_default(&self, level: Option<NotifyLevel>) -> Result<(), Error>;
+
+    /// A user's badge count according to the Server API.
+    async fn badge(&self, user: &str) -> Result<u64, Error>;
+
     /// Kicks a member as the operator.
     async fn kick(&self, group: &GroupId, user: &str) -> Result<Fenced, Error>;
 
@@ -59,6 +68,9 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// Creates a role or replaces its permissions.
     async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error>;
+
+    /// Makes `role` the only role of a member.
+    async fn assign_role(&self, group: &GroupId, user: &str, role: &str) -> Result<(), Error>;
 
     /// Makes a channel private.
     async fn make_private(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Error>;

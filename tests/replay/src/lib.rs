@@ -23,6 +23,7 @@
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
+//! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
 //!
 //! `context` is the state that these tasks share, and `record` writes the history for an independent checker. `docs/develop/replay.md`
 //! describes the command and the trace format.
@@ -109,6 +110,9 @@ pub struct Options {
     /// Also check unread counts with private, targeted, uncounted and hidden messages, retention, leaving and rejoining
     #[arg(long)]
     unread_cases: bool,
+    /// Also check notification levels and badge counts while settings, defaults and mentions change
+    #[arg(long)]
+    notify_cases: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -214,6 +218,7 @@ async fn play(
         owner: participants.owner.clone(),
         changes: changes::Changes::new(args.changes, args.seed),
         scenario,
+        notify_cases: args.notify_cases,
     };
     let context = Arc::new(Context::new(setup, gate, kick_gate));
 

@@ -8,6 +8,7 @@
 
 mod actions;
 pub mod ledger;
+pub mod notify;
 mod position;
 mod query;
 mod reader;
@@ -24,6 +25,7 @@ use rand::{Rng, SeedableRng};
 
 use tokio::task::JoinHandle;
 
+use self::notify::{BadgeReport, Moderator};
 use self::query::Poll;
 use self::reader::Reader;
 use self::recount::Mentioned;
@@ -37,8 +39,9 @@ const READERS: usize = 4;
 /// The readers at work, and whoever plays the cases.
 #[derive(Debug)]
 pub struct Readers {
-    reading: Vec<JoinHandle<Result<Vec<Poll>, Error>>>,
+    reading: Vec<JoinHandle<Result<Reader, Error>>>,
     talking: Option<JoinHandle<Result<(), Error>>>,
+    moderating: Option<JoinHandle<Result<Moderator, Error>>>,
 }
 
 /// One message in so many mentions one of the readers, where nothing else decides whom messages mention.
@@ -63,9 +66,14 @@ fn name(number: usize) -> String {
 pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>, Error> {
     if !context.host.counts_unread().await {
         let what = "this cluster has no unread counts until its upgrade is finished";
-        if context.scenario.is_set() {
+        if context.scenario.is_set() || context.notify_cases {
+            let flag = if context.notify_cases {
+                "--notify-cases"
+            } else {
+                "--unread-cases"
+            };
             let next = "finish it with `throng ctl upgrade finish`, or omit the flag";
-            return Err(Error::new(what, "--unread-cases", next));
+            return Err(Error::new(what, flag, next));
         }
         context
             .host
@@ -75,27 +83,47 @@ pub async fn start(context: &Arc<Context>, seed: u64) -> Result<Option<Readers>,
     if context.scenario.is_set() {
         scenario::set(context).await?;
     }
+    if context.notify_cases {
+        notify::create_channels(context).await?;
+    }
     let coming = (0..READERS).map(|number| Reader::come(context, number, seed));
     let readers = try_join_all(coming).await?;
+    let moderating = match context.notify_cases {
+        true => Some(tokio::spawn(Moderator::start(context, &readers).await?.run(seed))),
+        false => None,
+    };
     let reading = readers.into_iter().map(|reader| tokio::spawn(reader.read()));
     let reading = reading.collect();
     let talking = context
         .scenario
         .is_set()
         .then(|| tokio::spawn(scenario::talk(context.clone())));
-    Ok(Some(Readers { reading, talking }))
+    Ok(Some(Readers {
+        reading,
+        talking,
+        moderating,
+    }))
 }
 
 impl Readers {
-    /// What they were told; waits until they have asked once more after the last message.
-    async fn finish(self) -> Result<Vec<Poll>, Error> {
-        let mut polls = Vec::new();
+    /// Waits until the readers have polled once more after the last message. Returns all polls, and the verdict of `--notify-cases`.
+    async fn finish(self) -> Result<(Vec<Poll>, Option<BadgeReport>), Error> {
+        let mut readers = Vec::new();
         for task in self.reading {
-            polls.extend(task.await.map_err(|error| task_failed(&error))??);
+            readers.push(task.await.map_err(|error| task_failed(&error))??);
         }
         if let Some(talking) = self.talking {
             talking.await.map_err(|error| task_failed(&error))??;
         }
-        Ok(polls)
+        let mut badges = None;
+        if let Some(moderating) = self.moderating {
+            let moderator = moderating.await.map_err(|error| task_failed(&error))??;
+            badges = Some(moderator.finish(&mut readers).await?);
+        }
+        let mut polls = Vec::new();
+        for reader in readers {
+            polls.extend(reader.close().await);
+        }
+        Ok((polls, badges))
     }
 }

@@ -187,6 +187,8 @@ impl Report {
         }
         let unread = self.unread.as_ref().and_then(UnreadReport::failure);
         unless(unread.is_none(), unread.unwrap_or_default());
+        let badges = self.unread.as_ref().and_then(|unread| unread.badges.as_ref());
+        failures.extend(badges.and_then(|badges| badges.failure(self.sent)));
         failures
     }
 
@@ -262,6 +264,9 @@ impl fmt::Display for Report {
         }
         if let Some(unread) = &self.unread {
             writeln!(out, "{}", unread.line())?;
+            if let Some(badges) = &unread.badges {
+                writeln!(out, "{}", badges.line())?;
+            }
         }
         write!(out, "resumes {}, {:.1} s", self.resumes, self.wall_s)
     }

@@ -157,6 +157,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "polls `/readyz` of restarted nodes until a deadline",
     ),
     (
+        "tests/replay/src/readers/notify/script.rs",
+        "waits for a setting to expire, and polls until a deadline for caches of the app's default",
+    ),
+    (
         "tests/replay/src/readers/reader.rs",
         "polls until a deadline for a retention pass, which sends no notification",
     ),

@@ -13,7 +13,7 @@ use crate::Error;
 
 /// Readers from this one on join late, leave and come back. The others stay: retention removes something every half a minute or so, and who
 /// has just come has nothing unread that it could remove.
-const FIRST_TO_LEAVE: usize = 2;
+pub const FIRST_TO_LEAVE: usize = 2;
 
 /// Messages that a reader hides in a turn at most: in all turns fewer than the thousand that a count leaves out.
 const HIDDEN_AT_ONCE: u64 = 3;
@@ -55,7 +55,7 @@ impl Reader {
         self.talk(random).await
     }
 
-    fn client(&self) -> Result<Client, Error> {
+    pub(super) fn client(&self) -> Result<Client, Error> {
         let client = self.here().next().cloned();
         client.ok_or_else(|| {
             Error::new(
@@ -66,7 +66,7 @@ impl Reader {
         })
     }
 
-    fn refused(&self, what: &str, error: &RequestError) -> Error {
+    pub(super) fn refused(&self, what: &str, error: &RequestError) -> Error {
         Error::refused(
             &format!("{} cannot {what}", self.name),
             self.context.group.as_str(),
@@ -74,7 +74,7 @@ impl Reader {
         )
     }
 
-    async fn join(&mut self) -> Result<(), Error> {
+    pub(super) async fn join(&mut self) -> Result<(), Error> {
         let (client, asked_us) = (self.client()?, self.context.now_us());
         let joined = client.join(&self.context.group).await;
         joined.map_err(|error| self.refused("join", &error))?;

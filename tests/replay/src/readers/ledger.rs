@@ -15,11 +15,12 @@ use crate::context::Context;
 pub struct Ledger(Mutex<BTreeMap<ChannelId, ChannelLedger>>);
 
 /// What is known of one channel.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct ChannelLedger {
     entries: Vec<LogEntry>,
     removed: Vec<(u64, Span)>,
     hidden: BTreeMap<String, BTreeMap<u64, Span>>,
+    edits: BTreeMap<u64, (Span, Mentioned)>,
 }
 
 impl Ledger {
@@ -45,6 +46,11 @@ impl Ledger {
         self.page(channel, |page| page.removed.push((seq, span)));
     }
 
+    /// Notes the only edit of a message's mentions.
+    pub fn edited(&self, channel: &ChannelId, seq: u64, span: Span, mentioned: Mentioned) {
+        self.page(channel, |page| page.edits.extend([(seq, (span, mentioned))]));
+    }
+
     /// Notes that a user has hidden messages.
     pub fn hidden(&self, channel: &ChannelId, user: &str, seqs: RangeInclusive<u64>, span: Span) {
         self.page(channel, |page| {
@@ -62,7 +68,7 @@ impl Ledger {
 
     /// The logs of all channels, with the messages of the trace.
     pub fn logs(&self, context: &Context) -> BTreeMap<ChannelId, Log> {
-        let mut pages = std::mem::take(&mut *self.0.lock());
+        let mut pages = self.0.lock().clone();
         for (index, line) in context.trace.lines.iter().enumerate() {
             let Some(ack) = context.ack(index) else { continue };
             let entry = LogEntry {
@@ -78,7 +84,8 @@ impl Ledger {
             pages.entry(line.ch.clone()).or_default().entries.push(entry);
         }
         let log = |(channel, page): (ChannelId, ChannelLedger)| {
-            (channel, Log::new(page.entries, &page.removed, page.hidden))
+            let log = Log::new(page.entries, &page.removed, page.hidden);
+            (channel, log.with_edits(page.edits))
         };
         pages.into_iter().map(log).collect()
     }

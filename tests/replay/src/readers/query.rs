@@ -7,6 +7,7 @@ use throng_client::{
     UnreadChannel,
 };
 
+use super::notify::ListView;
 use super::position::ReadPosition;
 use super::recount::{Entrance, Span};
 use crate::context::Context;
@@ -22,6 +23,8 @@ pub struct ReaderState {
     pub let_in: Option<(ChannelId, Entrance)>,
     /// Up to where each channel is read, as far as the devices have reported it.
     pub positions: BTreeMap<ChannelId, ReadPosition>,
+    /// The rows that the user has hidden, each up to a position.
+    pub hidden_rows: BTreeMap<ChannelId, u64>,
 }
 
 /// One device's responses in one turn: the counts per channel and the channel list, twice each, with the group's total in between.
@@ -43,6 +46,8 @@ pub struct Poll {
     pub second: Option<Vec<Sample>>,
     /// In the list that the device keeps, also while it is away; `None` if the group was not in it.
     pub lists: [Option<Vec<Sample>>; 2],
+    /// With `--notify-cases`, the levels and badges of those lists.
+    pub views: Vec<ListView>,
 }
 
 /// One channel's row in a response, with the state to check it against.
@@ -124,7 +129,8 @@ pub async fn ask(
     standing: &ReaderState,
     list: &mut ChannelList,
 ) -> Result<Poll, RequestError> {
-    let before = by_list(context, client, standing, list).await?;
+    let mut views = Vec::new();
+    let before = by_list(context, client, standing, list, &mut views).await?;
     Ok(Poll {
         user: user.to_owned(),
         device: device.to_owned(),
@@ -133,7 +139,11 @@ pub async fn ask(
         first: by_channel(context, client, standing).await?,
         total: of_group(context, client).await?,
         second: by_channel(context, client, standing).await?,
-        lists: [before, by_list(context, client, standing, list).await?],
+        lists: [
+            before,
+            by_list(context, client, standing, list, &mut views).await?,
+        ],
+        views,
     })
 }
 
@@ -142,10 +152,14 @@ async fn by_list(
     client: &Client,
     standing: &ReaderState,
     list: &mut ChannelList,
+    views: &mut Vec<ListView>,
 ) -> Result<Option<Vec<Sample>>, RequestError> {
     let asked_us = context.now_us();
     client.refresh_list(list).await?;
     let asked = context.since(asked_us);
+    if context.notify_cases {
+        views.push(ListView::new(list, &context.group, asked, standing));
+    }
     let rows = list.rows().filter(|(group, _)| **group == context.group);
     let sample: Vec<Sample> = rows
         .map(|(_, row)| {

@@ -53,7 +53,7 @@ pub struct Reader {
     pub(super) was_member: bool,
     /// Whether the user has been let into the private channel before.
     pub(super) was_let_in: bool,
-    polls: Vec<Poll>,
+    pub(super) polls: Vec<Poll>,
 }
 
 /// One device.
@@ -104,7 +104,7 @@ impl Reader {
     }
 
     /// Reads until the trace is over, and asks once more when everything is stored.
-    pub async fn read(mut self) -> Result<Vec<Poll>, Error> {
+    pub async fn read(mut self) -> Result<Self, Error> {
         let messages = self.context.trace.lines.len();
         let mut random = random_at(self.seed, self.number, messages);
         let mut turns: Vec<usize> = (0..TURNS).map(|_| random.random_range(0..messages)).collect();
@@ -134,10 +134,15 @@ impl Reader {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.ask().await?;
         }
+        Ok(self)
+    }
+
+    /// Closes the devices, and returns all their polls.
+    pub async fn close(self) -> Vec<Poll> {
         for client in self.here() {
             client.close().await;
         }
-        Ok(self.polls)
+        self.polls
     }
 
     /// Whether a short trace was over before the cluster has removed anything.
@@ -157,6 +162,9 @@ impl Reader {
         }
         if self.standing.is_member {
             self.mark(&mut random).await?;
+        }
+        if self.context.notify_cases {
+            self.change_settings(&mut random).await?;
         }
         self.ask().await
     }
@@ -253,7 +261,7 @@ impl Reader {
     }
 
     /// All devices that are there ask at once.
-    async fn ask(&mut self) -> Result<(), Error> {
+    pub(super) async fn ask(&mut self) -> Result<(), Error> {
         let (context, user, standing) = (&self.context, &self.name, &self.standing);
         let here = self.devices.iter_mut().filter_map(|device| {
             let Device {

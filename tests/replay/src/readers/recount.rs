@@ -59,6 +59,37 @@ pub enum Mentioned {
     Everybody,
     /// One user.
     One(String),
+    /// A role, which these users hold.
+    Role(Vec<String>),
+    /// Everybody, and one user by name.
+    EverybodyAnd(String),
+}
+
+/// The unread messages that a count includes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Filter {
+    /// All of them.
+    All,
+    /// Those that mention the user in any way.
+    Mentions,
+    /// Those that mention the user by name.
+    Named,
+}
+
+impl Mentioned {
+    /// The kind of mention by which a message passes a filter for mentions; `None` if it does not.
+    fn kind(&self, user: &str, filter: Filter) -> Option<Case> {
+        match self {
+            Self::One(name) if name == user => Some(Case::ByName),
+            Self::EverybodyAnd(name) if filter == Filter::Named && name == user => {
+                Some(Case::EverybodyAndName)
+            }
+            _ if filter == Filter::Named => None,
+            Self::Everybody | Self::EverybodyAnd(_) => Some(Case::Everybody),
+            Self::Role(holders) => holders.iter().any(|name| name == user).then_some(Case::ByRole),
+            Self::Nobody | Self::One(_) => None,
+        }
+    }
 }
 
 /// An entry of a log.
@@ -81,8 +112,8 @@ pub struct LogEntry {
 pub struct CountQuery<'a> {
     /// Who asked.
     pub user: &'a str,
-    /// Whether only messages that mention the user are asked about.
-    pub mentions: bool,
+    /// The messages to count.
+    pub filter: Filter,
     /// When.
     pub asked: Span,
     /// The last position that was read; `None` if none was.
@@ -138,6 +169,8 @@ pub struct Log {
     entries: Vec<(LogEntry, Option<Span>)>,
     /// When each user has hidden which positions.
     hidden: BTreeMap<String, BTreeMap<u64, Span>>,
+    /// The edits that replaced a message's mentions, by its position: at most one each.
+    edits: BTreeMap<u64, (Span, Mentioned)>,
     /// When acks came, ascending, and the last position that was acked by then.
     acked: Vec<(u64, u64)>,
     /// When entries were sent, ascending, and the first position of all that were sent then or later.
@@ -194,9 +227,30 @@ impl Log {
         Self {
             entries,
             hidden,
+            edits: BTreeMap::new(),
             acked,
             sent,
         }
+    }
+
+    /// Adds the edits that replaced mentions.
+    pub fn with_edits(self, edits: BTreeMap<u64, (Span, Mentioned)>) -> Self {
+        Self { edits, ..self }
+    }
+
+    /// Whether a row that the user has hidden at `up_to` may still be hidden at `head`, and whether it may be visible. Only for channels
+    /// without targeted messages and without messages from outside the replay.
+    pub fn hidden_or_visible(&self, user: &str, up_to: u64, head: u64) -> (bool, bool) {
+        let entries = self.entries.iter().map(|(entry, _)| entry);
+        let later = entries.filter(|entry| entry.seq > up_to && entry.seq <= head);
+        let mut messages = later
+            .filter(|entry| entry.audience != Audience::Nobody)
+            .peekable();
+        let may_be_visible = messages.peek().is_some();
+        let hidden = self.hidden.get(user);
+        let may_be_hidden =
+            messages.all(|entry| hidden.is_some_and(|hidden| hidden.contains_key(&entry.seq)));
+        (may_be_hidden, may_be_visible)
     }
 
     /// The first position that is known.
@@ -232,6 +286,7 @@ impl Log {
         let judge = Judge {
             query,
             hidden: self.hidden.get(query.user),
+            edits: &self.edits,
             // What was acked before the user asked to get in came before that, and what was sent after the answer came after it.
             before: query
                 .entrance
@@ -253,6 +308,7 @@ impl Log {
 struct Judge<'a> {
     query: &'a CountQuery<'a>,
     hidden: Option<&'a BTreeMap<u64, Span>>,
+    edits: &'a BTreeMap<u64, (Span, Mentioned)>,
     /// Entries up to this one came before the user.
     before: u64,
     /// Entries from this one on came after the user.
@@ -260,24 +316,49 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Whether an entry counts; notes the case that decides it.
+    /// Whether an entry passes the filter and is unread; notes the cases that decide it.
     fn counts(&self, entry: &LogEntry, gone: Option<&Span>, cases: &mut Cases) -> Counts {
         let CountQuery {
+            user, filter, asked, ..
+        } = *self.query;
+        if filter == Filter::All {
+            return self.is_unread(entry, gone, cases);
+        }
+        let sent = entry.mentioned.kind(user, filter);
+        let (old, new) = match self.edits.get(&entry.seq) {
+            Some((span, edited)) if !asked.is_before(span) => {
+                let edited = edited.kind(user, filter);
+                (if span.is_before(&asked) { edited } else { sent }, edited)
+            }
+            _ => (sent, sent),
+        };
+        if sent.or(new).is_none() {
+            return Counts::No;
+        }
+        match (self.is_unread(entry, gone, cases), old, new) {
+            (Counts::Yes, old, new) if old.is_some() == new.is_some() => {
+                if sent.is_some() != new.is_some() {
+                    cases.insert(Case::Edited);
+                }
+                let Some(kind) = new else { return Counts::No };
+                cases.insert(kind);
+                Counts::Yes
+            }
+            (Counts::No, ..) | (_, None, None) => Counts::No,
+            _ => Counts::Maybe,
+        }
+    }
+
+    fn is_unread(&self, entry: &LogEntry, gone: Option<&Span>, cases: &mut Cases) -> Counts {
+        let CountQuery {
             user,
-            mentions,
             asked,
             oldest,
             entrance,
             read,
             ..
         } = self.query;
-        let is_asked_about = match &entry.mentioned {
-            Mentioned::Nobody => !mentions,
-            Mentioned::Everybody => true,
-            Mentioned::One(name) => !mentions || name == user,
-        };
         let case = match &entry.audience {
-            _ if !is_asked_about => return Counts::No,
             Audience::Nobody => return Counts::No,
             Audience::Uncounted => Some(Case::OwnOrUncounted),
             _ if entry.sender == *user => Some(Case::OwnOrUncounted),
@@ -341,7 +422,7 @@ mod tests {
     fn query() -> CountQuery<'static> {
         CountQuery {
             user: "ann",
-            mentions: false,
+            filter: Filter::All,
             asked: span(200, 210),
             read: None,
             entrance: None,
@@ -454,6 +535,31 @@ mod tests {
         );
         assert_eq!(since(span(45, 65), true, Some(8)), (2, 2, Cases::default()));
         assert_eq!(since(span(120, 130), true, None).1, 0);
+    }
+
+    #[test]
+    fn a_mention_counts_by_its_kind_and_its_latest_edit() {
+        let mut some = entries();
+        let mentions = [
+            Mentioned::One("ann".to_owned()),
+            Mentioned::Everybody,
+            Mentioned::Role(vec!["ann".to_owned()]),
+            Mentioned::Role(vec!["eve".to_owned()]),
+            Mentioned::EverybodyAnd("ann".to_owned()),
+            Mentioned::EverybodyAnd("eve".to_owned()),
+        ];
+        for (entry, mentioned) in some.iter_mut().zip(mentions) {
+            entry.mentioned = mentioned;
+        }
+        let count = |filter, edit: Span| {
+            let log = log(some.clone()).with_edits([(5, (edit, Mentioned::Everybody))].into());
+            let (least, most, _) = sample(&log, &CountQuery { filter, ..query() });
+            (least, most)
+        };
+        assert_eq!(count(Filter::Named, span(211, 220)), (2, 2));
+        assert_eq!(count(Filter::Named, span(150, 205)), (1, 2));
+        assert_eq!(count(Filter::Named, span(150, 199)), (1, 1));
+        assert_eq!(count(Filter::Mentions, span(150, 205)), (5, 5));
     }
 
     #[test]

@@ -129,11 +129,13 @@ fn channel(name: &str) -> ChannelId {
     ChannelId::new(name).expect("invariant: the names of these channels are valid constants")
 }
 
-fn reader_id(name: &str) -> UserId {
+/// The id of a reader.
+pub fn reader_id(name: &str) -> UserId {
     UserId::new(name).expect("invariant: `reader-N` is a valid name")
 }
 
-fn owner(context: &Context) -> String {
+/// The user who has created the group.
+pub fn owner(context: &Context) -> String {
     context.trace.users().into_keys().next().unwrap_or_default()
 }
 

@@ -23,9 +23,19 @@ pub enum Case {
     CameBack,
     /// Nothing counts where the user does not get in.
     NoAccess,
+    /// A mention by name counts. This and the following cases are reported with the badges only.
+    ByName,
+    /// A mention of the user's role counts.
+    ByRole,
+    /// A mention of everybody counts.
+    Everybody,
+    /// A message that mentions everybody and the user counts as a mention by name.
+    EverybodyAndName,
+    /// An edit has added or removed a mention.
+    Edited,
 }
 
-/// All of them, with their names in the report.
+/// The cases of `--unread-cases`, with their names in the report.
 const ALL: [(Case, &str); 8] = [
     (Case::OwnOrUncounted, "own_or_uncounted"),
     (Case::Removed, "removed"),
@@ -39,7 +49,7 @@ const ALL: [(Case, &str); 8] = [
 
 /// The cases that one answer has met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Cases(u8);
+pub struct Cases(u16);
 
 impl Cases {
     /// One alone.
@@ -50,6 +60,11 @@ impl Cases {
     /// Adds one.
     pub fn insert(&mut self, case: Case) {
         self.0 |= Self::of(case).0;
+    }
+
+    /// Whether a case is among them.
+    pub fn contains(self, case: Case) -> bool {
+        self.0 & Self::of(case).0 != 0
     }
 }
 
@@ -67,7 +82,7 @@ impl Tally {
     /// Counts a check.
     pub fn add(&mut self, cases: Cases) {
         for (case, name) in ALL {
-            *self.0.entry(name).or_default() += u64::from(cases.0 & Cases::of(case).0 != 0);
+            *self.0.entry(name).or_default() += u64::from(cases.contains(case));
         }
     }
 

@@ -6,18 +6,19 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use throng_client::ChannelId;
 
+use super::notify::BadgeReport;
 use super::query::{Answer, Poll, Sample, read_position};
-use super::recount::{Count, CountQuery, Log};
+use super::recount::{Count, CountQuery, Filter, Log};
 use super::tally::{Case, Cases, Tally};
 use super::{Readers, scenario};
 use crate::Error;
 use crate::context::Context;
 
 /// Wrong answers that are described: the first ones say what is wrong, and thousands may follow from it.
-const DESCRIBED_MAX: usize = 3;
+pub const DESCRIBED_MAX: usize = 3;
 
 /// Wrong answers that are logged: more would hide everything else.
-const LOGGED_MAX: u64 = 100;
+pub const LOGGED_MAX: u64 = 100;
 
 /// What a reader was told a figure of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +48,9 @@ pub struct UnreadReport {
     /// How many of those checked met each reason why a message does not count; absent without `--unread-cases`.
     #[serde(rename = "unread_cases", skip_serializing_if = "Option::is_none")]
     pub cases: Option<Tally>,
+    /// The checks of `--notify-cases`; absent without it.
+    #[serde(flatten)]
+    pub badges: Option<BadgeReport>,
     /// The first wrong ones, for people.
     #[serde(skip)]
     pub examples: Vec<String>,
@@ -111,10 +115,13 @@ impl UnreadReport {
 impl Readers {
     /// Waits for the readers, and judges what they were told. Everything has to be acked by now.
     pub async fn judged(self, context: &Context) -> Result<UnreadReport, Error> {
-        let polls = self.finish().await?;
+        let (polls, badges) = self.finish().await?;
         let logs = context.ledger.logs(context);
         let mut public = context.trace.channels();
-        let mut report = UnreadReport::default();
+        let mut report = UnreadReport {
+            badges,
+            ..UnreadReport::default()
+        };
         if context.scenario.is_set() {
             report.cases = Some(Tally::default());
             public.extend(scenario::public());
@@ -131,8 +138,8 @@ impl Readers {
                     poll,
                 );
             }
-            report.take(Kind::Unread, poll.judge_total(&logs, false), poll);
-            report.take(Kind::Mentions, poll.judge_total(&logs, true), poll);
+            report.take(Kind::Unread, poll.judge_total(&logs, Filter::All), poll);
+            report.take(Kind::Mentions, poll.judge_total(&logs, Filter::Mentions), poll);
             for list in &poll.lists {
                 for sample in list.iter().flatten() {
                     let judged = sample.judge(&logs, &poll.user);
@@ -147,7 +154,8 @@ impl Readers {
     }
 }
 
-type Logs = BTreeMap<ChannelId, Log>;
+/// The logs of all channels.
+pub type Logs = BTreeMap<ChannelId, Log>;
 
 fn in_list(why: String) -> String {
     format!("{why} (in the channel list)")
@@ -178,7 +186,7 @@ impl Sample {
                 answer.oldest
             ));
         }
-        let count = log.count(&self.query(user, false));
+        let count = log.count(&self.query(user, Filter::All));
         match count.allows(answer.unread) {
             true => Ok(count.cases),
             false => Err(format!(
@@ -197,7 +205,7 @@ impl Sample {
         } = &self.answer;
         let nothing_known = Log::default();
         let log = logs.get(channel).unwrap_or(&nothing_known);
-        let count = log.count(&self.query(user, true));
+        let count = log.count(&self.query(user, Filter::Mentions));
         match count.allows(*mentions) {
             true => Ok(count.cases),
             false => Err(format!(
@@ -206,11 +214,12 @@ impl Sample {
         }
     }
 
-    fn query<'a>(&self, user: &'a str, mentions: bool) -> CountQuery<'a> {
+    /// The recount's query for this row.
+    pub fn query<'a>(&self, user: &'a str, filter: Filter) -> CountQuery<'a> {
         let answer = &self.answer;
         CountQuery {
             user,
-            mentions,
+            filter,
             asked: self.asked,
             // A log that was made anew nobody has read.
             read: (self.read.epoch == answer.epoch.0).then_some(self.read.seq),
@@ -249,7 +258,7 @@ impl Poll {
 
     /// The total names no place that it is exact at. It was asked for after the first counts and before the second ones, so each channel
     /// was counted up to an entry between those of the two, and from one that was kept then: retention goes on as well.
-    fn judge_total(&self, logs: &Logs, mentions: bool) -> Result<Cases, String> {
+    fn judge_total(&self, logs: &Logs, filter: Filter) -> Result<Cases, String> {
         let nothing_known = Log::default();
         let sum =
             |sample: &Option<Vec<Sample>>, kept: &Option<Vec<Sample>>, part: fn(&Count) -> u64| -> u64 {
@@ -259,7 +268,7 @@ impl Poll {
                     let query = CountQuery {
                         asked: self.total.asked,
                         oldest: kept.unwrap_or(&sample.answer).oldest.0,
-                        ..sample.query(&self.user, mentions)
+                        ..sample.query(&self.user, filter)
                     };
                     let log = logs.get(&sample.answer.channel);
                     part(&log.unwrap_or(&nothing_known).count(&query))
@@ -272,7 +281,7 @@ impl Poll {
             ..Count::default()
         };
         let sample = self.total.unread;
-        match sample.map(|(unread, mentioning)| if mentions { mentioning } else { unread }) {
+        match sample.map(|(unread, mentioning)| if filter == Filter::All { unread } else { mentioning }) {
             Some(unread) if !self.is_member => {
                 Err(format!("got {unread} unread in the group without being a member"))
             }
@@ -341,8 +350,9 @@ mod tests {
                 },
                 second: sample(&channel, 2),
                 lists: [None, None],
+                views: Vec::new(),
             };
-            assert_eq!(poll.judge_total(&logs, false).is_ok(), fine, "{unread}");
+            assert_eq!(poll.judge_total(&logs, Filter::All).is_ok(), fine, "{unread}");
         }
     }
 }
