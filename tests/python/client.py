@@ -80,6 +80,8 @@ class Client:
         self.control = protocol._quic.get_next_available_stream_id()
         self.waiting = []
         self.request = 0
+        # The request types above 66 that the edge has listed.
+        self.served: set[int] = set()
 
     def write(self, data: bytes, end: bool = False):
         """Bytes on the control stream."""
@@ -92,7 +94,7 @@ class Client:
         quic.send_stream_data(quic.get_next_available_stream_id(), data, False)
         self.protocol.transmit()
 
-    def post(self, name: str, **fields):
+    def post(self, name: str, /, **fields):
         """A message, without waiting for anything."""
         self.write(encode_message(self.schema, name, fields))
 
@@ -111,7 +113,7 @@ class Client:
                     return message
                 self.waiting.append(message)
 
-    async def ask(self, name: str, **fields):
+    async def ask(self, name: str, /, **fields):
         """A request and its first answer, as (name, fields)."""
         self.request += 1
         request = str(self.request)
@@ -121,7 +123,7 @@ class Client:
         )
         return answer, fields
 
-    async def retried(self, name: str, **fields):
+    async def retried(self, name: str, /, **fields):
         """`ask`, again while the answer is a retryable error: leaders change."""
         for _ in range(30):
             answer, got = await self.ask(name, **fields)
@@ -142,12 +144,15 @@ class Client:
         _, name, fields = await self.expect(lambda stream, name, fields: stream == 0)
         return name, fields
 
-    async def open(self, token: str, device: str = "python"):
+    async def open(self, token: str, device: str = "python", capabilities: bool = False):
         """Hello and Authenticate; the last answer."""
         name, fields = await self.hello()
         assert name == "HelloOk" and fields["version"] == 1, f"{name} {fields}"
-        self.post("Authenticate", token=token, device=device)
+        self.post("Authenticate", token=token, device=device, capabilities=capabilities)
         _, name, fields = await self.expect(lambda stream, name, fields: stream == 0)
+        if capabilities and name == "Capabilities":
+            self.served = set(fields["requests"])
+            _, name, fields = await self.expect(lambda stream, name, fields: stream == 0)
         return name, fields
 
     async def close_code(self) -> int:

@@ -3,6 +3,7 @@
 import unicodedata
 
 import listing
+import notification_fields
 import profile_fields
 
 FRAME_BYTES_MAX = 196_608
@@ -38,6 +39,7 @@ REQUESTS = {
     "Signal", "ReadMentions", "ReadVersions", "Hide", "ReadHidden", "ReadChannels", "ReadRights", "ReadGroups",
     "MarkRead", "ReadUnread", "ReadTotals", "ReadList", "KeepChannel", "ReadDraft", "MarkAllRead",
     "ReadMembers", "FindMembers", "ReadProfiles", "SetProfile", "ReadGroupProfile", "SetGroupProfile",
+    "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -113,6 +115,10 @@ def check(schema, name: str, fields: dict):
 
     if name in REQUESTS and request == "0":
         refuse("invalid_field", "request 0")
+    if name in notification_fields.FRAMES:
+        for field in notification_fields.invalid_fields(name, fields, _is_name):
+            refuse("invalid_field", field)
+        return
     to_group = name in ("Signal", "Signalled", "ReadMembers", "SetGroupProfile") and fields["channel"] == ""
     for field, kind in schema.tables[name]:
         if not (to_group and field == "channel"):
@@ -183,9 +189,12 @@ def check(schema, name: str, fields: dict):
             if len(told["title"].encode()) > listing.TITLE_BYTES_MAX:
                 refuse("invalid_field", "title")
             try:
-                listing.unpack(bytes.fromhex(told["rows"]), int(fields["now_s"]), titles=True)
+                rows = listing.unpack(bytes.fromhex(told["rows"]), int(fields["now_s"]), optional_parts=True)
             except ValueError as error:
                 refuse("invalid_field", str(error))
+            for table in (told, *rows):
+                for field in notification_fields.out_of_range(table):
+                    refuse("invalid_field", field)
     if name == "ListNews":
         _check_name("group", fields["group"], refuse)
         try:

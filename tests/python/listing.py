@@ -4,7 +4,7 @@ NAME_BYTES_MAX = 64
 BODY_BYTES_MAX = 200
 TITLE_BYTES_MAX = 256
 ROWS_MAX = 10_000
-PRIVATE, PINNED, HIDDEN, DRAFT, LAST, GONE, CONTENT, TITLE = (1 << place for place in range(8))
+PRIVATE, PINNED, HIDDEN, DRAFT, LAST, GONE, CONTENT, TITLE, LEVEL = (1 << place for place in range(9))
 
 
 class Packed:
@@ -60,8 +60,8 @@ class Packed:
         return last
 
 
-def unpack(data: bytes, now_s: int, titles: bool = False) -> list[dict]:
-    """The rows; ValueError for what is none. Without `titles` it reads the base layout only, like a released client."""
+def unpack(data: bytes, now_s: int, optional_parts: bool = False) -> list[dict]:
+    """The rows; ValueError for what is none. Without `optional_parts` it reads the base layout, like a released client."""
     packed, rows, before = Packed(data), [], b""
     while packed.at < len(data):
         flags = packed.number()
@@ -74,8 +74,10 @@ def unpack(data: bytes, now_s: int, titles: bool = False) -> list[dict]:
         row["generation"] = packed.number()
         if flags & LAST:
             row |= packed.last(row["head"], now_s, bool(flags & CONTENT))
-        if titles and flags & TITLE:
+        if optional_parts and flags & TITLE:
             row["title"] = packed.slice(TITLE_BYTES_MAX).decode("utf-8")
+        if optional_parts and flags & LEVEL:
+            row |= {field: packed.number() for field in ("level", "rule", "until_ms", "named")}
         if row["read"] < 0:
             raise ValueError("a place lies before the log")
         rows.append(row)

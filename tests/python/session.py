@@ -7,10 +7,12 @@ from pathlib import Path
 
 from changes import changes
 from client import LIVE, PATIENCE, connected, make_token
+from devices import devices
 from framing import encode_frame, encode_message
 from quotes import quotes
 from row_parts import row_parts
 from session_parts import delivered, expect_done, expect_error, founded, message, same, sent, subscribed_to
+from settings import settings
 from signals import signals
 
 
@@ -41,8 +43,8 @@ class Cluster:
     def connect(self, number: int = 0, **change):
         return connected(self.schema, self.edge(number), self.ca, **change)
 
-    async def welcomed(self, client, user: str):
-        name, fields = await client.open(self.token(user))
+    async def welcomed(self, client, user: str, capabilities: bool = False):
+        name, fields = await client.open(self.token(user), capabilities=capabilities)
         assert name == "Welcome", f"{name} {fields}"
         same(fields["user"], user)
         return fields
@@ -454,6 +456,9 @@ class Case:
     async def enter(self, manager):
         return await self.stack.enter_async_context(manager)
 
+    def skip(self, name: str, reason: str) -> None:
+        self.report(f"cluster/{name}", None, f"not judged: {reason}")
+
     async def __call__(self, name, doing):
         try:
             result = await doing
@@ -481,6 +486,8 @@ async def run(schema, folder: Path, report) -> None:
             await quotes(cluster, case, ann, welcome)
             await signals(cluster, case)
             await row_parts(cluster, case)
+            await settings(cluster, case)
+            await devices(cluster, case)
             await refused_requests(cluster, case, ann, welcome)
             await refused_connections(cluster, case)
             await case("the first client is unaffected by all of it", ann.ping())

@@ -7,12 +7,12 @@ def same(got, expected):
     assert got == expected, f"expected {expected}, got {got}"
 
 
-async def expect_done(client, name, **fields):
+async def expect_done(client, name, /, **fields):
     answer, got = await client.retried(name, **fields)
     assert answer == "Done", f"{answer} {got}"
 
 
-async def expect_error(client, code, name, **fields):
+async def expect_error(client, code, name, /, **fields):
     answer, got = await client.retried(name, **fields)
     same((answer, got.get("code")), ("Error", code))
     await client.ping()

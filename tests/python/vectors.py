@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 
 import channel_list
+import notifications
 import originals
 import receiving
 import timeline
@@ -54,24 +55,26 @@ def _sequence(check):
 
 
 PARTS = (
-    ("messages", _positive),
-    ("malformed", _malformed),
-    ("timelines", _sequence(timeline.check)),
-    ("receiving", _sequence(receiving.check)),
-    ("originals", _sequence(originals.check)),
-    ("lists", _sequence(channel_list.check)),
+    ("messages/*", _positive),
+    ("malformed/*", _malformed),
+    ("timelines/*", _sequence(timeline.check)),
+    ("receiving/*", _sequence(receiving.check)),
+    ("originals/*", _sequence(originals.check)),
+    ("lists/*", _sequence(channel_list.check)),
+    ("notifications/decisions", _sequence(notifications.check_decision)),
+    ("notifications/badges", _sequence(notifications.check_badge)),
 )
 
 
 def run(schema, folder: Path, report) -> None:
     """Reports one line for each vector."""
     for part, case in PARTS:
-        paths = sorted((folder / part).glob("*.json"))
+        paths = sorted(folder.glob(f"{part}.json"))
         if not paths:
             report(f"vectors/{part}", "no files")
         for path in paths:
             for vector in json.loads(path.read_text(encoding="utf-8")):
-                name = f"vectors/{part}/{path.stem}/{vector['name']}"
+                name = f"vectors/{path.parent.name}/{path.stem}/{vector['name']}"
                 try:
                     report(name, None, case(schema, vector))
                 except Exception as error:
