@@ -27,7 +27,7 @@ MODIFY, EXPAND = 2, 5
 
 NAMES = {"group", "channel_name", "user", "sender", "device"}
 CURSOR_BYTES_MAX = 16_384
-MENTIONS_MAX = 50
+MENTIONS_PAGE_MAX = 50
 CHANNELS_LISTED_MAX = 100
 GROUPS_LISTED_MAX = 100
 RIGHTS_MAX = 32
@@ -136,7 +136,7 @@ def check(schema, name: str, fields: dict):
     if name == "Fenced" and len(fields["pending"]) > PENDING_MAX:
         refuse("invalid_field", "pending")
     if name in ("ReadMentions", "Mentioned"):
-        if fields.get("limit", 0) > MENTIONS_MAX or len(fields.get("mentions", [])) > MENTIONS_MAX:
+        if fields.get("limit", 0) > MENTIONS_PAGE_MAX or len(fields.get("mentions", [])) > MENTIONS_PAGE_MAX:
             refuse("invalid_field", "more mentions than an answer has")
     if name in ("Change", "Changes", "ReadExpansion", "ReadVersions"):
         named = fields.get("target") or fields.get("from") or fields.get("seq")
