@@ -10,8 +10,8 @@ async def row_parts(cluster, case):
     """A member's list of one channel, whose row has a last message with content."""
     ann = await case.enter(cluster.connect())
     bob = await case.enter(cluster.connect(1))
-    welcome = await cluster.welcomed(ann, "parts-ann")
-    await cluster.welcomed(bob, "parts-bob")
+    welcome = await cluster.welcomed(ann, f"parts-ann-{cluster.run}")
+    await cluster.welcomed(bob, f"parts-bob-{cluster.run}")
     place = {"group": f"parts-{cluster.run}", "channel": "general"}
     await founded(ann, bob, place)
     await expect_done(bob, "KeepChannel", change=1, **place)
