@@ -203,7 +203,8 @@ class Driver:
         return await anext(self.client.rate_limits())
 
     async def set_notifications(self, level: Any = None, seconds: timedelta | None = None, **given: Any) -> None:
-        await self.client.set_notifications(level=level, **({"until": seconds} | given))
+        given.setdefault("until", seconds)
+        await self.client.set_notifications(level=level, **given)
 
     async def set_default_notifications(self, level: Any = None, **scope: Any) -> None:
         await self.client.set_default_notifications(level=level, **scope)
