@@ -7,6 +7,7 @@
 pub mod audit;
 pub mod clock;
 pub mod crash;
+pub mod devices;
 pub mod disk;
 pub mod figures;
 pub mod leader_kill;

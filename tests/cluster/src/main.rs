@@ -11,6 +11,7 @@ use anyhow::{Context, Result, anyhow};
 use clap::{Args, Parser, Subcommand};
 use serde::Serialize;
 use throng_cluster::crash::{self, Fault};
+use throng_cluster::devices;
 use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
@@ -87,6 +88,23 @@ enum Command {
     },
     /// Change to this build and back, node by node, from the released one; check that its users notice nothing
     Upgrade(Upgrade),
+    /// Check that reconnecting devices write nothing, and that push tokens claimed by three users while leaders are killed end with one owner
+    Devices(Devices),
+}
+
+#[derive(Debug, Args)]
+struct Devices {
+    /// Clients that register and reconnect
+    #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u16).range(1..))]
+    clients: u16,
+    /// Contested tokens
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..))]
+    tokens: u16,
+    /// Leaders to kill during the claims
+    #[arg(long, default_value_t = 10)]
+    kills: usize,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -210,6 +228,7 @@ fn run(command: Command) -> Result<ExitCode> {
             let report = runtime.block_on(upgrade::run(&orders))?;
             tell(&report, json, report.holds(&orders.phases))
         }
+        Command::Devices(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -242,6 +261,21 @@ fn of_regions(
         phases: some_or_all(phases, &Phase::ALL),
         dir: common.dir()?,
     })
+}
+
+impl Devices {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = devices::Orders {
+            binary: self.common.binary()?,
+            clients: self.clients.into(),
+            tokens: self.tokens.into(),
+            kills: self.kills,
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = devices::run(&orders).await?;
+        tell(&report, self.common.json, report.holds(&orders))
+    }
 }
 
 impl Upgrade {

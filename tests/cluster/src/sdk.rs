@@ -76,7 +76,7 @@ fn reach(cluster: &Path) -> Result<(Vec<String>, Trust)> {
     Ok((file.edges, trust))
 }
 
-fn token(binary: &Binary, cluster: &Path, user: &str) -> Result<String> {
+pub(crate) fn token(binary: &Binary, cluster: &Path, user: &str) -> Result<String> {
     let cluster = cluster.display().to_string();
     let output = blocking(|| binary.run(["token", "--cluster", &cluster, "--user", user]))?;
     let said = String::from_utf8_lossy(&output.stderr);
