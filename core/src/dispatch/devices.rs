@@ -9,6 +9,7 @@ use throng_protocol::cluster::{Answer, DeviceOperation, DeviceReply, DeviceReque
 use throng_protocol::code::Code;
 use throng_protocol::device::{Device, PushKeys};
 use throng_protocol::ids::{AppId, DeviceId, UserNumber};
+use throng_protocol::model::Level;
 use throng_protocol::placement::PlacementKey;
 use throng_state::command::{Command, SessionCommand};
 use throng_state::devices::{DeviceChange, DeviceCommand, Registration};
@@ -17,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Context;
 use super::erasure::propose_unless_idle;
+use super::upgrade::settled_level;
 use crate::limits::{TOKEN_CLAIM_PAUSE_MAX, TOKEN_CLAIM_PAUSE_MIN, TOKEN_CLAIM_TIMEOUT};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -44,18 +46,14 @@ pub(super) async fn execute(ctx: &Context, request: DeviceRequest) -> Answer {
     let state = ctx.cluster.state()?;
     let Some(shard) = state.map.shard_of(PlacementKey::Session(&app, &user)) else {
         let reason = "devices and sign-outs need session shards, and this cluster has none";
-        return without_storage(&operation, false, reason.to_owned());
+        return without_storage(&operation, false, reason);
     };
     let replica = ctx.cluster.replica(shard.id)?;
     // Also for writes, which are answered from the state if they change nothing.
     replica.linearize().await?;
     let is_active = || ctx.presence.is_active(shard.id, number);
-    let level = replica.level()?;
-    if !level.stores_devices() {
-        let reason = format!(
-            "devices and sign-outs need cluster version 3, and this cluster is at {level}; upgrade all nodes, then run `throng ctl upgrade finish`"
-        );
-        return without_storage(&operation, is_active(), reason);
+    if !settled_level(ctx, &replica, Level::stores_devices)?.stores_devices() {
+        return before_upgrade(&operation, is_active());
     }
     let devices = UserDevices {
         ctx,
@@ -75,8 +73,14 @@ pub(super) async fn execute(ctx: &Context, request: DeviceRequest) -> Answer {
     }
 }
 
+/// The answer below cluster version 3, also in place of a leader of an older release, which cannot decode the request.
+pub(super) fn before_upgrade(operation: &DeviceOperation, active: bool) -> Answer {
+    let reason = "devices and sign-outs need cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
+    without_storage(operation, active, reason)
+}
+
 /// The answer of a cluster that cannot store devices: users have none.
-fn without_storage(operation: &DeviceOperation, active: bool, reason: String) -> Answer {
+fn without_storage(operation: &DeviceOperation, active: bool, reason: &str) -> Answer {
     match operation {
         DeviceOperation::List => {
             let devices = Vec::new();

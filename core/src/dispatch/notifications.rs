@@ -13,6 +13,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::LIST_GROUPS_MAX;
+use throng_protocol::model::Level;
 use throng_protocol::notify::UserSettings;
 use throng_protocol::placement::{META_SHARD, PlacementKey};
 use throng_state::command::{
@@ -22,6 +23,7 @@ use throng_state::{Reply as StateReply, Verdict, query};
 use tokio::task::yield_now;
 
 use super::Context;
+use super::upgrade::settled_level;
 use crate::refusal::{accepted, refused, unexpected};
 use crate::shard::replica::Replica;
 
@@ -189,12 +191,8 @@ async fn change_settings(
 /// Commits a command, unless it would be refused or change nothing.
 async fn write(ctx: &Context, replica: &Replica, command: Command) -> Result<(), Refusal> {
     replica.linearize().await?;
-    if !replica.level()?.stores_notification_settings() {
-        if !ctx.cluster.level().stores_notification_settings() {
-            return Err(needs_upgrade());
-        }
-        let text = format!("shard {} is raising its cluster version", replica.shard());
-        return Err(refused(Code::Unavailable, text));
+    if !settled_level(ctx, replica, Level::stores_notification_settings)?.stores_notification_settings() {
+        return Err(needs_upgrade());
     }
     let reply = match replica.read(|view| query::dry_run(view, replica.plane(), &command))? {
         Some(reply) => accepted(reply)?,

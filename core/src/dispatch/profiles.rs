@@ -13,6 +13,7 @@ use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{Command, ManagementCommand, MetaCommand, SetHeading, SetProfile};
 use throng_state::{Reply as StateReply, query};
 
+use super::upgrade::settled_level;
 use super::{Context, forward, user_numbers};
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -84,12 +85,7 @@ async fn leader(ctx: &Context, request: &ProfileRequest) -> Result<Arc<Replica>,
         ProfileRequest::Changes { .. } => return replica.check_lease().await.map(|()| replica),
         _ => replica.linearize().await?,
     }
-    let level = replica.level()?;
-    if !level.stores_profiles() && ctx.cluster.level().stores_profiles() {
-        let text = format!("shard {} is raising its cluster version", replica.shard());
-        return Err(refused(Code::Unavailable, text));
-    }
-    require_support(level)?;
+    require_support(settled_level(ctx, &replica, Level::stores_profiles)?)?;
     Ok(replica)
 }
 

@@ -7,6 +7,7 @@ use throng_protocol::model::Level;
 use super::Context;
 use crate::cluster::levels;
 use crate::refusal::refused;
+use crate::shard::replica::Replica;
 
 /// Who may ask what. Edges are told the level, which their metrics show.
 pub(super) fn permitted(peer: PeerId, request: &UpgradeRequest) -> bool {
@@ -50,6 +51,21 @@ async fn hold(ctx: &Context, level: u16) -> Result<UpgradeReply, Refusal> {
         )
     })?;
     Ok(UpgradeReply::Held)
+}
+
+/// A shard's cluster version, or a retryable error while the shard has yet to follow the cluster to one that `supports` a feature.
+/// `throng ctl upgrade finish` returns before the shards have followed.
+pub(super) fn settled_level(
+    ctx: &Context,
+    replica: &Replica,
+    supports: fn(Level) -> bool,
+) -> Result<Level, Refusal> {
+    let level = replica.level()?;
+    if supports(level) || !supports(ctx.cluster.level()) {
+        return Ok(level);
+    }
+    let text = format!("shard {} is raising its cluster version", replica.shard());
+    Err(refused(Code::Unavailable, text))
 }
 
 #[cfg(test)]

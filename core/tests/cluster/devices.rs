@@ -5,17 +5,19 @@ use ring::agreement::{ECDH_P256, EphemeralPrivateKey};
 use ring::rand::SystemRandom;
 use throng_protocol::cluster::{
     DeviceOperation, DeviceReply, DeviceRequest, PeerId, PresenceEvent, PresenceRequest, Refusal, Reply,
-    Request,
+    Request, SIGN_OUTS_SINCE,
 };
 use throng_protocol::code::Code;
 use throng_protocol::device::{Device, PushKeys};
 use throng_protocol::ids::{DeviceId, ShardId, UserNumber};
 use throng_protocol::model::Level;
 use throng_protocol::placement::PlacementKey;
+use throng_transport::{ClusterEndpoint, ClusterTls};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::presence::{TestLane, session_shard};
-use crate::support::{PATIENCE, TestCluster, TestPeer, app, until_async, user};
+use crate::support::{CLUSTER, PATIENCE, TestCluster, TestPeer, app, until_async, user};
 
 fn request(number: u64, operation: DeviceOperation) -> Request {
     Request::Devices(Box::new(DeviceRequest {
@@ -171,4 +173,57 @@ async fn devices_need_version_3_and_a_sign_out_outlives_its_leader() {
     assert_eq!(list(&edge, 1).await, (Vec::new(), false));
     assert_eq!(edge.ask(&browser(&valid, at_ms)).await, Err(Code::TokenInvalid));
     assert_eq!(edge.ask(&browser(&valid, at_ms + 1)).await, Ok(Reply::Done));
+}
+
+/// Replaces a node by an endpoint that negotiates the wire version of the previous release. The future holds its connections open.
+async fn downgrade(cluster: &mut TestCluster, place: usize) -> impl Future<Output = ()> + use<> {
+    cluster.kill(place).await;
+    let config = &cluster.configs[place];
+    let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, CLUSTER).unwrap();
+    let mut bound = None;
+    until_async("the node's address is free", async || {
+        bound = ClusterEndpoint::bind(config.listen, &tls).ok();
+        bound.is_some()
+    })
+    .await;
+    let endpoint = bound.unwrap();
+    endpoint.speak(&[SIGN_OUTS_SINCE - 1]);
+    async move {
+        let mut connections = JoinSet::new();
+        while let Some(handshake) = endpoint.accept().await {
+            connections.spawn(handshake.finish(PATIENCE));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_back_end_gets_the_answers_of_version_2_from_nodes_of_an_older_release() {
+    let mut cluster = TestCluster::start_at(Level::SECOND).await;
+    let shard = session_shard(&cluster.edge()).await;
+    let mut older = JoinSet::new();
+    for place in [1, 2] {
+        older.spawn(downgrade(&mut cluster, place).await);
+    }
+    let node = cluster.node(0);
+    until_async("only an older node can lead", async || {
+        !node.claims_to_lead().contains(&shard)
+    })
+    .await;
+    let (devices, active) = (Vec::new(), false);
+    let name = DeviceId::new("phone").unwrap();
+    for (operation, expected) in [
+        (DeviceOperation::SignOut, Err(Code::NotSupported)),
+        (DeviceOperation::Remove { name }, Ok(Reply::Done)),
+        (
+            DeviceOperation::List,
+            Ok(Reply::Devices(DeviceReply::Devices { devices, active })),
+        ),
+    ] {
+        let answer = node.back_ends().ask(&request(1, operation)).await;
+        let answer = answer.map_err(|refusal| match refusal {
+            Refusal::Code { code, .. } => code,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(answer, expected);
+    }
 }
