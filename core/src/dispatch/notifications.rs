@@ -23,6 +23,7 @@ use throng_state::{Reply as StateReply, Verdict, query};
 use tokio::task::yield_now;
 
 use super::Context;
+use super::erasure::propose_unless_idle;
 use super::upgrade::settled_level;
 use crate::refusal::{accepted, refused, unexpected};
 use crate::shard::replica::Replica;
@@ -194,11 +195,7 @@ async fn write(ctx: &Context, replica: &Replica, command: Command) -> Result<(),
     if !settled_level(ctx, replica, Level::stores_notification_settings)?.stores_notification_settings() {
         return Err(needs_upgrade());
     }
-    let reply = match replica.read(|view| query::dry_run(view, replica.plane(), &command))? {
-        Some(reply) => accepted(reply)?,
-        None => replica.propose(command).await?,
-    };
-    match reply {
+    match propose_unless_idle(replica, command).await? {
         StateReply::Done => Ok(()),
         other => Err(unexpected(&other)),
     }

@@ -28,7 +28,7 @@ use throng_protocol::placement::Plane;
 
 use crate::management::membership as memberships_of_users;
 use crate::message::recount;
-use crate::{ApplyError, Command, Effect, Reply, View, purge};
+use crate::{ApplyError, View, purge};
 
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
@@ -76,15 +76,6 @@ pub use unread::{has_changed, unread};
 /// The level of the shard.
 pub fn level(view: &dyn View) -> Result<Level, ApplyError> {
     crate::level::read(view)
-}
-
-/// The reply that a command would get now, if it would have no other effect. Such a command need not be proposed.
-pub fn dry_run(view: &dyn View, plane: Plane, command: &Command) -> Result<Option<Reply>, ApplyError> {
-    let effects = crate::apply(plane, view, 0, &command.encode(level(view)?))?;
-    Ok(match effects.as_slice() {
-        [Effect::Reply(reply)] => Reply::decode(reply).ok(),
-        _ => None,
-    })
 }
 
 /// Whether a shard has something left for purges: something deleted is to be removed still, or something from before the second level is

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use throng_protocol::cluster::NotifyChange;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, GroupRef, UserNumber};
+use throng_protocol::model::Level;
 use throng_protocol::notify::{
     CHANNEL_SETTINGS_MAX, GroupSettings, NotifyLevel, NotifySetting, QuietHours, UserSettings,
 };
@@ -12,7 +13,7 @@ use throng_state::command::{ChangeNotifySettings, ForgetStep, SessionCommand};
 use throng_state::erasure::{Step, Subject, Task};
 use throng_state::limits::PURGED_MAX;
 use throng_state::testing::MapView;
-use throng_state::{Command, Reply, keys, query};
+use throng_state::{Command, Effect, Reply, keys, query};
 
 use crate::support::*;
 
@@ -78,14 +79,16 @@ fn a_repeated_change_needs_no_command_and_removed_settings_leave_no_record() {
         ];
         changes.map(|change| change_at(NOW, 1, change))
     };
-    let dry_run = |shard: &MapView, command: &Command| {
-        query::dry_run(shard, Plane::Session, command).expect("readable")
+    let has_effects = |shard: &MapView, command: &Command| {
+        let effects = throng_state::apply(Plane::Session, shard, 0, &command.encode(Level::THIRD));
+        !matches!(effects.expect("readable")[..], [Effect::Reply(_)])
     };
     for on in [true, false] {
         for command in changes(on) {
-            assert_eq!(dry_run(&shard, &command), None, "{command:?}");
+            assert!(has_effects(&shard, &command), "{command:?}");
             assert_eq!(shard.reply(&command), Reply::Done);
-            assert_eq!(dry_run(&shard, &command), Some(Reply::Done), "{command:?}");
+            assert!(!has_effects(&shard, &command), "{command:?}");
+            assert_eq!(shard.reply(&command), Reply::Done);
         }
         let found = query::user_settings(&shard, UserNumber(1)).expect("readable");
         assert_eq!(
