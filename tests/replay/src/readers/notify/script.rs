@@ -197,6 +197,7 @@ impl Script<'_> {
 
     /// Lets the readers poll, and waits until their lists and the Server API agree with the model.
     async fn settle(&mut self) -> Result<(), Error> {
+        let began = Instant::now();
         try_join_all(self.readers.iter_mut().map(Reader::ask)).await?;
         let logs = self.context.ledger.logs(&self.context);
         // After a mismatch the run has failed, and each further step would wait for the whole timeout.
@@ -217,6 +218,8 @@ impl Script<'_> {
                 settling.checks(live, self.has_api)
             });
         let settled = try_join_all(settling).await?;
+        let took_ms = began.elapsed().as_millis() as u64;
+        self.report.settled_ms_max = self.report.settled_ms_max.max(took_ms);
         for (reader, sources) in self.readers.iter().zip(settled) {
             for (source, checks) in sources {
                 self.report.add(&reader.name, source, checks);

@@ -68,6 +68,9 @@ pub struct BadgeReport {
     /// Of these, the mismatches.
     #[serde(rename = "badges_wrong")]
     pub wrong: u64,
+    /// The longest time from the end of a step of the script until all lists and the Server API were correct.
+    #[serde(rename = "badges_settled_ms_max")]
+    pub settled_ms_max: u64,
     /// The number of checks that covered each case.
     #[serde(rename = "notify_cases")]
     pub cases: BTreeMap<&'static str, u64>,
@@ -88,6 +91,7 @@ impl BadgeReport {
             checked: 0,
             exact: 0,
             wrong: 0,
+            settled_ms_max: 0,
             cases: cases.map(|case| (case, 0)).collect(),
             examples: Vec::new(),
         }
