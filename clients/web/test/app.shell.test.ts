@@ -376,8 +376,9 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
 
   await context.test('notifies of messages, mentions and direct messages, except in a muted channel', async () => {
     await choose(ann, 'Channel actions', 'Mute for 1 hour');
-    await has(ann, `${row}.muted`);
+    await has(ann, '.bar [aria-label^=Muted]');
     await go(ann, link);
+    await has(ann, `.at-home ${row}.muted`);
     await recordNotifications(ann);
     await group.say('other', bob, 'muted', mentioning(ann));
     await ann.sees(row, 'muted');
@@ -418,7 +419,7 @@ scene('the sidebar', async ({ context, width, ann, bob, group }) => {
     const { until_ms } = await api<{ until_ms: number }>('GET', `../users/${ann.name}/groups/${group.name}/channels/other/notifications`);
     const end = await ann.page.evaluate((ms) => new Date(ms).toLocaleTimeString(undefined, { timeStyle: 'short' }), until_ms);
     await ann.click(`.bar [aria-label^="Muted until"][aria-label*="${end}"]`);
-    await has(ann, `${row}:not(.muted)`);
+    await lacks(ann, '.bar [aria-label^=Muted]');
   });
 });
 
