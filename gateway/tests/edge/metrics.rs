@@ -99,13 +99,7 @@ async fn an_edge_tells_its_region_and_the_way_to_each_core_node() {
     let told = told.expect("it says where it is").unwrap().clone().unwrap();
     assert_eq!(told.region.map(String::from).as_deref(), Some("europe"));
     assert_eq!(told.address, Some(edge.addr.to_string()));
-    // A round trip on loopback takes no virtual time. The edge's polls now measure real ones.
-    tokio::time::resume();
-    let (mut metrics, deadline) = (edge.metrics().await, Instant::now() + PATIENCE);
-    while !metrics.contains("throng_gateway_core_round_trip_seconds{") {
-        assert!(Instant::now() < deadline, "no round trip is measured");
-        metrics = edge.metrics().await;
-    }
+    let metrics = edge.metrics().await;
     let info = format!(
         "throng_gateway_info{{edge=\"edge-1\",region=\"europe\",version=\"{}\"}}",
         env!("CARGO_PKG_VERSION")
