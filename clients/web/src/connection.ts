@@ -56,8 +56,6 @@ export class Connection {
   private unserved: Session | undefined;
   /** The connection cap, while it is the reason for `connecting`. */
   private cap: RateLimit | undefined;
-  /** The token of the last session that the edge has ended with `token_invalid`, as after a sign-out. */
-  private revoked: { token: string; why: ThrongError } | undefined;
   /** Requests that wait for a session. */
   private readonly waiters = new Set<() => void>();
   /** Retries that wait for their backoff. */
@@ -214,8 +212,6 @@ export class Connection {
       try {
         const { addresses } = this.options;
         const [token, where] = await Promise.all([this.fetchToken(), typeof addresses === 'function' ? addresses() : addresses]);
-        // An edge would admit it again for a moment.
-        if (this.revoked && token === this.revoked.token) return this.close(this.revoked.why);
         await this.serve(token, resolveAddresses(where, typeof addresses === 'function'));
         tries = -1;
       } catch (error) {
@@ -270,8 +266,9 @@ export class Connection {
     for (const message of early) receive(message);
     const why = await ended;
     this.session = undefined;
-    if (why.code === 'token_invalid') this.revoked = { token, why };
     hooks.lost();
+    // A new token would undo the sign-out, or sign an erased user up again.
+    if (why.code === 'token_invalid') this.close(why);
     if (!this.isClosed) this.become({ is: 'connecting', why: why.message, code: why.code });
     if (!why.isTemporary && why.code !== 'token_expired') throw why;
   }

@@ -138,21 +138,20 @@ test('an older edge gets no activity, refuses settings, and lets the user sign o
   assert.deepEqual([writes, client.state.is], [[], 'closed']);
 });
 
-test('after the edge has revoked a token, the client continues only with another one', async (t) => {
-  const tokens = ['first', 'second'];
+test('a sign-out by the back end closes the client, although it could get a new token', async (t) => {
   edge(({ name }, say) => {
     if (name !== 'ReadList') return;
     say('Error', { code: 200, class: 'Fatal', message: 'signed out' });
     return true;
   });
   let fetched = 0;
-  const client = connect({ token: () => tokens[Math.min(fetched++, 1)] as string });
+  const client = connect({ token: () => `token ${++fetched}` });
   t.after(() => client.close());
   await until(
     (listener) => client.on('state', listener),
-    () => client.state.is === 'closed',
+    () => client.state.is === 'closed' || fetched > 1,
   );
-  assert.deepEqual([fetched, client.state], [3, { is: 'closed', code: 'token_invalid', why: 'signed out' }]);
+  assert.deepEqual([fetched, client.state], [1, { is: 'closed', code: 'token_invalid', why: 'signed out' }]);
 });
 
 test('only changes of activity are sent, again after a reconnect, and input lapses', async (t) => {

@@ -19,17 +19,14 @@ export function useDevice(): void {
   const client = useClient();
   useEffect(() => notifier(client).watchActivity(), [client]);
   useEffect(() => {
-    let [wasOpen, isRegistered] = [false, false];
+    let isRegistered = false;
     const update = (): void => {
       const { state } = client;
-      // This app's back end signs a token for anybody, so the client would be back at once.
-      if (wasOpen && state.is === 'connecting' && state.code === 'token_invalid') {
-        client.close();
+      if (state.is === 'closed' && state.code === 'token_invalid') {
         wasSignedOut.set(true);
         endSession();
       }
-      wasOpen = state.is === 'open';
-      if (!wasOpen || isRegistered) return;
+      if (state.is !== 'open' || isRegistered) return;
       isRegistered = true;
       // Some systems append a variant that BCP 47 does not allow, as in `en-US@posix`.
       const language = /^[a-z\d-]{0,35}/i.exec(navigator.language)?.[0];
