@@ -36,7 +36,7 @@ export interface Options {
   addresses: AddressOptions | (() => AddressOptions | Promise<AddressOptions>);
   /** Fetches a fresh token from the app's back end. Called before each connection. */
   token: () => string | Promise<string>;
-  /** The name of this installation among the user's devices. By default a random one that a browser keeps in `localStorage`, and `web` in Node. */
+  /** The name of this installation among the user's devices. By default a random one that a browser keeps in `localStorage`, and `web` outside a page. */
   device?: string;
   /** Persists pending messages and loaded data. Defaults to an in-memory store. */
   store?: Store;

@@ -120,6 +120,13 @@ test('a PushSubscription is registered as it is, or as JSON', async (t) => {
   }
 });
 
+test('the default name outside a page cannot be registered', async (t) => {
+  const scene = new Scene(t, REQUESTS, { device: undefined as never });
+  await assert.rejects(notifier(scene.client).registerDevice({ provider: 'fcm', token: 't' }), { code: 'invalid_field', message: /^device must be unique/ });
+  await notifier(scene.client).registerDevice({ name: 'phone' });
+  assert.deepEqual([scene.writes.length, scene.last('RegisterDevice').name], [1, 'phone']);
+});
+
 test('sign-out closes the client only once the device is removed', async (t) => {
   const scene = new Scene(t);
   scene.refusal = 303;

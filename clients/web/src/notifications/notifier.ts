@@ -1,6 +1,8 @@
 // The public API of this entry point. Each method documents an operation and delegates it to the module of its subject.
 import type { CallOptions } from '../abort.ts';
+import { ensure } from '../arguments.ts';
 import type { Client } from '../client.ts';
+import { SHARED_DEVICE } from '../device.ts';
 import type { ThrongError } from '../errors.ts';
 import type { Level } from '../levels.ts';
 import type { Fields, SetNotifications } from '../wire/schema.ts';
@@ -59,7 +61,10 @@ export class Notifier {
 
   /** Creates or replaces a device, by default this one. Call it at every start: an unchanged device is written at most once a day. */
   async registerDevice(device: DeviceOptions | WebPushSubscription = {}, options?: CallOptions): Promise<void> {
-    await this.client.askInOrder(DEVICES, 'RegisterDevice', deviceToWire(device), options);
+    const fields = deviceToWire(device);
+    // Each installation would replace the registration of the others.
+    ensure(Boolean(fields.name) || this.client.device !== SHARED_DEVICE, 'device', 'unique: create the client with one, such as a stored UUID');
+    await this.client.askInOrder(DEVICES, 'RegisterDevice', fields, options);
   }
 
   /** Lists the user's devices, at most 20, by name. */
