@@ -39,7 +39,7 @@ async function save(user: User): Promise<void> {
 
 test('one user in two browsers', async (context) => {
   const [ann, bob] = [unique('ann'), unique('bob')];
-  const group = await Group.create([ann, bob], ['general', 'other', 'loud', 'old']);
+  const group = await Group.create([ann, bob], ['general', 'other', 'loud', 'old', 'older']);
   const signIn = (width: number): Promise<User> => User.signIn(context, browser, width, ann, group.url('general'));
   const [desk, phone] = await Promise.all([signIn(DESKTOP), signIn(PHONE)]);
   const row = (channel: string): string => rowOf(channel, group.name);
@@ -61,10 +61,13 @@ test('one user in two browsers', async (context) => {
     const [key, until] = [`throng ${new URL(link).hash.slice(1, 9)} ${ann}\nmutes`, Date.now() + 3_600_000];
     const mutes = Object.fromEntries(['deleted', 'loud', 'old'].map((channel) => [`${group.name}\n${channel}`, until]));
     await desk.page.evaluate((key, mutes) => localStorage.setItem(key, mutes), key, JSON.stringify(mutes));
+    await desk.page.evaluate((mutes) => localStorage.setItem('throng quiet', mutes), JSON.stringify({ [`${group.name}\nolder`]: 8.64e15 }));
     await desk.page.reload();
     await desk.until('no local mutes', (key) => localStorage.getItem(key) === '{}', key);
     await titled(phone, '(1) throng');
     assert.deepEqual([(await settingOf('/channels/loud')).level, (await settingOf('/channels/old')).until_ms], ['all', until]);
+    const released = await settingOf('/channels/older');
+    assert.deepEqual([released.level, released.until_ms, await desk.page.evaluate(() => localStorage.getItem('throng quiet'))], ['none', null, null]);
   });
 
   await context.test('chooses a level and a default for a group, and sees where a level comes from', async () => {

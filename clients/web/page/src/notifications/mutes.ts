@@ -9,6 +9,8 @@ import { useStore } from '../state/store.ts';
 
 const MUTES_MAX = 1_000;
 const FOREVER = Number.MAX_SAFE_INTEGER;
+/** The storage key of release 524a827, and its end of a permanent mute. */
+const [RELEASED_KEY, RELEASED_FOREVER] = ['throng quiet', 8.64e15];
 /** The refusals after which a mute is obsolete: its channel is gone, or it has just ended. */
 const OBSOLETE = ['group_unknown', 'channel_unknown', 'not_member', 'invalid_field'];
 
@@ -40,6 +42,18 @@ async function change(place: Place, write: Promise<void>, localUntil: number | u
   }
 }
 
+/** Release 524a827 stored one table for all users of a browser. The first who signs in takes it over. */
+function adoptReleased(): void {
+  try {
+    for (const [key, until] of Object.entries(JSON.parse(localStorage.getItem(RELEASED_KEY) ?? '{}'))) {
+      if (typeof until === 'number') localMutes.set(placeOf(key), until < RELEASED_FOREVER ? until : FOREVER);
+    }
+  } catch {
+    // A damaged table is dropped.
+  }
+  localStorage.removeItem(RELEASED_KEY);
+}
+
 /** Moves each mute to the cluster, unless the channel has a setting there. Any other failure leaves the rest for the next connection. */
 async function migrate(client: Client): Promise<void> {
   for (const place of Object.keys(localMutes.store.get()).map(placeOf)) {
@@ -60,6 +74,7 @@ export function useLocalMutes(): void {
   const client = useClient();
   const isOpen = useConnectionState().is === 'open';
   const all = useStore(localMutes.store);
+  useEffect(adoptReleased, []);
   useEffect(() => {
     if (isOpen) void migrate(client);
   }, [client, isOpen]);
