@@ -107,6 +107,14 @@ test('one user in two browsers', async (context) => {
     await notifies(phone, [`You were mentioned in general · ${group.name}`]);
   });
 
+  await context.test('sees an expiry that is beyond the range of dates', async () => {
+    await api('PUT', `../users/${ann}/groups/${group.name}/notifications`, { level: 'mentions', until_ms: Number.MAX_SAFE_INTEGER });
+    await choose(desk, `Actions for ${group.name}`, 'Notifications');
+    await has(desk, 'input[name=until]');
+    assert.equal(await desk.page.$eval('input[name=until]', (until) => until.value), '9999-12-31T23:59');
+    await save(desk);
+  });
+
   await context.test('removes a device, and is signed out by the back end', async () => {
     await openAccount(desk, 'Devices');
     await desk.click('.devices [aria-label^=Remove]');

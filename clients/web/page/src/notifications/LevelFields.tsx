@@ -7,11 +7,13 @@ import { Field, type Fields, Select } from '../ui/Form.tsx';
 import { LEVEL_NAMES } from './levels.ts';
 
 const HOUR_MS = 3_600_000;
+/** The last minute with a four-digit year. Other clients may set a later expiry. */
+const FIELD_MS_MAX = Date.UTC(9999, 11, 31, 23, 59);
 const DURATIONS = { forever: 'Until I change it', '1h': 'For 1 hour', '8h': 'For 8 hours', '24h': 'For 24 hours', time: 'Until a time…' };
 const HINTS: Partial<Record<Level, string>> = { mentions: 'Your name, your roles and @everyone' };
 
 /** A time as the value of a `datetime-local` field. */
-const fieldTimeOf = (time: Date): string => new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+const fieldTimeOf = (time: Date): string => new Date(Math.min(time.getTime() - time.getTimezoneOffset() * 60_000, FIELD_MS_MAX)).toISOString().slice(0, 16);
 
 interface Props {
   legend: string;
