@@ -4,11 +4,13 @@ import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Browser } from 'puppeteer-core';
 import { DESKTOP, Group, PHONE, User, unique } from './app.ts';
-import { launch, PATIENCE_MS } from './browser.ts';
+import { launch, PATIENCE_MS, type Told } from './browser.ts';
 import { api, link } from './cluster.ts';
 import { choose, dismiss, go, has, lacks, notifies, openAccount, recordNotifications, rowOf, textsOf } from './shell.ts';
 
 const POLL_MS = 50;
+/** Over WebTransport, a stalled browser may lose the reason of a close, and then reconnects as if it had been offline during the sign-out. */
+const OVER_WEB_SOCKET: Told = { '/connect': async (truth) => JSON.stringify({ ...(await truth.json()), edges: [] }) };
 
 let browser: Browser;
 before(async () => {
@@ -40,7 +42,7 @@ async function save(user: User): Promise<void> {
 test('one user in two browsers', async (context) => {
   const [ann, bob] = [unique('ann'), unique('bob')];
   const group = await Group.create([ann, bob], ['general', 'other', 'loud', 'old', 'older']);
-  const signIn = (width: number): Promise<User> => User.signIn(context, browser, width, ann, group.url('general'));
+  const signIn = (width: number): Promise<User> => User.signIn(context, browser, width, ann, group.url('general'), OVER_WEB_SOCKET);
   const [desk, phone] = await Promise.all([signIn(DESKTOP), signIn(PHONE)]);
   const row = (channel: string): string => rowOf(channel, group.name);
   const settingOf = (path: string): Promise<{ level: string | null; until_ms: number | null }> =>
