@@ -35,7 +35,7 @@ impl<K: Copy + PartialEq + Debug, V: Copy + PartialEq + Debug> Registers<K, V> {
     }
 
     /// Runs a request that writes `value` to all `keys`.
-    pub async fn write<T, E: Debug>(
+    pub async fn write<T, E>(
         &self,
         world: &World,
         (keys, value): (&[K], Option<V>),
@@ -44,10 +44,10 @@ impl<K: Copy + PartialEq + Debug, V: Copy + PartialEq + Debug> Registers<K, V> {
         let began = world.now();
         let writes: Vec<usize> = keys.iter().map(|key| self.begin(*key, value, began)).collect();
         let result = request.await;
-        let (now, outcome) = (world.now(), result.as_ref().map(drop));
-        tracing::debug!("{began} to {now} us: {keys:?} = {value:?}: {outcome:?}");
+        let (now, is_acked) = (world.now(), result.is_ok());
+        tracing::debug!("{began} to {now} us: {keys:?} = {value:?}, acked: {is_acked}");
         for write in writes {
-            self.end(write, now, result.is_ok());
+            self.end(write, now, is_acked);
         }
         result
     }
