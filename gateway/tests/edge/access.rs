@@ -12,7 +12,7 @@ use throng_protocol::message::{
 };
 use tokio::sync::oneshot;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, PATIENCE, in_time};
 use crate::stand_in::{EPOCH, Edge, channel, group};
 
 fn append(edge: &Edge, number: u64, range: std::ops::RangeInclusive<u64>) {
@@ -285,7 +285,7 @@ async fn a_quote_is_judged_by_who_gets_into_its_channel_now_and_not_when_others_
     *edge.core.hold_channel.lock() = Some((made, may_go));
     let quoting = send(&mut ann, 1, Some(2));
     ann.say(quoting).await;
-    was_made.await.unwrap();
+    in_time("the held request", was_made).await.unwrap();
     edge.core.close(2, &["ann"]);
     let quoting = message::Send {
         client_message_id: ClientMessageId(77),

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
@@ -17,13 +17,20 @@ use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, LinkClose
 use tokio::sync::mpsc;
 
 use crate::stand_in::{EPOCH, Edge, SECRET, channel, group};
+use crate::virtual_time;
 
 /// Longer than anything here takes, so that a test that hangs fails instead.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
+/// Awaits an event, and fails if it takes longer than [`PATIENCE`].
+pub async fn in_time<T>(name: &str, event: impl Future<Output = T>) -> T {
+    let result = tokio::time::timeout(PATIENCE, event).await;
+    result.unwrap_or_else(|_| panic!("timed out waiting for {name}"))
+}
+
 /// The claims of a token.
 pub fn claims(app: &str, user: &str, from_now_s: i64) -> serde_json::Value {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    let now = virtual_time::unix_ms() / 1_000;
     serde_json::json!({ "app": app, "sub": user, "iat": now, "exp": now.saturating_add_signed(from_now_s) })
 }
 

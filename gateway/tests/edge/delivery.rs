@@ -27,7 +27,7 @@ fn at(seq: u64) -> Position {
 
 #[tokio::test]
 async fn a_message_reaches_every_subscriber_live_and_once() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
     for client in [&mut ann, &mut bob] {
@@ -47,7 +47,7 @@ async fn a_message_reaches_every_subscriber_live_and_once() {
 
 #[tokio::test]
 async fn channels_of_all_lanes_are_delivered() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut client = Client::open(&edge, "ann").await;
     for number in 1..=u64::from(LIVE_LANES) {
         client.subscribe(number, None).await;
@@ -58,7 +58,7 @@ async fn channels_of_all_lanes_are_delivered() {
 
 #[tokio::test]
 async fn a_subscriber_far_behind_catches_up_by_pages_and_goes_on_live() {
-    let edge = Edge::with(GatewayLimits {
+    let edge = Edge::threaded_with(GatewayLimits {
         ring_frames_max: 16,
         ..GatewayLimits::default()
     })
@@ -113,7 +113,7 @@ async fn a_position_beyond_the_log_or_of_another_epoch_begins_at_the_head() {
 
 #[tokio::test]
 async fn a_lost_feed_is_followed_again_without_a_gap() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
     for round in 0..3 {
@@ -126,7 +126,7 @@ async fn a_lost_feed_is_followed_again_without_a_gap() {
 
 #[tokio::test]
 async fn a_gap_in_a_feed_is_read_from_the_log() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut client = Client::open(&edge, "ann").await;
     client.subscribe(1, None).await;
     edge.core.append(1, 1, body(10));
@@ -154,7 +154,7 @@ async fn a_client_that_does_not_read_holds_up_nobody_and_pins_little() {
         ring_bytes_max: 64 * 1024,
         ..GatewayLimits::default()
     };
-    let edge = Edge::with(limits).await;
+    let edge = Edge::threaded_with(limits).await;
     let mut deaf = Client::open(&edge, "deaf").await;
     deaf.subscribe(1, None).await;
     deaf.deafen();
@@ -184,7 +184,7 @@ async fn a_channel_whose_follower_lags_is_fed_by_the_leader() {
 
 #[tokio::test]
 async fn a_resume_answers_every_place_and_then_is_done() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     for number in 1..=40 {
         edge.core.append(number, 1, body(1));
     }
@@ -266,7 +266,7 @@ async fn sync_and_history_read_pages_in_both_directions() {
 
 #[tokio::test]
 async fn an_ack_is_never_answered_and_an_unsubscribed_channel_is_silent() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut client = Client::open(&edge, "ann").await;
     let number = client.subscribe(1, None).await.channel;
     client.subscribe(2, None).await;

@@ -12,7 +12,7 @@ use throng_protocol::message::{
 };
 use tokio::sync::oneshot;
 
-use crate::client::{Client, PATIENCE};
+use crate::client::{Client, PATIENCE, in_time};
 use crate::stand_in::{EPOCH, Edge, channel, group};
 
 const DONE: u64 = u64::MAX;
@@ -97,7 +97,7 @@ async fn a_name_that_nobody_has_is_no_member_and_gets_no_number_by_that() {
 
 #[tokio::test]
 async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing_behind_it() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
     let subscribed = bob.subscribe(7, None).await;
@@ -127,7 +127,7 @@ async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing
 
 #[tokio::test]
 async fn a_fence_in_the_middle_of_a_stream_of_messages_cuts_it_for_one_user_only() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
     for client in [&mut ann, &mut bob] {
@@ -159,7 +159,7 @@ async fn a_fence_in_the_middle_of_a_stream_of_messages_cuts_it_for_one_user_only
 
 #[tokio::test]
 async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_than_the_feed() {
-    let edge = Edge::with(GatewayLimits {
+    let edge = Edge::threaded_with(GatewayLimits {
         ring_frames_max: 16,
         ..GatewayLimits::default()
     })
@@ -204,7 +204,7 @@ async fn catching_up_by_pages_stops_at_the_fence_also_when_the_page_knows_more_t
 
 #[tokio::test]
 async fn an_edge_that_first_hears_of_the_channel_after_the_kick_judges_by_the_table() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     // The grant is held from now on.
     assert!(matches!(bob.send(1, 1, "x").await, Message::Ack(_)));
@@ -222,7 +222,7 @@ async fn an_edge_that_first_hears_of_the_channel_after_the_kick_judges_by_the_ta
 
 #[tokio::test]
 async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
     append(&edge, 1, 1..=5);
@@ -252,7 +252,7 @@ async fn whoever_joins_again_begins_behind_the_fence_and_is_told_so() {
 
 #[tokio::test]
 async fn whoever_joins_again_waits_for_a_feed_that_has_not_told_the_fence() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
     append(&edge, 1, 1..=3);
@@ -294,7 +294,7 @@ async fn pages_are_refused_to_whoever_was_kicked_and_open_to_whoever_is_back() {
 
 #[tokio::test]
 async fn a_muted_user_reads_on_and_sends_again_when_the_mute_is_over() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let mut bob = Client::open(&edge, "bob").await;
     bob.subscribe(1, None).await;
@@ -322,7 +322,7 @@ async fn a_fence_of_another_user_leaves_the_grant_that_is_being_asked_for_to_be_
     *edge.core.hold_grant.lock() = Some((made, may_go));
     let sent = bob.send(1, 1, "x");
     let fenced = async {
-        was_made.await.unwrap();
+        in_time("the held request", was_made).await.unwrap();
         edge.core.fence(&user("eve"), FenceKind::Kick);
         // The edge knows of the fence once the subscription it ends is over.
         assert_eq!(eve.take_to_end().await.0.position, at(0));
@@ -363,7 +363,7 @@ async fn channels_in_which_a_kick_does_not_hold_yet_are_named() {
 
 #[tokio::test]
 async fn who_leaves_gets_everything_before_that_on_all_connections_then_the_end_and_nothing_after_it() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut phone = Client::open(&edge, "bob").await;
     let mut tablet = Client::open(&edge, "bob").await;
     let subscribed = phone.subscribe(1, None).await;
@@ -388,7 +388,7 @@ async fn who_leaves_gets_everything_before_that_on_all_connections_then_the_end_
 
 #[tokio::test]
 async fn a_subscription_that_is_over_leaves_its_place_to_another() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut bob = Client::open(&edge, "bob").await;
     for round in 0..3u64 {
         let Message::Subscribed(subscribed) = ask(&mut bob, 1, at(round)).await else {

@@ -16,8 +16,7 @@ use crate::stand_in::{Edge, channel, group};
 /// Two blocks and a part of a third.
 const MESSAGES: u64 = 700;
 
-async fn filled() -> Edge {
-    let edge = Edge::start().await;
+fn filled(edge: Edge) -> Edge {
     for key in 1..=MESSAGES {
         edge.core.append(1, key, format!("message {key}").into());
     }
@@ -64,7 +63,7 @@ fn reads(edge: &Edge) -> (usize, usize) {
 
 #[tokio::test]
 async fn a_crowd_that_opens_a_channel_reads_it_from_the_core_once() {
-    let edge = filled().await;
+    let edge = filled(Edge::start().await);
     let mut crowd = Vec::new();
     for number in 0..30 {
         crowd.push(Client::open(&edge, &format!("reader {number}")).await);
@@ -89,7 +88,7 @@ async fn a_crowd_that_opens_a_channel_reads_it_from_the_core_once() {
 
 #[tokio::test]
 async fn what_is_kept_is_shown_as_it_is_when_somebody_asks() {
-    let edge = filled().await;
+    let edge = filled(Edge::start().await);
     let mut ann = Client::open(&edge, "ann").await;
     for _ in 0..3 {
         assert_eq!(ann.read_history(0).await.head, Seq(MESSAGES));
@@ -111,7 +110,7 @@ async fn what_is_kept_is_shown_as_it_is_when_somebody_asks() {
 
 #[tokio::test]
 async fn what_is_kept_is_shown_to_nobody_who_was_kicked() {
-    let edge = filled().await;
+    let edge = filled(Edge::start().await);
     let mut ann = Client::open(&edge, "ann").await;
     let mut eve = Client::open(&edge, "eve").await;
     for reader in [&mut ann, &mut eve] {
@@ -127,7 +126,7 @@ async fn what_is_kept_is_shown_to_nobody_who_was_kicked() {
 
 #[tokio::test]
 async fn after_a_restart_history_comes_from_the_disk() {
-    let mut edge = filled().await;
+    let mut edge = filled(Edge::threaded().await);
     let folder = tempfile::tempdir().unwrap();
     edge.config.pages.folder = Some(folder.path().join("pages"));
     edge.config.pages.disk_bytes = 64 * 1024 * 1024;

@@ -91,8 +91,7 @@ async fn an_edge_tells_its_region_and_the_way_to_each_core_node() {
     edge.core
         .reports_leads
         .store(true, std::sync::atomic::Ordering::SeqCst);
-    let ready = timeout(PATIENCE, edge.gateway.as_ref().unwrap().ready()).await;
-    assert!(ready.is_ok(), "no leader answers");
+    edge.ready().await;
     let _ann = Client::open(&edge, "ann").await;
     let mut place = edge.core.presence.place.subscribe();
     let told = timeout(PATIENCE, place.wait_for(Option::is_some)).await;

@@ -1,12 +1,13 @@
 //! Notification levels in lists, when settings expire or the core cannot provide them.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use throng_protocol::code::Code;
 use throng_protocol::message::{List, Message, ReadDevices, ReadList, ReadNotifications, SetQuietHours};
 use throng_protocol::notify::{EffectiveLevel, NotifyLevel, NotifyRule};
+use tokio::time::Instant;
 
 use crate::client::Client;
 use crate::stand_in::{Edge, group};

@@ -1,6 +1,6 @@
 //! Starting, watching and stopping an edge.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use throng_gateway::{Gateway, GatewayError};
 use throng_protocol::cluster::PeerId;
@@ -10,6 +10,7 @@ use throng_transport::LinkClosed;
 use throng_transport::dev_ca::DevCa;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use crate::client::{Client, PATIENCE};
 use crate::stand_in::{CLUSTER, Edge, channel, group};

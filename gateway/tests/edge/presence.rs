@@ -24,7 +24,7 @@ pub async fn expect_online(edge: &Edge, names: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_to_users_reaches_their_sessions_whatever_these_are_subscribed_to() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let (phone, laptop) = (Client::open(&edge, "bob").await, Client::open(&edge, "bob").await);
     let eve = Client::open(&edge, "eve").await;
@@ -43,7 +43,7 @@ async fn a_signal_to_users_reaches_their_sessions_whatever_these_are_subscribed_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_is_no_member_hears_no_signal_to_users() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;
     let bob = Client::open(&edge, "bob").await;
     expect_online(&edge, &["ann", "bob"]).await;
@@ -54,12 +54,12 @@ async fn whoever_is_no_member_hears_no_signal_to_users() {
     bob.expect_signal("ann", "back!").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn who_is_online_is_said_anew_after_a_lane_was_ended() {
     said_anew(|presence| presence.cut.send_modify(|cut| *cut += 1)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn who_is_online_is_said_anew_after_a_node_has_died() {
     said_anew(|presence| presence.killed.send_modify(|killed| *killed += 1)).await;
 }
@@ -86,7 +86,7 @@ async fn said_anew(lose: impl FnOnce(&Presence)) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_is_online_as_long_as_any_session_is() {
     const SESSIONS: usize = 8;
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let _ann = Client::open(&edge, "ann").await;
     let mut sessions = Vec::new();
     for _ in 0..SESSIONS {

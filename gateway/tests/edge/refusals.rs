@@ -1,7 +1,7 @@
 //! What the cluster refuses, and what an edge does before it says so.
 
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use throng_protocol::cluster::{FenceKind, Refusal};
 use throng_protocol::code::Code;
@@ -9,8 +9,9 @@ use throng_protocol::ids::{ChannelNumber, ClientMessageId, GroupId, Position, Se
 use throng_protocol::limits::BODY_BYTES_MAX;
 use throng_protocol::message::{self, Join, Message, RequestId, Subscribe, Unsubscribe};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
-use crate::client::Client;
+use crate::client::{Client, in_time};
 use crate::stand_in::{Edge, channel, group, ts_of};
 
 /// What the bodies of a session's waiting sends may take.
@@ -173,7 +174,6 @@ async fn a_refusal_behind_an_attempt_that_may_have_been_carried_out_is_not_told_
 
 #[tokio::test]
 async fn a_final_refusal_is_told_as_final_although_another_node_is_not_reached() {
-    crate::virtual_time::start();
     let edge = Edge::with_dead_follower().await;
     let mut client = Client::open(&edge, "ann").await;
     // Each call begins with another node.
@@ -215,7 +215,7 @@ async fn a_core_that_does_not_answer_at_all_makes_requests_unavailable_in_bounde
     let mut config = edge.config.clone();
     config.cores[0].address = crate::stand_in::silent_address();
     config.observe = None;
-    let lonely = throng_gateway::Gateway::start(config).await.unwrap();
+    let lonely = crate::stand_in::start_gateway(config).await;
     assert!(lonely.unready().is_some());
     edge.addr = lonely.listen_addr();
     let mut client = Client::greet(&edge).await;
@@ -258,7 +258,7 @@ async fn a_send_after_a_join_elsewhere_is_not_judged_by_what_others_were_told_be
     *edge.core.hold_grant.lock() = Some((made, may_go));
     let request = early.next_request();
     early.say(send(request, 1)).await;
-    was_made.await.unwrap();
+    in_time("the held request", was_made).await.unwrap();
     // The user joins by another edge, of which this one hears nothing.
     edge.core.strangers.lock().clear();
     let request = late.next_request();
@@ -281,7 +281,7 @@ async fn a_send_to_a_channel_that_was_just_made_is_not_judged_by_what_others_wer
     *edge.core.hold_channel.lock() = Some((made, may_go));
     let request = early.next_request();
     early.say(send(request, 1)).await;
-    was_made.await.unwrap();
+    in_time("the held request", was_made).await.unwrap();
     edge.core.restore(1);
     let request = late.next_request();
     late.say(send(request, 2)).await;
@@ -310,7 +310,7 @@ async fn a_refusal_is_not_confirmed_by_a_grant_that_others_had_asked_for_before_
     forbid();
     let request = early.next_request();
     early.say(send(request, 2)).await;
-    was_made.await.unwrap();
+    in_time("the held request", was_made).await.unwrap();
     // From now on the user may send; this edge judges by what it holds, and asks again.
     edge.core.fence(&UserId::new("eve").unwrap(), FenceKind::Mute);
     forbid();
@@ -346,7 +346,7 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
         ts: Ts(ts_of(Seq(1)).0 - 1),
     };
     client.say(by_time).await;
-    edge.core.page_held.notified().await;
+    in_time("the held page", edge.core.page_held.notified()).await;
     client.subscribe(1, None).await;
     edge.core.hold_pages.send_replace(false);
     let refused = client.hear().await;
@@ -376,7 +376,7 @@ async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
         ts: Ts(0),
     };
     early.say(subscribe).await;
-    was_made.await.unwrap();
+    in_time("the held request", was_made).await.unwrap();
     let request = late.next_request();
     late.say(Join {
         request,

@@ -12,7 +12,7 @@ use throng_transport::{ClientEndpoint, ConnectError, LinkClosed, Trust};
 use tokio::time::{Duration, Instant, timeout};
 
 use crate::client::{Client, PATIENCE, token};
-use crate::stand_in::{Edge, silent_address};
+use crate::stand_in::{Edge, silent_address, start_gateway};
 use crate::way::Link;
 
 /// The edge that others are told of.
@@ -81,7 +81,7 @@ async fn an_edge_that_knows_no_other_takes_clients_without_the_core_and_tells_th
     let (mut edge, link) = far_edge().await;
     drop(edge.gateway.take());
     edge.config.edges.clear();
-    let gateway = Gateway::start(edge.config.clone()).await.unwrap();
+    let gateway = start_gateway(edge.config.clone()).await;
     gateway.ready().await;
     edge.addr = gateway.listen_addr();
     edge.gateway = Some(gateway);
@@ -102,7 +102,7 @@ async fn an_edge_is_not_ready_until_it_has_the_list_of_erased_users() {
     let (mut edge, _link) = far_edge().await;
     drop(edge.gateway.take());
     edge.core.no_erasures.store(true, Ordering::SeqCst);
-    let gateway = Gateway::start(edge.config.clone()).await.unwrap();
+    let gateway = start_gateway(edge.config.clone()).await;
     edge.addr = gateway.listen_addr();
     let early = timeout(Duration::from_secs(3), gateway.ready()).await;
     assert!(early.is_err(), "it is ready, but would refuse every login");
@@ -116,6 +116,12 @@ async fn an_edge_is_not_ready_until_it_has_the_list_of_erased_users() {
     timeout(PATIENCE, gateway.ready()).await.expect("ready");
     assert_eq!(gateway.missing(), None);
     Client::open(&edge, "ann").await;
+}
+
+#[tokio::test]
+async fn an_edge_becomes_ready_with_core_nodes_that_have_no_list_of_erased_users() {
+    Edge::of_an_older_core().await.ready().await;
+    Edge::of_an_older_core_with_dead_follower().await.ready().await;
 }
 
 /// As after a recovery, when other nodes have joined the one that was left and it ends before the edge hears of them.

@@ -78,7 +78,7 @@ fn fed(id: u64, to_group: bool) -> FedSignal {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_reaches_who_is_subscribed_and_neither_its_sender_nor_other_channels() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[ANNEX]).await;
@@ -93,7 +93,7 @@ async fn a_signal_reaches_who_is_subscribed_and_neither_its_sender_nor_other_cha
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_to_some_is_heard_by_them_alone_and_one_to_nobody_by_nobody() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[HALL]).await;
@@ -107,7 +107,7 @@ async fn a_signal_to_some_is_heard_by_them_alone_and_one_to_nobody_by_nobody() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_to_the_group_is_heard_once_however_often_it_comes() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let bob = member(&edge, "bob", &[HALL, ANNEX]).await;
     ann.signal(None, &[], "calling").await;
@@ -124,7 +124,7 @@ async fn a_signal_to_the_group_is_heard_once_however_often_it_comes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_without_datagrams_hears_signals_on_the_volatile_lane() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let endpoint = ClientEndpoint::without_datagrams(&Trust::ca_file(&edge.ca).unwrap()).unwrap();
     let mut bob = Client::open_from(endpoint, &edge, "bob").await;
     bob.listen();
@@ -140,7 +140,7 @@ async fn a_client_without_datagrams_hears_signals_on_the_volatile_lane() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_was_kicked_hears_no_signal_that_was_sent_behind_the_kick() {
-    let edge = Edge::start().await;
+    let edge = Edge::threaded().await;
     let mut ann = member(&edge, "ann", &[HALL]).await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[HALL]).await;
@@ -154,7 +154,7 @@ async fn whoever_was_kicked_hears_no_signal_that_was_sent_behind_the_kick() {
     bob.expect_signal("ann", "back!").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn signals_are_refused_as_messages_are_and_above_their_rate() {
     let edge = Edge::start().await;
     let mut bob = member(&edge, "bob", &[HALL]).await;
@@ -176,11 +176,11 @@ async fn signals_are_refused_as_messages_are_and_above_their_rate() {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn what_a_session_is_not_told_is_counted() {
     const SIGNALS: u64 = 400;
     // One worker goes through signals in the order they came.
-    let edge = Edge::with_workers(1).await;
+    let edge = Edge::start().await;
     let _bob = member(&edge, "bob", &[HALL]).await;
     let eve = member(&edge, "eve", &[ANNEX]).await;
     flood(&edge.core, SIGNALS);

@@ -5,12 +5,13 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use throng_gateway::{
     ClientTlsFiles, ClusterTlsFiles, CoreAddress, Gateway, GatewayConfig, GatewayLimits, KeptPages,
+    TimeSource,
 };
 use throng_protocol::cluster::{
     self, Anchor, Answer, Append, Arrival, By, ChannelInfo, ChannelRequest, Direction, Entry, EntryKind,
@@ -31,6 +32,7 @@ use throng_transport::{ClusterConnection, ClusterEndpoint, ClusterTls, serve_rpc
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, oneshot, watch};
 
+use crate::client::in_time;
 use crate::held::Rounds;
 use crate::online::Presence;
 use crate::rights::{Group, Placed};
@@ -44,6 +46,8 @@ mod notifications;
 mod pages;
 #[path = "stand_in/policy.rs"]
 mod policy;
+#[path = "stand_in/watchdog.rs"]
+mod watchdog;
 
 pub const CLUSTER: &str = "test";
 pub const SECRET: &[u8] = b"a secret of at least thirty-two bytes";
@@ -304,8 +308,7 @@ impl State {
 
     /// What the core's clock says.
     pub fn now_ms(&self) -> u64 {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-        u64::try_from(now.as_millis()).unwrap() + self.ahead_ms.load(Ordering::SeqCst)
+        virtual_time::unix_ms() + self.ahead_ms.load(Ordering::SeqCst)
     }
 
     /// What management says of a user and the places that the user opens.
@@ -817,25 +820,46 @@ pub struct Edge {
     pub ca: PathBuf,
     pub config: GatewayConfig,
     _folder: tempfile::TempDir,
+    _watchdog: watchdog::Watchdog,
+}
+
+/// How an edge under test runs.
+#[derive(Clone, Copy)]
+enum Mode {
+    /// One worker on the test's runtime, in virtual time.
+    Virtual,
+    /// So many workers, in real time. Several have a thread each.
+    Real(usize),
 }
 
 impl Edge {
+    /// In virtual time, like all edges for which the test does not ask for workers.
     pub async fn start() -> Self {
         Self::with(GatewayLimits::default()).await
     }
 
     pub async fn with(limits: GatewayLimits) -> Self {
-        Self::with_cores(limits, None, &[LEADER], None, 1).await
+        Self::with_cores(limits, Mode::Virtual, &[LEADER], None, 1).await
     }
 
     /// In a cluster from before there were session shards.
     pub async fn without_session_shards() -> Self {
-        Self::with_cores(GatewayLimits::default(), None, &[LEADER], None, 0).await
+        Self::with_cores(GatewayLimits::default(), Mode::Virtual, &[LEADER], None, 0).await
     }
 
-    /// With so many threads for clients.
+    /// With two worker threads, in real time: for tests of what passes between threads.
+    pub async fn threaded() -> Self {
+        Self::with_workers(2).await
+    }
+
+    /// The same with other limits.
+    pub async fn threaded_with(limits: GatewayLimits) -> Self {
+        Self::with_cores(limits, Mode::Real(2), &[LEADER], None, 1).await
+    }
+
+    /// With so many workers, in real time.
     pub async fn with_workers(workers: usize) -> Self {
-        Self::with_cores(GatewayLimits::default(), Some(workers), &[LEADER], None, 1).await
+        Self::with_cores(GatewayLimits::default(), Mode::Real(workers), &[LEADER], None, 1).await
     }
 
     /// With a core node of the first release.
@@ -846,37 +870,61 @@ impl Edge {
     /// With a core node that supports only these wire versions.
     pub async fn speaking(versions: &[u16]) -> Self {
         let limits = GatewayLimits::default();
-        Self::reached_at(limits, None, &[LEADER], None, 1, versions, str::to_owned).await
+        Self::reached_at(limits, Mode::Virtual, &[LEADER], None, 1, versions, str::to_owned).await
+    }
+
+    /// With a core node of the first release, and a follower that nobody reaches.
+    pub async fn of_an_older_core_with_dead_follower() -> Self {
+        let (limits, dead) = (GatewayLimits::default(), Some(FOLLOWER));
+        Self::reached_at(
+            limits,
+            Mode::Virtual,
+            &[LEADER],
+            dead,
+            1,
+            &[FIRST_VERSION],
+            str::to_owned,
+        )
+        .await
     }
 
     /// With a follower that lags behind.
     pub async fn with_follower() -> Self {
-        Self::with_cores(GatewayLimits::default(), None, &[LEADER, FOLLOWER], None, 1).await
-    }
-
-    /// With a follower that nobody reaches. It has one worker, so that it can run in virtual time.
-    pub async fn with_dead_follower() -> Self {
-        Self::with_cores(GatewayLimits::default(), Some(1), &[LEADER], Some(FOLLOWER), 1).await
-    }
-
-    /// With a follower, and nodes that are reached at other addresses than those they listen on, in virtual time.
-    pub async fn over(front: impl Fn(&str) -> String) -> Self {
-        virtual_time::start();
-        let nodes = [LEADER, FOLLOWER];
-        let edge = Self::reached_at(
+        Self::with_cores(
             GatewayLimits::default(),
-            Some(1),
-            &nodes,
+            Mode::Virtual,
+            &[LEADER, FOLLOWER],
             None,
             1,
-            VERSIONS,
-            front,
         )
-        .await;
+        .await
+    }
+
+    /// With a follower that nobody reaches.
+    pub async fn with_dead_follower() -> Self {
+        Self::with_cores(
+            GatewayLimits::default(),
+            Mode::Virtual,
+            &[LEADER],
+            Some(FOLLOWER),
+            1,
+        )
+        .await
+    }
+
+    /// With a follower, and nodes that are reached at other addresses than those they listen on.
+    pub async fn over(front: impl Fn(&str) -> String) -> Self {
+        let (limits, nodes) = (GatewayLimits::default(), [LEADER, FOLLOWER]);
+        let edge = Self::reached_at(limits, Mode::Virtual, &nodes, None, 1, VERSIONS, front).await;
         edge.core.reports_leads.store(true, Ordering::SeqCst);
         // The first clients of an edge that is far away and has only started are told to try again.
-        edge.gateway.as_ref().unwrap().ready().await;
+        edge.ready().await;
         edge
+    }
+
+    /// Waits until a load balancer would send clients to the edge.
+    pub async fn ready(&self) {
+        in_time("the edge's readiness", self.gateway.as_ref().unwrap().ready()).await;
     }
 
     /// What the edge counts, as Prometheus reads it.
@@ -892,23 +940,31 @@ impl Edge {
 
     async fn with_cores(
         limits: GatewayLimits,
-        workers: Option<usize>,
+        mode: Mode,
         nodes: &[NodeId],
         dead: Option<NodeId>,
         sessions: u32,
     ) -> Self {
-        Self::reached_at(limits, workers, nodes, dead, sessions, VERSIONS, str::to_owned).await
+        Self::reached_at(limits, mode, nodes, dead, sessions, VERSIONS, str::to_owned).await
     }
 
     async fn reached_at(
         limits: GatewayLimits,
-        workers: Option<usize>,
+        mode: Mode,
         nodes: &[NodeId],
         dead: Option<NodeId>,
         sessions: u32,
         versions: &[u16],
         front: impl Fn(&str) -> String,
     ) -> Self {
+        let watchdog = watchdog::Watchdog::start();
+        let workers = match mode {
+            Mode::Virtual => {
+                virtual_time::start();
+                1
+            }
+            Mode::Real(workers) => workers,
+        };
         let folder = tempfile::tempdir().unwrap();
         let ca = DevCa::open(folder.path()).unwrap();
         let core = Arc::new(State::new());
@@ -945,22 +1001,34 @@ impl Edge {
                 key: node.key,
             },
             edges: vec!["other:7443".to_owned()],
-            workers,
+            workers: Some(workers),
             web_socket: Some(([127, 0, 0, 1], 0).into()),
             web_origins: vec!["https://chat.example".to_owned()],
             pages: KeptPages::default(),
             limits,
         };
-        let gateway = Gateway::start(config.clone()).await.unwrap();
-        Self {
+        let gateway = start_gateway(config.clone()).await;
+        let edge = Self {
             addr: gateway.listen_addr(),
             gateway: Some(gateway),
             core,
             ca: ca.ca_file(),
             config,
             _folder: folder,
+            _watchdog: watchdog,
+        };
+        if matches!(mode, Mode::Real(_)) {
+            // Otherwise the edge's own start would use up the budget of the first login.
+            edge.ready().await;
         }
+        edge
     }
+}
+
+/// Starts a gateway whose wall clock follows the test's time.
+pub async fn start_gateway(config: GatewayConfig) -> Gateway {
+    let time = TimeSource::Clock(virtual_time::unix_ms);
+    Gateway::start_by(config, time).await.unwrap()
 }
 
 /// The address of a socket that never answers.

@@ -1,7 +1,6 @@
 //! Tokens: who gets in, and how the others are told.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use jsonwebtoken::Algorithm;
@@ -10,14 +9,14 @@ use throng_protocol::ids::AppId;
 use throng_protocol::message::Message;
 
 use crate::client::{Client, claims, sign, token};
-use crate::stand_in::{Edge, SECRET};
+use crate::stand_in::{Edge, SECRET, start_gateway};
+use crate::virtual_time;
 
 /// How far the machine's clock was set ahead, in seconds.
 static AHEAD_S: AtomicU64 = AtomicU64::new(0);
 
 fn machine_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    u64::try_from(now.as_millis()).unwrap() + AHEAD_S.load(Ordering::SeqCst) * 1_000
+    virtual_time::unix_ms() + AHEAD_S.load(Ordering::SeqCst) * 1_000
 }
 
 #[tokio::test]
@@ -64,7 +63,7 @@ async fn attempts_are_told_by_the_core_s_clock_where_it_is_another() {
     let mut edge = Edge::start().await;
     let day_ms = 86_400_000;
     edge.core.ahead_ms.store(3 * day_ms, Ordering::SeqCst);
-    let gateway = Gateway::start(edge.config.clone()).await.unwrap();
+    let gateway = start_gateway(edge.config.clone()).await;
     edge.addr = gateway.listen_addr();
     edge.gateway = Some(gateway);
     let mut client = Client::open(&edge, "ann").await;

@@ -1,22 +1,70 @@
-//! Virtual time over real sockets, for tests that spend most of a request's budget on a slow link or a dead node.
+//! Virtual time over real sockets: the clock counts turns of the scheduler, so the machine's speed and pauses cannot cause a timeout.
+//!
+//! The edge, the core and the clients must all run on the test's single-threaded runtime. The clock does not wait for other threads,
+//! so a test with worker threads or a disk cache runs in real time.
 
-use tokio::time::Duration;
+use std::cell::Cell;
+use std::net::UdpSocket;
+use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The step of the clock. A packet on loopback takes at most one.
-const TICK: Duration = Duration::from_millis(1);
+use tokio::time::{Duration, Instant};
 
-/// The real time of a step, in which the kernel delivers what was sent.
-const TICK_REAL: Duration = Duration::from_micros(250);
+/// The duration of one turn, in which the runtime polls its sockets and runs the tasks that are ready. It is also the latency of
+/// loopback. Tokio's own advance stops while any task is busy, so a test that polls for a timer's effect would never end.
+const TURN: Duration = Duration::from_micros(250);
 
-/// From now on, time passes only while all tasks are idle, so a busy machine cannot cause a timeout. The edge, the core and the
-/// clients must all run on the test's single-threaded runtime.
+/// Turns between two flushes of loopback: one millisecond, the resolution of timers.
+const TURNS_PER_FLUSH: usize = 4;
+
+thread_local! {
+    /// The start of virtual time on this thread, by the wall clock and by the runtime's.
+    static ORIGIN: Cell<Option<(SystemTime, Instant)>> = const { Cell::new(None) };
+}
+
+/// Switches the current runtime to virtual time, unless that has been done.
 pub fn start() {
+    if ORIGIN.get().is_some() {
+        return;
+    }
     tokio::time::pause();
-    // Without a near timer, a paused clock would jump to the next timeout while a packet is in a socket.
-    tokio::spawn(async {
+    ORIGIN.set(Some((SystemTime::now(), Instant::now())));
+    let probe = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
+    probe.connect(probe.local_addr().unwrap()).unwrap();
+    tokio::spawn(Ticker { probe }.run());
+}
+
+/// The wall clock in Unix milliseconds. In virtual time it keeps pace with the runtime's clock.
+pub fn unix_ms() -> u64 {
+    let virtual_now = |(wall, start): (SystemTime, Instant)| wall + start.elapsed();
+    let now = ORIGIN.get().map_or_else(SystemTime::now, virtual_now);
+    u64::try_from(now.duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
+}
+
+struct Ticker {
+    /// Connected to itself.
+    probe: UdpSocket,
+}
+
+impl Ticker {
+    /// This task is always ready, so Tokio never jumps to the next timer.
+    async fn run(self) {
         loop {
-            tokio::time::sleep(TICK).await;
-            std::thread::sleep(TICK_REAL);
+            self.flush_loopback();
+            for _ in 0..TURNS_PER_FLUSH {
+                tokio::time::advance(TURN).await;
+            }
         }
-    });
+    }
+
+    /// Stops the clock while packets are in the kernel, which may defer their delivery under load: the probe queues behind them.
+    fn flush_loopback(&self) {
+        self.probe.send(&[0]).unwrap();
+        self.probe.recv(&mut [0]).unwrap();
+    }
+}
+
+impl Drop for Ticker {
+    fn drop(&mut self) {
+        ORIGIN.set(None);
+    }
 }

@@ -28,7 +28,7 @@ fn budget(bytes: u32) -> Limit {
 /// An edge with a limit from its start, and ten messages in each of the channels 1 and 2. It has one worker, because each
 /// further one may admit a response before another's is debited.
 async fn edge_with(scope: Scope, limit: Limit) -> Edge {
-    let edge = Edge::with_workers(1).await;
+    let edge = Edge::start().await;
     edge.core.limits.set(vec![rule(scope, KIND, limit)]);
     for key in 0..20 {
         edge.core
