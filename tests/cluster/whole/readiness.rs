@@ -53,6 +53,8 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
         "a verdict, a line for each process, the cluster id, and what they run: {text}"
     );
     metrics::keep_the_rules(&all);
+    let log = dir.path().join("logs/core-3.log");
+    all[2].await_logged(&log, "status_log: ready: ", 1, SECONDS);
 
     // Stopped, and not killed: `up` would start them again.
     all[0].signal(Signal::STOP);
@@ -81,22 +83,22 @@ fn a_system_without_a_quorum_says_so_everywhere_and_what_to_do() {
     for process in &all {
         assert_eq!(process.await_ready(200, START), "ready\n");
     }
-    let log = dir.path().join("logs/core-3.log");
     core.await_logged(&log, "status_log: ready: ", 2, SECONDS);
     system.signal(Signal::INT).expect("signalled");
     system.wait(START).expect("it ends");
     let log = std::fs::read_to_string(log).expect("a log");
     let told = |text: &str| log.lines().filter(|line| line.contains(text)).count();
     assert_eq!((told("core node 3 starts"), told(" stopped")), (1, 1), "{log}");
+    // A node that takes more than a few seconds to start also logs what it waits for.
+    let is_starting = |line: &&str| !line.contains("status_log: ready: ");
+    let running: Vec<&str> = log.lines().skip_while(is_starting).collect();
+    let logged = |text: &str| running.iter().filter(|line| line.contains(text)).count();
     assert_eq!(
-        (told("status_log: ready: "), told("status_log: not ready: ")),
+        (logged("status_log: ready: "), logged("status_log: not ready: ")),
         (2, 1),
         "{log}"
     );
-    assert!(
-        (1..20).contains(&log.lines().count()),
-        "a line for each event: {log}"
-    );
+    assert!(running.len() < 18, "a line for each event: {log}");
 }
 
 /// A command that waits for the cluster says on stderr what for.
