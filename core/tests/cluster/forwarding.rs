@@ -1,12 +1,23 @@
 //! Requests that a node forwards for a back end.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use throng_protocol::cluster::Reply;
 use throng_protocol::ids::Seq;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::{TestCluster, append};
+
+/// Adds the time that passes to `total`, until dropped. A pause of the process counts as two steps, however long it is.
+async fn measure(total: &mut Duration) -> Infallible {
+    const STEP: Duration = Duration::from_millis(10);
+    loop {
+        let began = Instant::now();
+        sleep(STEP).await;
+        *total += began.elapsed().min(STEP * 2);
+    }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_request_to_a_dead_leader_moves_to_its_successor_and_is_stored_once() {
@@ -21,19 +32,20 @@ async fn a_request_to_a_dead_leader_moves_to_its_successor_and_is_stored_once() 
     cluster.kill(leader).await;
 
     let request = append(&hall, &grant, 2, "after");
-    let answered = async { (back_ends.ask(&request).await, Instant::now()) };
-    let elected = async {
+    let mut lag = Duration::ZERO;
+    let since_election = async {
         cluster.leader_of(hall.shard).await;
-        Instant::now()
+        measure(&mut lag).await
     };
-    let both = timeout(Duration::from_secs(30), async { tokio::join!(answered, elected) });
-    let ((answer, answered), elected) = both.await.unwrap();
+    let answer = tokio::select! {
+        answer = timeout(Duration::from_secs(30), back_ends.ask(&request)) => answer.unwrap(),
+        never = since_election => match never {},
+    };
     assert!(
         matches!(answer, Ok(Reply::Appended { seq: Seq(2), .. })),
         "{answer:?}"
     );
     // The attempt at the dead node would last 4 s.
-    let lag = answered.saturating_duration_since(elected);
     assert!(lag < Duration::from_millis(1_500), "{lag:?}");
     assert_eq!(edge.history(&hall).await, ["before", "after"]);
 }
