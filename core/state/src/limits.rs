@@ -236,3 +236,6 @@ pub const CHANNEL_COUNTER_BITS: u32 = 40;
 /// Entries a page reads from the store at a time, so that a page of large bodies does not load
 /// many times its size.
 pub const PAGE_SCAN_ENTRIES: usize = 16;
+
+/// The latest expiry of a notification setting: ten years ahead, so that a time in microseconds is caught.
+pub(crate) const NOTIFY_EXPIRY_MS_MAX: u64 = 3_653 * 24 * 60 * 60 * 1_000;

@@ -13,6 +13,7 @@ use throng_protocol::notify::{CHANNEL_SETTINGS_MAX, GroupSettings, NotifyLevel, 
 use super::forget;
 use crate::command::ChangeNotifySettings;
 use crate::effect::Effects;
+use crate::limits::NOTIFY_EXPIRY_MS_MAX;
 use crate::outcome::{Outcome, Stop};
 use crate::record::{FollowerRecord, GroupSettingsRecord, UserSettingsRecord, read};
 use crate::{Reply, View, erasure, keys};
@@ -50,12 +51,19 @@ pub(super) fn change(view: &dyn View, command: &ChangeNotifySettings, effects: &
     Ok(Reply::Done)
 }
 
-/// Refuses a setting whose end has passed.
+/// Refuses a setting whose end has passed, or is so far ahead that its unit must be wrong.
 fn unexpired(setting: Option<NotifySetting>, now_ms: u64) -> Outcome<Option<NotifySetting>> {
     match setting {
         Some(setting) if !setting.applies_at(now_ms) => {
             let text = format!(
                 "until: {} is in the past; it is a time in Unix milliseconds, and the server's is {now_ms}",
+                setting.until_ms
+            );
+            Err(Stop::refused(Code::InvalidField, text))
+        }
+        Some(setting) if setting.until_ms.saturating_sub(now_ms) > NOTIFY_EXPIRY_MS_MAX => {
+            let text = format!(
+                "until: {} is more than ten years ahead; give a time in Unix milliseconds, or none for a permanent setting",
                 setting.until_ms
             );
             Err(Stop::refused(Code::InvalidField, text))

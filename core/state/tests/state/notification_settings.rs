@@ -115,6 +115,20 @@ fn an_end_in_the_past_is_refused() {
 }
 
 #[test]
+fn an_end_more_than_ten_years_ahead_is_refused() {
+    const YEAR_MS: u64 = 365 * 24 * 3_600_000;
+    let mut shard = session_shard();
+    let until = |until_ms| Some(NotifySetting::until(NotifyLevel::None, until_ms));
+    for late in [NOW + 11 * YEAR_MS, u64::MAX] {
+        for change in [NotifyChange::Global(until(late)), level(G, Some(7), until(late))] {
+            refused(&mut shard, &change_at(NOW, 1, change), Code::InvalidField);
+        }
+    }
+    let in_ten_years = level(G, None, until(NOW + 10 * YEAR_MS));
+    assert_eq!(shard.reply(&change_at(NOW, 1, in_ten_years)), Reply::Done);
+}
+
+#[test]
 fn users_at_all_are_indexed_by_group_in_pages() {
     let mut shard = session_shard();
     for command in [
