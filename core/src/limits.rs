@@ -146,7 +146,7 @@ pub const CHANNEL_OPEN_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// the channels whose shard has not taken the fence; the change is made all the same.
 pub const FENCE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
-/// How long a registration waits for its push token: less than the 1.5 s that an edge gives a request.
+/// How long a registration waits for its push token before the caller retries, perhaps at a new leader.
 pub const TOKEN_CLAIM_TIMEOUT: Duration = Duration::from_millis(1_000);
 
 /// The first pause between its checks: about one commit.

@@ -77,7 +77,7 @@ pub struct NewDevice {
     hide_previews: Option<bool>,
 }
 
-/// The `keys` of a browser's `PushSubscription.toJSON()`: base64url, with or without padding.
+/// The `keys` of a browser's `PushSubscription.toJSON()`: base64url or base64, with or without padding.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewPushKeys {
@@ -91,8 +91,9 @@ impl NewDevice {
     /// Validates everything but that the key is on the curve, which the user's shard checks.
     fn check(self) -> Result<device::Device, ApiError> {
         let decode = |field: &str, text: &str| {
-            let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
-            bytes.map_err(|_| ApiError::invalid(format!("`keys.{field}`: must be base64url, with - and _")))
+            let bytes =
+                URL_SAFE_NO_PAD.decode(text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
+            bytes.map_err(|_| ApiError::invalid(format!("`keys.{field}`: must be base64url or base64")))
         };
         let mut device =
             device::Device::new(self.provider.unwrap_or_default(), self.token.unwrap_or_default());

@@ -129,7 +129,7 @@ impl ApiError {
     }
 
     pub fn no_such_method() -> Self {
-        let text = "method not allowed for this path; see /openapi.json";
+        let text = "method not allowed for this path; see the Allow header, or /openapi.json";
         Self {
             status: StatusCode::METHOD_NOT_ALLOWED,
             ..Self::invalid(text)

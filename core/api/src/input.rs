@@ -104,6 +104,9 @@ fn describe_redacted(path: &str, message: &str) -> String {
         }
         None => path,
     };
+    if found == "unknown field `endpoint`" {
+        return "for a PushSubscription, send its `endpoint` as `token`, with its `keys` and the provider `webpush`".to_owned();
+    }
     describe(path, &format!("{problem}, expected {expected}"))
 }
 

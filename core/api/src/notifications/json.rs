@@ -181,7 +181,9 @@ impl TryFrom<String> for TimeOfDay {
         };
         let parts = text.split_once(':').filter(|(_, minute)| minute.len() == 2);
         let minutes = parts.and_then(|(hour, minute)| Some(number(hour, 24)? * 60 + number(minute, 60)?));
-        minutes.map(Self).ok_or("expected a time from 00:00 to 23:59")
+        minutes
+            .map(Self)
+            .ok_or("expected a time from 00:00 (midnight) to 23:59")
     }
 }
 

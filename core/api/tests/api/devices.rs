@@ -60,6 +60,8 @@ async fn devices_are_validated_bounded_and_never_reveal_their_tokens() {
     for (body, expected) in [
         (phone(&"secret".repeat(342)), "`token`: must be at most 2048"),
         (phone("secret token"), "`token`"),
+        (json!({"endpoint": ENDPOINT}), "send its `endpoint` as `token`"),
+        (browser(P256DH, "secret+/"), "`keys.auth`: must have 16 bytes"),
         (browser(&P256DH.replace("BCVx", "BCVy"), AUTH), "`keys.p256dh`"),
         (browser(P256DH, "secret!"), "`keys.auth`: must be base64url"),
         (browser(P256DH, "secretAA"), "`keys.auth`: must have 16 bytes"),

@@ -153,12 +153,33 @@ fn level_or_unset(text: &str) -> Result<Removable<NotifyLevel>, &'static str> {
     }
 }
 
-/// The Server API validates the ranges of the two times.
 fn period_or_off(text: &str) -> Result<Removable<(String, String)>, &'static str> {
-    let has_minutes = |(start, end): &(&str, &str)| start.contains(':') && end.contains(':');
-    match text.split_once('-').filter(has_minutes) {
+    let is_below = |digits: &str, end: u8| digits.parse::<u8>().is_ok_and(|number| number < end);
+    let is_time = |time: &str| {
+        let parts = time.split_once(':');
+        parts.is_some_and(|(hour, minute)| is_below(hour, 24) && minute.len() == 2 && is_below(minute, 60))
+    };
+    match text
+        .split_once('-')
+        .filter(|(start, end)| is_time(start) && is_time(end))
+    {
         Some((start, end)) => Ok(Removable(Some((start.to_owned(), end.to_owned())))),
         None if text == "off" => Ok(Removable(None)),
-        None => Err("expected a period such as 22:00-07:00, or off"),
+        None => Err("expected a period such as 22:00-07:00 (midnight is 00:00), or off"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_period_has_two_valid_times() {
+        for valid in ["22:00-07:00", "7:00-00:00", "off"] {
+            assert!(period_or_off(valid).is_ok(), "{valid}");
+        }
+        for invalid in ["22:00-24:00", "22-07", "22:60-07:00", "22:0-07:00", "22:00"] {
+            assert!(period_or_off(invalid).is_err(), "{invalid}");
+        }
     }
 }
