@@ -99,12 +99,13 @@ fn drivers() -> Vec<(&'static str, Command)> {
         };
         return ["ann", "bob", "eve"].map(instance).into();
     }
+    // A user's name is also the device name, which must differ from the SDK's default.
     let all = [
-        ("rust", rust::driver()),
-        ("typescript", typescript::driver()),
-        ("kotlin", kotlin::driver()),
-        ("swift", swift::driver()),
-        ("python", python::driver()),
+        ("rust-sdk", rust::driver()),
+        ("typescript-sdk", typescript::driver()),
+        ("kotlin-sdk", kotlin::driver()),
+        ("swift-sdk", swift::driver()),
+        ("python-sdk", python::driver()),
     ];
     let present = all.into_iter().filter_map(|(user, driver)| Some((user, driver?)));
     let mut present: Vec<_> = present.collect();
