@@ -98,6 +98,13 @@ test('bad arguments are refused before anything is sent', async (t) => {
     ['level', api.setDefaultNotifications('town', undefined, 'loud' as never)],
     ['until', api.setNotifications('global', { level: 'none', until: new Date('never') })],
     ['until', api.setNotifications('global', { level: 'none', until: '5' as never })],
+    ['forMs', api.setNotifications('global', { level: 'none', forMs: 0 })],
+    ['forMs', api.setNotifications('global', { level: 'none', forMs: 5, until: new Date() })],
+    ['setting', api.setNotifications('global', { level: 'none', untilMs: 5 } as never)],
+    ['scope', api.setNotifications({ group: 'town', channelName: 'a' } as never, 'none')],
+    ['hours', api.setQuietHours({ start: '22:00', end: '07:00', timeZone: 'UTC' } as never)],
+    ['device', api.registerDevice({ hide_previews: true } as never)],
+    ['subscription', api.registerDevice({ endpoint: 'https://push.example/1', hidePreviews: true })],
     ['start', api.setQuietHours({ start: '24:00', end: '07:00' })],
     ['days', api.setQuietHours({ start: '22:00', end: '07:00', days: [] })],
     ['p256dh', api.registerDevice({ provider: 'fcm', token: 't', keys: { p256dh: '!', auth: 'AA' } })],
@@ -106,6 +113,26 @@ test('bad arguments are refused before anything is sent', async (t) => {
   await Promise.all(calls.map(([field, call]) => assert.rejects(call, { code: 'invalid_field', message: new RegExp(`^${field} must`) })));
   await api.setNotifications('global', { level: 'none', until: new Date(0) });
   assert.deepEqual([scene.writes.length, scene.last('SetNotifications').until_ms], [1, 1n]);
+});
+
+test('`until` is a time, `forMs` a duration, and `null` removes', async (t) => {
+  const scene = new Scene(t);
+  const api = notifier(scene.client);
+  const now = 1_800_000_000_000;
+  await scene.client.opened();
+  t.mock.getter(scene.client, 'now', () => now);
+  for (const end of [{ until: now + 5 }, { until: new Date(now + 5) }, { forMs: 5 }]) {
+    await api.setNotifications('global', { level: 'none', ...end });
+    assert.equal(scene.last('SetNotifications').until_ms, BigInt(now + 5));
+  }
+  await Promise.all([api.setNotifications('global', null), api.setQuietHours(null)]);
+  assert.deepEqual([scene.last('SetNotifications').level, scene.last('SetQuietHours').hours], [0, null]);
+});
+
+test('the decision function refuses an unknown kind of message, and unknown preferences', () => {
+  for (const kind of ['mentions', undefined, { text: 'hi' }])
+    assert.throws(() => decide({}, kind as never), { code: 'invalid_field', message: /^message must/ });
+  assert.throws(() => decide({ app_default: 'none' } as never, 'ordinary'), { code: 'invalid_field', message: /^preferences must be without app_default/ });
 });
 
 test('a PushSubscription is registered as it is, or as JSON', async (t) => {

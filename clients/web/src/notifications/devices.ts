@@ -1,6 +1,7 @@
 // Converts devices to and from their frames (SPEC.md section 5.12).
 import { ensure, isRecord } from '../arguments.ts';
 import type { Fields, ListedDevice, RegisterDevice } from '../wire/schema.ts';
+import { ensureKeys } from './options.ts';
 
 /** The DOM's `PushSubscription`, or the result of its `toJSON`. */
 export type WebPushSubscription = { endpoint?: string; keys?: Record<string, string> } | { toJSON(): { endpoint?: string; keys?: Record<string, string> } };
@@ -46,6 +47,9 @@ export function nameToWire(name: string): string {
 export function deviceToWire(device: DeviceOptions | WebPushSubscription): Fields<RegisterDevice> {
   ensure(isRecord(device), 'device', 'an object');
   const options = ('endpoint' in device ? { subscription: device } : device) as DeviceOptions;
+  ensureKeys('device', options, ['name', 'subscription', 'provider', 'token', 'keys', 'language', 'hidePreviews']);
+  // Options that are spread into a subscription's JSON would be dropped.
+  if ('endpoint' in device && !('toJSON' in device)) ensureKeys('subscription', device as PushSubscriptionJSON, ['endpoint', 'expirationTime', 'keys']);
   const { name, subscription, language, hidePreviews } = options;
   const { provider, token, keys } = subscription ? addressOf(subscription) : options;
   for (const [field, text] of Object.entries({ provider, token, language })) ensure(typeof (text ?? '') === 'string', field, 'a string');

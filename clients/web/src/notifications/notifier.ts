@@ -40,21 +40,21 @@ export class Notifier {
     return settingsFromWire(checked(await this.client.request('ReadNotifications', scopeToWire(scope), options), notificationsWrong));
   }
 
-  /** Sets the user's level on all devices; `undefined` removes the setting. The global level can only lower the others. */
-  async setNotifications(scope: Scope, setting: SettingInput | undefined, options?: CallOptions): Promise<void> {
+  /** Sets the user's level on all devices; `undefined` or `null` removes the setting. The global level can only lower the others. */
+  async setNotifications(scope: Scope, setting: SettingInput | null | undefined, options?: CallOptions): Promise<void> {
     const convert = settingToWire(setting);
     await this.setLevel(scopeToWire(scope), () => convert(this.client.now), options);
   }
 
   /** Sets or removes the default level of a channel or, without one, of a group. Requires the permission `manage`. */
-  async setDefaultNotifications(group: string, channel: string | undefined, level: Level | undefined, options?: CallOptions): Promise<void> {
-    const fields = { level: level === undefined ? 0 : levelNumber(level) };
+  async setDefaultNotifications(group: string, channel: string | undefined, level: Level | null | undefined, options?: CallOptions): Promise<void> {
+    const fields = { level: level === undefined || level === null ? 0 : levelNumber(level) };
     await this.setLevel({ ...scopeToWire({ group, channel }), as_default: true }, () => fields, options);
   }
 
   /** Sets or removes the user's quiet hours. They do not change the list or the badge. */
-  async setQuietHours(hours: QuietHoursInput | undefined, options?: CallOptions): Promise<void> {
-    await this.client.askInOrder('\nquiet hours', 'SetQuietHours', { hours: hours === undefined ? null : hoursToWire(hours) }, options);
+  async setQuietHours(hours: QuietHoursInput | null | undefined, options?: CallOptions): Promise<void> {
+    await this.client.askInOrder('\nquiet hours', 'SetQuietHours', { hours: hours === undefined || hours === null ? null : hoursToWire(hours) }, options);
   }
 
   // ---- devices

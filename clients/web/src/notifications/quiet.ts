@@ -1,7 +1,8 @@
 // Quiet hours: a weekly schedule in local time.
-import { arrayOf, ensure, isRecord } from '../arguments.ts';
+import { arrayOf, ensure } from '../arguments.ts';
 import { LEVELS, type Level } from '../levels.ts';
 import type { QuietHours as WireHours } from '../wire/schema.ts';
+import { ensureKeys } from './options.ts';
 
 const DAYS = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'] as const;
 
@@ -56,7 +57,7 @@ export function levelNumber(level: Level): number {
 
 /** Checks and converts quiet hours. Only the cluster checks the zone. */
 export function hoursToWire(hours: QuietHoursInput): WireHours {
-  ensure(isRecord(hours), 'hours', 'an object with start and end');
+  ensureKeys('hours', hours, ['days', 'start', 'end', 'zone', 'level']);
   const { start, end, zone = Intl.DateTimeFormat().resolvedOptions().timeZone, level = 'none' } = hours;
   const days = arrayOf('days', hours.days ?? DAYS);
   ensure(days.length > 0 && days.every((day) => DAYS.includes(day)), 'days', `one or more of ${DAYS.join(', ')}`);

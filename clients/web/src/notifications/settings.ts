@@ -3,13 +3,14 @@ import { ensure, isRecord } from '../arguments.ts';
 import { DATE_MS_MAX, type EffectiveLevel, expiryOf, LEVELS, type Level, levelOf } from '../levels.ts';
 import type { Fields, Notifications, SetNotifications } from '../wire/schema.ts';
 import type { Preferences, Setting } from './decide.ts';
+import { ensureKeys } from './options.ts';
 import { hoursFromWire, levelNumber } from './quiet.ts';
 
 /** Where a setting applies: everywhere, in a group, or in one of its channels. A row of the list is the scope of its channel. */
 export type Scope = 'global' | { group: string; channel?: string | undefined };
 
-/** A level, for good or until a time. A number is a duration in milliseconds, by the edge's clock. */
-export type SettingInput = Level | { level: Level; until?: Date | number | undefined };
+/** A level: for good, `until` a time (a `Date` or Unix milliseconds), or `forMs` milliseconds by the edge's clock. It ends within ten years. */
+export type SettingInput = Level | { level: Level; until?: Date | number | undefined; forMs?: number | undefined };
 
 /** The settings that apply in a scope, without expired ones. */
 export interface NotificationSettings extends Preferences {
@@ -24,19 +25,29 @@ export function scopeToWire(scope: Scope): Request {
   if (scope === 'global') return {};
   const isSet = (name: unknown): boolean => typeof name === 'string' && name !== '';
   ensure(isRecord(scope) && isSet(scope.group), 'scope', "'global' or an object with a group");
-  ensure(scope.channel === undefined || isSet(scope.channel), 'channel', 'a name');
+  // A row has further keys, but a misspelt `channel` must not select the group.
+  if (scope.channel === undefined) ensureKeys('scope', scope, ['group', 'channel']);
+  else ensure(isSet(scope.channel), 'channel', 'a name');
   return { group: scope.group, channel: scope.channel };
 }
 
 /** Checks a setting. The result converts it at a time, from which a duration counts. */
-export function settingToWire(setting: SettingInput | undefined): (nowMs: number) => Request {
-  if (setting === undefined) return () => ({});
-  const { level, until } = isRecord(setting) ? (setting as Exclude<SettingInput, Level>) : { level: setting as Level };
+export function settingToWire(setting: SettingInput | null | undefined): (nowMs: number) => Request {
+  if (setting === undefined || setting === null) return () => ({});
+  const options = typeof setting === 'object' ? setting : { level: setting };
+  ensureKeys('setting', options, ['level', 'until', 'forMs']);
+  const { level, until, forMs } = options;
   const fields = { level: levelNumber(level) };
-  if (until === undefined) return () => fields;
-  ensure(Number.isFinite(until instanceof Date ? until.getTime() : until), 'until', 'a Date or a number of milliseconds');
   // At least 1, which the cluster refuses as past: 0 would mean for good.
-  return (nowMs) => ({ ...fields, until_ms: Math.min(Math.max(1, Math.round(until instanceof Date ? until.getTime() : nowMs + until)), DATE_MS_MAX) });
+  const endingAt = (ms: number): Request => ({ ...fields, until_ms: Math.min(Math.max(1, Math.round(ms)), DATE_MS_MAX) });
+  if (forMs !== undefined) {
+    ensure(Number.isFinite(forMs) && forMs > 0 && until === undefined, 'forMs', 'a positive number, and not combined with until');
+    return (nowMs) => endingAt(nowMs + forMs);
+  }
+  if (until === undefined) return () => fields;
+  const untilMs = until instanceof Date ? until.getTime() : until;
+  ensure(Number.isFinite(untilMs), 'until', 'a Date or Unix milliseconds');
+  return () => endingAt(untilMs);
 }
 
 export function settingsFromWire(wire: Notifications): NotificationSettings {

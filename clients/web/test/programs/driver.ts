@@ -241,8 +241,8 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   set_channel_profile: (r) => client.setChannelProfile(r.group, r.channel, { title: r.title, topic: r.topic }),
   notifications: (r) => notifications.notifications(scopeOf(r)).then(settingsOf),
   set_notifications(r) {
-    const until = r.seconds ? r.seconds * 1_000 : dateOf(r.until_ms ?? undefined);
-    return notifications.setNotifications(scopeOf(r), r.level ? { level: r.level, until } : undefined);
+    const end = r.seconds ? { forMs: r.seconds * 1_000 } : { until: r.until_ms ?? undefined };
+    return notifications.setNotifications(scopeOf(r), r.level ? { level: r.level, ...end } : undefined);
   },
   set_default_notifications: (r) => notifications.setDefaultNotifications(r.group, r.channel ?? undefined, r.level ?? undefined),
   set_quiet_hours: ({ hours }) =>

@@ -26,7 +26,7 @@ const isRefusal = (error: unknown, codes: string[]): boolean => error instanceof
 
 /** Mutes a channel for a duration, or for good. */
 export const mute = (client: Client, place: Place, forMs?: number): Promise<void> =>
-  change(place, notifier(client).setNotifications(place, { level: 'none', until: forMs }), forMs ? Date.now() + forMs : FOREVER);
+  change(place, notifier(client).setNotifications(place, { level: 'none', forMs }), forMs ? Date.now() + forMs : FOREVER);
 
 export function unmute(client: Client, place: Place): Promise<void> {
   localMutes.set(place, undefined);
@@ -61,7 +61,7 @@ async function migrate(client: Client): Promise<void> {
       const { channel: chosen } = await notifier(client).notifications(place);
       // Read after the wait, in which the user or another window may have removed it.
       const setting = localMuteOf(place);
-      if (setting && !chosen) await notifier(client).setNotifications(place, setting);
+      if (setting && !chosen) await notifier(client).setNotifications(place, { level: setting.level, until: setting.until });
     } catch (error) {
       if (!isRefusal(error, OBSOLETE)) return;
     }
