@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Browser } from 'puppeteer-core';
+import { quietHoursReader } from '../page/src/notifications/quiet.ts';
+import type { QuietHours } from '../src/notifications/index.ts';
 import { DESKTOP, Group, PHONE, User, unique } from './app.ts';
 import { launch, PATIENCE_MS, type Told } from './browser.ts';
 import { api, link } from './cluster.ts';
-import { choose, dismiss, go, has, lacks, notifies, openAccount, recordNotifications, rowOf, textsOf } from './shell.ts';
+import { choose, dismiss, fill, go, has, lacks, notifies, openAccount, recordNotifications, rowOf, textsOf } from './shell.ts';
 
 const POLL_MS = 50;
 /** Over WebTransport, a stalled browser may lose the reason of a close, and then reconnects as if it had been offline during the sign-out. */
@@ -38,6 +40,17 @@ async function save(user: User): Promise<void> {
   await user.press('Save');
   await lacks(user, 'dialog');
 }
+
+test('a failed read of quiet hours gives the last known ones', async () => {
+  const hours: QuietHours = { days: ['sat'], start: '22:00', end: '07:00', zone: 'UTC', level: 'none' };
+  const responses = [hours, new Error('unavailable'), { ...hours, zone: 'Berlin' }];
+  const read = quietHoursReader(async () => {
+    const response = responses.shift();
+    if (response instanceof Error) throw response;
+    return response;
+  });
+  assert.deepEqual([await read(), await read(), await read()], [hours, hours, undefined]);
+});
 
 test('one user in two browsers', async (context) => {
   const [ann, bob] = [unique('ann'), unique('bob')];
@@ -86,6 +99,21 @@ test('one user in two browsers', async (context) => {
     await dismiss(phone);
   });
 
+  await context.test('saves nothing if the time zone is unknown', async () => {
+    await openAccount(phone, 'Notifications');
+    await phone.click('input[value=none]');
+    await phone.click('input[name=quiet]');
+    await fill(phone, 'input[name=zone]', 'America/Argentina/Buenos_Aires');
+    assert.ok(await phone.page.$eval('input[name=zone]', (zone) => zone.scrollWidth <= zone.clientWidth), 'the zone is clipped');
+    assert.deepEqual(await textsOf(phone, '[name=quietLevel] option'), ['Mentions', 'Mentions of my name', 'Nothing']);
+    await fill(phone, 'input[name=zone]', 'Berlin');
+    await phone.press('Save');
+    await phone.sees('.form-error', 'This time zone is unknown');
+    await phone.shoot('quiet-hours');
+    assert.equal((await api<{ level: string | null }>('GET', `../users/${ann}/notifications`)).level, null);
+    await dismiss(phone);
+  });
+
   await context.test('is notified in quiet hours only at their level', async () => {
     await openAccount(desk, 'Notifications');
     await desk.click('input[name=quiet]');
@@ -109,12 +137,18 @@ test('one user in two browsers', async (context) => {
     await notifies(phone, [`You were mentioned in general · ${group.name}`]);
   });
 
-  await context.test('sees an expiry that is beyond the range of dates', async () => {
-    await api('PUT', `../users/${ann}/groups/${group.name}/notifications`, { level: 'mentions', until_ms: Number.MAX_SAFE_INTEGER });
-    await choose(desk, `Actions for ${group.name}`, 'Notifications');
-    await has(desk, 'input[name=until]');
-    assert.equal(await desk.page.$eval('input[name=until]', (until) => until.value), '9999-12-31T23:59');
-    await save(desk);
+  await context.test('is warned that a timed level or a mute replaces a channel’s level', async () => {
+    const openMenu = (): Promise<boolean> => desk.page.$eval(row('loud'), (row) => row.dispatchEvent(new MouseEvent('contextmenu', { bubbles: true })));
+    await openMenu();
+    await desk.press('Notifications');
+    await has(desk, 'select[name=duration]');
+    await desk.page.select('select[name=duration]', '1h');
+    await desk.sees('.note', 'This replaces your choice “All messages”');
+    await dismiss(desk);
+    await openMenu();
+    await desk.press('Mute for 1 hour');
+    await desk.sees('.toast', 'The mute replaces your choice “All messages”');
+    await desk.press('Dismiss');
   });
 
   await context.test('removes a device, and is signed out by the back end', async () => {
@@ -126,6 +160,7 @@ test('one user in two browsers', async (context) => {
       await textsOf(desk, '.devices small'),
       devices.map(({ name }) => name),
     );
+    assert.match(devices[0]?.name ?? '', /^Chrome on \w+ \w+$/);
     await api('POST', `../users/${ann}/sign-out`);
     await Promise.all([desk, phone].map((user) => user.sees('.choose .note', 'You were signed out')));
   });

@@ -78,8 +78,10 @@ for (const width of WIDTHS) {
     forgive(user, /401/);
     await openAccount(user, 'Dark theme');
     await user.until('a dark page', () => getComputedStyle(document.body).backgroundColor === 'rgb(28, 29, 35)');
+    const tab = width === PHONE ? undefined : await user.openTab(name);
     await openAccount(user, 'Sign out');
     await has(user, 'form.choose');
+    await tab?.waitForSelector('form.choose');
     await (width === PHONE ? submit(user, 'name', name.toUpperCase()) : user.press(name));
     await user.sees('.account', `@${name}`);
   });

@@ -113,6 +113,20 @@ export class User {
     return user;
   }
 
+  /** Signs in as `name` in another tab of this browser, which stays in the background. */
+  async openTab(name: string): Promise<Page> {
+    const tab = await this.page.browserContext().newPage();
+    tab.setDefaultTimeout(PATIENCE_MS);
+    await serveBuilt(tab);
+    await tab.goto(link);
+    await tab.waitForFunction(() => document.activeElement?.matches('form.choose input'));
+    await tab.keyboard.sendCharacter(name);
+    await tab.keyboard.press('Enter');
+    await tab.waitForSelector('.account');
+    await this.page.bringToFront();
+    return tab;
+  }
+
   async setFocus(enabled: boolean): Promise<void> {
     await this.devices.send('Emulation.setFocusEmulationEnabled', { enabled });
   }

@@ -9,7 +9,7 @@ import { delaysSends } from './conversation/Delay.tsx';
 import { limitSentenceOf } from './errors.ts';
 import { Mentions } from './Mentions.tsx';
 import { useBadgeTitle, useDesktopNotifications } from './notifications/alerts.ts';
-import { useDevice } from './notifications/device.ts';
+import { deviceName, useDevice } from './notifications/device.ts';
 import { useLocalMutes } from './notifications/mutes.ts';
 import { ensureProfile } from './people/person.ts';
 import { Sidebar } from './sidebar/Sidebar.tsx';
@@ -24,6 +24,7 @@ import { Home } from './Welcome.tsx';
 function createClient(user: string): Client {
   return new Client({
     addresses,
+    device: deviceName(),
     token: () => token(user),
     store: indexedStore(storeName(), () => isStorageFull.set(true)),
     storeName: storeName(),

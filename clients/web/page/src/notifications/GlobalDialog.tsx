@@ -7,12 +7,14 @@ import { explain } from '../errors.ts';
 import { AppError } from '../site.ts';
 import { Field, type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
 import { useLoad } from '../ui/useLoad.ts';
-import { LevelFields, saveLevel } from './LevelFields.tsx';
+import { LevelFields, settingOf } from './LevelFields.tsx';
 import { LEVEL_NAMES } from './levels.ts';
+import { isKnownZone } from './quiet.ts';
 
 const DAYS: Record<Day, string> = { mon: 'Mon', tue: 'Tue', wed: 'Wed', thu: 'Thu', fri: 'Fri', sat: 'Sat', sun: 'Sun' };
 const EVERY_DAY = Object.keys(DAYS) as Day[];
 const NIGHTS: QuietHours = { days: EVERY_DAY, start: '22:00', end: '07:00', zone: Intl.DateTimeFormat().resolvedOptions().timeZone, level: 'none' };
+const UNKNOWN_ZONE = 'This time zone is unknown. Enter one such as Europe/Berlin.';
 
 const textOf = (hours: QuietHours | undefined): string => (hours ? [hours.days, hours.start, hours.end, hours.zone, hours.level].join() : '');
 
@@ -30,10 +32,13 @@ export function GlobalDialog(): ReactElement {
   const global = settings?.global?.level === 'all' ? undefined : settings?.global;
   const save = async (fields: Fields): Promise<void> => {
     if (!settings) return;
-    const hours = hoursOf(fields);
-    await saveLevel(fields, global, (setting) => api.setNotifications('global', setting));
-    if (textOf(hours) === textOf(settings.quietHours)) return;
-    await api.setQuietHours(hours).catch(explain('invalid_field', 'This time zone is unknown. Enter one such as Europe/Berlin.'));
+    const [setting, hours] = [settingOf(fields, global), hoursOf(fields)];
+    // Quiet hours come first, because the cluster may refuse a zone that this browser knows.
+    if (textOf(hours) !== textOf(settings.quietHours)) {
+      if (hours && !isKnownZone(hours.zone)) throw new AppError(UNKNOWN_ZONE);
+      await api.setQuietHours(hours).catch(explain('invalid_field', UNKNOWN_ZONE));
+    }
+    if (setting !== 'unchanged') await api.setNotifications('global', setting);
   };
   return (
     <FormDialog title="Notifications" action="Save" submit={save}>
@@ -72,6 +77,8 @@ function Permission(): ReactNode {
 function QuietFields({ hours }: { hours: QuietHours | undefined }): ReactElement {
   const [isOn, setOn] = useState(hours !== undefined);
   const { days, start, end, zone, level } = hours ?? NIGHTS;
+  // `all` suppresses nothing, so it is shown only if another client has set it.
+  const { all: _, ...lower } = LEVEL_NAMES;
   return (
     <>
       <label className="check divided">
@@ -93,10 +100,8 @@ function QuietFields({ hours }: { hours: QuietHours | undefined }): ReactElement
               </label>
             ))}
           </fieldset>
-          <div className="pair">
-            <Field label="Time zone" name="zone" list="zones" defaultValue={zone} required />
-            <Select label="Still notify me about" name="quietLevel" options={LEVEL_NAMES} defaultValue={level} />
-          </div>
+          <Field label="Time zone" name="zone" list="zones" defaultValue={zone} required />
+          <Select label="Still notify me about" name="quietLevel" options={level === 'all' ? LEVEL_NAMES : lower} defaultValue={level} />
           <datalist id="zones">
             {Intl.supportedValuesOf('timeZone').map((name) => (
               <option key={name} value={name} />

@@ -6,7 +6,7 @@ import { type ReactElement, useCallback } from 'react';
 import { type Fields, FormDialog, Loading, Select } from '../ui/Form.tsx';
 import { openOverlay } from '../ui/Overlay.tsx';
 import { useLoad } from '../ui/useLoad.ts';
-import { LevelFields, saveLevel } from './LevelFields.tsx';
+import { LevelFields, settingOf } from './LevelFields.tsx';
 import { describeLevel, LEVEL_NAMES } from './levels.ts';
 import { localMutes } from './mutes.ts';
 
@@ -31,12 +31,13 @@ function LevelDialog({ group, channel, title, isDirect = false }: Props): ReactE
   const inherited = effectiveLevel({ ...settings, [channel ? 'channel' : 'group']: undefined, global: undefined });
   const save = async (fields: Fields): Promise<void> => {
     if (!settings) return;
-    await saveLevel(fields, own, async (setting) => {
-      await api.setNotifications({ group, channel }, setting);
-      if (channel) localMutes.set({ group, channel }, undefined);
-    });
+    const setting = settingOf(fields, own);
     const level = (fields('default') as Level | '') || undefined;
+    // The default comes first, because the user may have lost the permission.
     if (mayManage && level !== shared) await api.setDefaultNotifications(group, channel, level);
+    if (setting === 'unchanged') return;
+    await api.setNotifications({ group, channel }, setting);
+    if (channel) localMutes.set({ group, channel }, undefined);
   };
   return (
     <FormDialog title={`Notifications for ${title}`} action="Save" submit={save}>

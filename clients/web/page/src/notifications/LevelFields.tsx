@@ -7,13 +7,13 @@ import { Field, type Fields, Select } from '../ui/Form.tsx';
 import { LEVEL_NAMES } from './levels.ts';
 
 const HOUR_MS = 3_600_000;
-/** The last minute with a four-digit year. Other clients may set a later expiry. */
-const FIELD_MS_MAX = Date.UTC(9999, 11, 31, 23, 59);
+/** The cluster refuses an expiry that is more than ten years ahead. */
+const AHEAD_MS_MAX = 10 * 365 * 24 * HOUR_MS;
 const DURATIONS = { forever: 'Until I change it', '1h': 'For 1 hour', '8h': 'For 8 hours', '24h': 'For 24 hours', time: 'Until a time…' };
 const HINTS: Partial<Record<Level, string>> = { mentions: 'Your name, your roles and @everyone' };
 
 /** A time as the value of a `datetime-local` field. */
-const fieldTimeOf = (time: Date): string => new Date(Math.min(time.getTime() - time.getTimezoneOffset() * 60_000, FIELD_MS_MAX)).toISOString().slice(0, 16);
+const fieldTimeOf = (time: Date): string => new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 
 interface Props {
   legend: string;
@@ -52,18 +52,24 @@ export function LevelFields({ legend, setting, unset, levels }: Props): ReactEle
           )}
         </div>
       )}
+      {level && duration !== 'forever' && setting && !setting.until && (
+        <p className="note">
+          This replaces your choice “{LEVEL_NAMES[setting.level]}”. Afterwards, “{unset[0]}” applies.
+        </p>
+      )}
     </>
   );
 }
 
-/** Calls `save` with the chosen setting, unless the fields are as they were: another device may have changed it meanwhile. */
-export async function saveLevel(fields: Fields, before: Setting | undefined, save: (setting: SettingInput | undefined) => Promise<void>): Promise<void> {
+/** Checks and returns the chosen setting. It is `unchanged` if the fields are as they were: another device may have changed it meanwhile. */
+export function settingOf(fields: Fields, before: Setting | undefined): SettingInput | undefined | 'unchanged' {
   const [level, duration] = [fields('level') as Level | '', fields('duration')];
   const isSameEnd = before?.until ? fields('until') === fieldTimeOf(before.until) : !level || duration === 'forever';
-  if (level === (before?.level ?? '') && isSameEnd) return;
-  if (!level || duration === 'forever') return save(level || undefined);
-  if (duration !== 'time') return save({ level, until: Number.parseInt(duration, 10) * HOUR_MS });
+  if (level === (before?.level ?? '') && isSameEnd) return 'unchanged';
+  if (!level || duration === 'forever') return level || undefined;
+  if (duration !== 'time') return { level, forMs: Number.parseInt(duration, 10) * HOUR_MS };
   const until = new Date(fields('until'));
-  if (!(until.getTime() > Date.now())) throw new AppError('Choose a time in the future.');
-  return save({ level, until });
+  const aheadMs = until.getTime() - Date.now();
+  if (!(aheadMs > 0 && aheadMs <= AHEAD_MS_MAX)) throw new AppError('Choose a time in the future, within ten years.');
+  return { level, until };
 }

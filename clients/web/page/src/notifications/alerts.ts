@@ -1,6 +1,6 @@
 // The badge count in the window's title, and desktop notifications.
 import type { Client, Listed } from '@throng/client';
-import { decide, localTime, notifier, type QuietHours, type Relevance } from '@throng/client/notifications';
+import { decide, notifier, type QuietHours, type Relevance } from '@throng/client/notifications';
 import { useChannelList, useClient } from '@throng/client/react';
 import { useEffect } from 'react';
 import { labelOf } from '../format.ts';
@@ -12,6 +12,7 @@ import { useStore } from '../state/store.ts';
 import { countsOf, readHere } from '../state/unread.ts';
 import { badgeOf, levelOf } from './levels.ts';
 import { localMutes } from './mutes.ts';
+import { quietHoursReader } from './quiet.ts';
 
 /** The part of a row's badge that is meant for the user: mentions, and all of a direct chat. */
 const personalOf = (row: Listed, user: string): number => Math.min(badgeOf(row), countsOf(row)[partner(row, user) ? 'unread' : 'mentions']);
@@ -41,27 +42,19 @@ export function useDesktopNotifications(): void {
   const client = useClient();
   useEffect(() => {
     let before: Map<string, Listed> | undefined;
-    let reading: Promise<QuietHours | undefined> | undefined;
-    // No event reports a change of quiet hours, so they are read when needed. Arrivals share a request in flight.
-    const readQuietHours = async (): Promise<QuietHours | undefined> => {
-      try {
-        const { quietHours } = await notifier(client).notifications('global');
-        return quietHours && localTime(quietHours.zone, new Date()) && quietHours;
-      } catch {
-        // The cluster has no settings, or this browser does not know the zone.
-        return undefined;
-      } finally {
-        reading = undefined;
-      }
-    };
+    // No event reports a change of quiet hours, so they are read when needed.
+    const readQuietHours = quietHoursReader(async () => (await notifier(client).notifications('global')).quietHours);
+    // Also at the start, so that a failure at the first arrival has a fallback.
+    if (globalThis.Notification?.permission === 'granted') void readQuietHours();
     return client.on('list', (list) => {
       if (!list.isCurrent) return;
       const known = before;
       before = new Map(list.all.filter((row) => row.unread > 0 || row.generation > 0).map((row) => [keyOf(row), row]));
       if (!known || !mayNotify()) return;
       for (const arrival of list.snapshot.flatMap((row) => arrivalOf(row, known.get(keyOf(row))) ?? [])) {
-        reading ??= readQuietHours();
-        reading.then((hours) => announce(client, arrival, hours)).catch((error) => console.info(`throng: no notification: ${error}`));
+        readQuietHours()
+          .then((hours) => announce(client, arrival, hours))
+          .catch((error) => console.info(`throng: no notification: ${error}`));
       }
     });
   }, [client]);

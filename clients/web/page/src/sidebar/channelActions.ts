@@ -2,7 +2,7 @@
 import type { Client, Listed } from '@throng/client';
 import { Bell, BellOff, BellRing, CheckCheck, Link2, LogOut, MailWarning, Pin, PinOff } from 'lucide-react';
 import { openLevelDialog } from '../notifications/LevelDialog.tsx';
-import { isMuted, isMutedByChoice } from '../notifications/levels.ts';
+import { isMuted, isMutedByChoice, LEVEL_NAMES } from '../notifications/levels.ts';
 import { mute, unmute } from '../notifications/mutes.ts';
 import { changeAccess, partner } from '../site.ts';
 import { navigate, route, urlOf } from '../state/route.ts';
@@ -25,6 +25,12 @@ async function markLastUnread(client: Client, { group, channel }: Listed): Promi
   else showNotice('There is no recent message from somebody else.');
 }
 
+/** A channel has one setting, so a mute replaces the user's level for it. */
+async function muteChannel(client: Client, { group, channel, level, rule }: Listed, forMs?: number): Promise<void> {
+  await mute(client, { group, channel }, forMs);
+  if (rule === 'channel_setting') showNotice(`The mute replaces your choice “${LEVEL_NAMES[level]}”. Afterwards, the default applies.`);
+}
+
 export function openChannelLevel(client: Client, row: Listed): void {
   const other = partner(row, client.user);
   openLevelDialog({ group: row.group, channel: row.channel, title: other ?? (row.title || row.channel), isDirect: other !== undefined });
@@ -43,8 +49,8 @@ export function channelActions(client: Client, row: Listed): MenuItems {
       ? { label: 'Mark read', icon: CheckCheck, run: () => client.markRead(group, channel, { epoch, seq: head }) }
       : { label: 'Mark unread', icon: MailWarning, run: () => markLastUnread(client, row) },
     isMutedByChoice(row) && { label: 'Unmute', icon: BellRing, run: () => unmute(client, place) },
-    !isMuted(row) && { label: 'Mute for 1 hour', icon: BellOff, run: () => mute(client, place, HOUR_MS) },
-    !isMuted(row) && { label: 'Mute until I unmute', icon: BellOff, run: () => mute(client, place) },
+    !isMuted(row) && { label: 'Mute for 1 hour', icon: BellOff, run: () => muteChannel(client, row, HOUR_MS) },
+    !isMuted(row) && { label: 'Mute until I unmute', icon: BellOff, run: () => muteChannel(client, row) },
     { label: 'Notifications', icon: Bell, run: () => openChannelLevel(client, row) },
     !partner(place, client.user) && { label: 'Copy link', icon: Link2, run: () => copy(urlOf(place), 'Link copied.') },
     row.private && {

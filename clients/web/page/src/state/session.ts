@@ -28,6 +28,17 @@ export function endSession(): void {
   location.reload();
 }
 
+const signOuts = new BroadcastChannel(`${SYSTEM} sign-out`);
+signOuts.onmessage = ({ data: user }) => {
+  if (user === signedIn.get()) endSession();
+};
+
+/** The windows of a browser are one device, so those of the same user sign out together. */
+export function endSessionInAllWindows(): void {
+  signOuts.postMessage(signedIn.get());
+  endSession();
+}
+
 /** Names contain no control characters, so the key is unambiguous. */
 export const keyOf = ({ group, channel }: Place): string => `${group}\n${channel}`;
 
