@@ -6,6 +6,7 @@ use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::error::ApiError;
+use crate::limits::MUTE_SECONDS_MAX;
 use crate::now_ms;
 
 /// A level, by its name.
@@ -14,13 +15,18 @@ use crate::now_ms;
 pub struct NotificationLevel(pub NotifyLevel);
 
 impl NotificationLevel {
-    /// A user's setting of this level, which must not have expired.
+    /// A user's setting of this level, which must expire within ten years or never.
     pub(super) fn until(self, until_ms: Option<u64>) -> Result<NotifySetting, ApiError> {
         let now_ms = now_ms();
         match until_ms {
             Some(until_ms) if until_ms <= now_ms => Err(ApiError::invalid(format!(
                 "`until_ms`: {until_ms} is in the past; give a time in Unix milliseconds after {now_ms}, or omit it"
             ))),
+            Some(until_ms) if until_ms - now_ms > MUTE_SECONDS_MAX * 1_000 => {
+                Err(ApiError::invalid(format!(
+                    "`until_ms`: {until_ms} is more than ten years ahead; give a time in Unix milliseconds, or omit it"
+                )))
+            }
             _ => Ok(NotifySetting::until(self.0, until_ms.unwrap_or(0))),
         }
     }
