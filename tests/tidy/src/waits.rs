@@ -85,8 +85,8 @@ const ALLOWED: &[(&str, &str)] = &[
         "how long a write lingers is what is tested; the clock is paused",
     ),
     (
-        "gateway/tests/edge/virtual_time.rs",
-        "advances a paused clock in steps",
+        "core/tests/cluster/forwarding.rs",
+        "measures time in steps, so that a pause of the process does not count",
     ),
     (
         "gateway/tests/edge/way.rs",
