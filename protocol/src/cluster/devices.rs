@@ -21,7 +21,7 @@ pub struct DeviceRequest {
 /// The operation of a [`DeviceRequest`]. Each may be retried.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeviceOperation {
-    /// Creates or replaces a device. Answered with `Reply::Done` once the previous owner of its token has lost it.
+    /// Creates or replaces a device. Answered with `Reply::Done` once it owns its token, or a concurrent claim has displaced it.
     Register {
         /// The device's name.
         name: DeviceId,
