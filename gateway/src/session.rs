@@ -22,6 +22,7 @@ mod members;
 mod memberships;
 mod mentions;
 mod notifications;
+mod online;
 mod outbox;
 mod page;
 mod preferences;

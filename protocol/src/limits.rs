@@ -193,6 +193,15 @@ pub const PROFILES_CHANGED_MAX: usize = 100;
 /// Most profile watches of a session: nearly twice the entries of an SDK's cache. The oldest is dropped.
 pub const PROFILE_WATCHES_MAX: usize = 2_000;
 
+/// Most changed messages that a `Skipped` names: 512 bytes. With more, the client revalidates its cache.
+pub const SKIPPED_CHANGES_MAX: usize = 64;
+
+/// Most typists that an `Audience` names: as many as fit in one line of a screen.
+pub const TYPISTS_NAMED_MAX: usize = 3;
+
+/// Most users in one presence request: a page of members.
+pub const ONLINE_USERS_MAX: usize = 100;
+
 /// FlatBuffers verifier: nesting of tables. The schema's deepest is 4.
 pub const VERIFIER_DEPTH_MAX: usize = 8;
 

@@ -30,6 +30,8 @@ mod notify;
 #[macro_use]
 mod opening;
 #[macro_use]
+mod presence;
+#[macro_use]
 mod profile;
 #[macro_use]
 mod rights;
@@ -39,6 +41,8 @@ mod service;
 mod session;
 #[macro_use]
 mod signal;
+#[macro_use]
+mod skipped;
 #[macro_use]
 mod subscription;
 #[macro_use]
@@ -68,17 +72,19 @@ pub use membership::*;
 pub use mention::*;
 pub use notify::*;
 pub use opening::*;
+pub use presence::*;
 pub use profile::*;
 pub use rights::*;
 pub use service::*;
 pub use session::*;
 pub use signal::*;
+pub use skipped::*;
 pub use subscription::*;
 pub use unread::*;
 pub use version::*;
 
 pub use crate::cluster::{Anchor, Direction};
-pub use crate::model::{EntryKind, Hole, Mentions, Qualities, Quote};
+pub use crate::model::{EntryKind, Hole, Mentions, OnlineState, Qualities, Quote};
 
 /// The client protocol's ALPN.
 pub const ALPN: &[u8] = b"throng/1";

@@ -99,6 +99,7 @@ mod tests {
         ServerRequest::Resume(Resume {
             request: 1,
             places: vec![place; places],
+            options: Default::default(),
         })
     }
 

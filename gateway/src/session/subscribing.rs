@@ -10,7 +10,9 @@ use throng_fanout::{Ask, SubscribeError, Subscription};
 use throng_protocol::cluster::{Anchor, ChannelInfo, Direction};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Position, Seq, Ts};
-use throng_protocol::message::{Place, RequestId, Resume, Start, Subscribe, Subscribed, Unsubscribe};
+use throng_protocol::message::{
+    Place, RequestId, Resume, Start, Subscribe, SubscribeOptions, Subscribed, Unsubscribe,
+};
 use tokio::time::Duration;
 
 use super::member::Reserved;
@@ -48,7 +50,7 @@ impl Requests {
             position: subscribe.position,
             ts: subscribe.ts,
         };
-        self.subscribe(subscribe.request, place).await
+        self.subscribe(subscribe.request, place, subscribe.options).await
     }
 
     async fn unsubscribe(&self, unsubscribe: Unsubscribe) -> Result<Answer, Refused> {
@@ -68,7 +70,12 @@ impl Requests {
     }
 
     /// Begins the deliveries of a channel.
-    pub async fn subscribe(&self, id: RequestId, place: Place) -> Result<Answer, Refused> {
+    pub async fn subscribe(
+        &self,
+        id: RequestId,
+        place: Place,
+        options: SubscribeOptions,
+    ) -> Result<Answer, Refused> {
         let mut reserved = None;
         let begun = self.begin(id, place, &mut reserved).await;
         if begun.is_err()

@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use throng_protocol::cluster::Change;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, GroupId};
-use throng_protocol::message::{Place, RequestId};
+use throng_protocol::message::{Place, RequestId, SubscribeOptions};
 use throng_protocol::session::server::ServerRequest;
 
 use super::arriving::Arrived;
@@ -52,7 +52,7 @@ pub(super) struct Work {
     sends: HashMap<SendKey, VecDeque<ServerRequest>>,
     /// Bytes of the bodies of those that wait.
     sends_bytes: usize,
-    places: VecDeque<(RequestId, Place)>,
+    places: VecDeque<(RequestId, Place, SubscribeOptions)>,
     places_running: usize,
     /// Places left of each resume.
     resumes: HashMap<RequestId, usize>,
@@ -74,7 +74,10 @@ impl Work {
             request @ (ServerRequest::Send(_) | ServerRequest::Change(_)) => self.write(requests, request),
             ServerRequest::Resume(resume) => {
                 self.resumes.insert(resume.request, resume.places.len());
-                let places = resume.places.into_iter().map(|place| (resume.request, place));
+                let places = resume
+                    .places
+                    .into_iter()
+                    .map(|place| (resume.request, place, resume.options));
                 self.places.extend(places);
                 self.start_places(requests);
             }
@@ -176,13 +179,13 @@ impl Work {
 
     fn start_places(&mut self, requests: &Requests) {
         while self.places_running < RESUME_CONCURRENCY {
-            let Some((request, place)) = self.places.pop_front() else {
+            let Some((request, place, options)) = self.places.pop_front() else {
                 return;
             };
             self.places_running += 1;
             let requests = requests.clone();
             self.running.push(Box::pin(async move {
-                let result = Box::new(requests.subscribe(request, place).await);
+                let result = Box::new(requests.subscribe(request, place, options).await);
                 Outcome::Answered {
                     request,
                     part: Part::Place,

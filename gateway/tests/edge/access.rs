@@ -83,6 +83,7 @@ fn subscribe(client: &mut Client, number: u64) -> Message {
         channel: channel(number),
         position: at(0),
         ts: Ts(0),
+        options: Default::default(),
     };
     subscribe.into()
 }
@@ -98,6 +99,7 @@ fn subscriptions(client: &mut Client, number: u64) -> Vec<Message> {
     let resume = Resume {
         request: client.next_request(),
         places: vec![place],
+        options: Default::default(),
     };
     vec![subscribe, resume.into()]
 }

@@ -195,6 +195,7 @@ async fn a_client_that_subscribes_without_end_is_held_back() {
             .say(Resume {
                 request,
                 places: vec![place.clone(); RESUME_POSITIONS_MAX],
+                options: Default::default(),
             })
             .await;
         while !matches!(client.hear().await, Message::Done(_)) {}

@@ -237,6 +237,7 @@ impl Client {
             channel: channel(number),
             position,
             ts: Ts(0),
+            options: Default::default(),
         })
         .await;
         match self.hear().await {

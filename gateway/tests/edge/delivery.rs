@@ -103,6 +103,7 @@ async fn a_position_beyond_the_log_or_of_another_epoch_begins_at_the_head() {
             channel: channel(1),
             position,
             ts: Ts(0),
+            options: Default::default(),
         })
         .await;
     let Message::Subscribed(foreign) = client.hear().await else {
@@ -199,7 +200,13 @@ async fn a_resume_answers_every_place_and_then_is_done() {
         .collect();
     places[9].channel = throng_protocol::ids::ChannelId::new("nothing").unwrap();
     let request = client.next_request();
-    client.say(Resume { request, places }).await;
+    client
+        .say(Resume {
+            request,
+            places,
+            options: Default::default(),
+        })
+        .await;
     let (mut subscribed, mut refused) = (0, 0);
     loop {
         match client.hear().await {

@@ -71,6 +71,7 @@ async fn ask(client: &mut Client, number: u64, position: Position) -> Message {
         channel: channel(number),
         position,
         ts: Ts(0),
+        options: Default::default(),
     };
     client.say(subscribe).await;
     client.hear().await

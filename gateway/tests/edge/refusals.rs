@@ -44,6 +44,7 @@ async fn a_stranger_an_unknown_group_and_an_unknown_channel_are_told_apart() {
         channel,
         position: Position::default(),
         ts: Ts(0),
+        options: Default::default(),
     };
     eve.say(ask(request, group(), channel(1))).await;
     eve.expect_refusal(302).await;
@@ -346,6 +347,7 @@ async fn a_subscription_outlives_another_request_for_it_that_fails() {
         position: Position::default(),
         // Before that one, which a page alone tells.
         ts: Ts(ts_of(Seq(1)).0 - 1),
+        options: Default::default(),
     };
     client.say(by_time).await;
     in_time("the held page", edge.core.page_held.notified()).await;
@@ -376,6 +378,7 @@ async fn a_send_after_a_join_is_not_judged_by_an_answer_from_before_it() {
         channel: channel(1),
         position: Position::default(),
         ts: Ts(0),
+        options: Default::default(),
     };
     early.say(subscribe).await;
     in_time("the held request", was_made).await.unwrap();

@@ -56,6 +56,7 @@ impl Client {
                 seq: Seq(0),
             },
             ts: Ts(0),
+            options: Default::default(),
         })
         .await;
         self.ask_for_page().await;

@@ -56,6 +56,7 @@ impl Client {
             channel: channel(number),
             position: Position::default(),
             ts: Ts(ts),
+            options: Default::default(),
         };
         self.say(subscribe).await;
         match self.hear().await {
@@ -174,7 +175,13 @@ async fn places_of_a_resume_may_be_time_stamps_and_never_both() {
     };
     let request = client.next_request();
     let places = vec![place(Position::default(), 75)];
-    client.say(Resume { request, places }).await;
+    client
+        .say(Resume {
+            request,
+            places,
+            options: Default::default(),
+        })
+        .await;
     let Message::Subscribed(subscribed) = client.hear().await else {
         panic!("not subscribed")
     };
@@ -182,7 +189,13 @@ async fn places_of_a_resume_may_be_time_stamps_and_never_both() {
     assert!(matches!(client.hear().await, Message::Done(_)));
     let request = client.next_request();
     let places = vec![place(at(3), 75)];
-    client.say(Resume { request, places }).await;
+    client
+        .say(Resume {
+            request,
+            places,
+            options: Default::default(),
+        })
+        .await;
     client.expect_refusal(105).await;
     let both = client.sync(at(3), 75);
     client.say(both).await;

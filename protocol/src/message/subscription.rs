@@ -24,6 +24,15 @@ macro_rules! subscription {
     };
 }
 
+/// The optional behaviour that a subscriber requests. The default is every entry, and typing as signals.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct SubscribeOptions {
+    /// The edge may send [`Skipped`](super::Skipped) instead of entries.
+    pub allow_skip: bool,
+    /// The edge sends [`Audience`](super::Audience) instead of typing signals.
+    pub audience: bool,
+}
+
 /// See [`Message::Subscribe`](super::Message::Subscribe).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subscribe {
@@ -37,6 +46,8 @@ pub struct Subscribe {
     pub position: Position,
     /// Not 0: begins after the last entry whose time stamp is not later, whatever the position.
     pub ts: Ts,
+    /// The optional behaviour.
+    pub options: SubscribeOptions,
 }
 
 /// Where a subscription's deliveries start, and why.
@@ -93,6 +104,8 @@ pub struct Resume {
     pub request: RequestId,
     /// The channels; 1 to `RESUME_POSITIONS_MAX`.
     pub places: Vec<Place>,
+    /// The optional behaviour, for all places.
+    pub options: SubscribeOptions,
 }
 
 /// One channel of a [`Resume`].
@@ -118,6 +131,10 @@ impl Table for Subscribe {
             channel: fields.name("channel", t.channel(), ChannelId::new)?,
             position: position(t.epoch(), t.seq()),
             ts: fields.one_place(t.epoch() != 0 || t.seq() != 0, t.ts())?,
+            options: SubscribeOptions {
+                allow_skip: t.allow_skip(),
+                audience: t.audience(),
+            },
         })
     }
 
@@ -132,6 +149,8 @@ impl Table for Subscribe {
             epoch,
             seq,
             ts: self.ts.0,
+            allow_skip: self.options.allow_skip,
+            audience: self.options.audience,
         };
         let table = v1::Subscribe::create(b, &args);
         b.finish_minimal(table);
@@ -216,6 +235,10 @@ impl Table for Resume {
         Ok(Self {
             request: t.request(),
             places,
+            options: SubscribeOptions {
+                allow_skip: t.allow_skip(),
+                audience: t.audience(),
+            },
         })
     }
 
@@ -227,6 +250,8 @@ impl Table for Resume {
             &v1::ResumeArgs {
                 request: self.request,
                 places,
+                allow_skip: self.options.allow_skip,
+                audience: self.options.audience,
             },
         );
         b.finish_minimal(table);

@@ -132,6 +132,7 @@ fn samples() -> Vec<Message> {
             channel: channel.clone(),
             position,
             ts: Ts(0),
+            options: Default::default(),
         }
         .into(),
         Subscribed {
@@ -209,6 +210,7 @@ fn samples() -> Vec<Message> {
                 position: Position::default(),
                 ts: Ts(9),
             }],
+            options: Default::default(),
         }
         .into(),
     ];
@@ -435,6 +437,7 @@ fn out_of_range_fields_are_refused_with_their_request() {
             ..position
         },
         ts: Ts(1),
+        options: Default::default(),
     };
     assert_eq!(refused(both.into()), (Code::InvalidField, 4));
     let sync = Sync {
@@ -450,7 +453,8 @@ fn out_of_range_fields_are_refused_with_their_request() {
         refused(
             Resume {
                 request: 6,
-                places: Vec::new()
+                places: Vec::new(),
+                options: Default::default()
             }
             .into()
         ),

@@ -2464,6 +2464,8 @@ impl<'a> Subscribe<'a> {
   pub const VT_EPOCH: ::flatbuffers::VOffsetT = 10;
   pub const VT_SEQ: ::flatbuffers::VOffsetT = 12;
   pub const VT_TS: ::flatbuffers::VOffsetT = 14;
+  pub const VT_ALLOW_SKIP: ::flatbuffers::VOffsetT = 16;
+  pub const VT_AUDIENCE: ::flatbuffers::VOffsetT = 18;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -2481,6 +2483,8 @@ impl<'a> Subscribe<'a> {
     builder.add_epoch(args.epoch);
     if let Some(x) = args.channel { builder.add_channel(x); }
     if let Some(x) = args.group { builder.add_group(x); }
+    builder.add_audience(args.audience);
+    builder.add_allow_skip(args.allow_skip);
     builder.finish()
   }
 
@@ -2527,6 +2531,20 @@ impl<'a> Subscribe<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<u64>(Subscribe::VT_TS, Some(0)).unwrap()}
   }
+  #[inline]
+  pub fn allow_skip(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Subscribe::VT_ALLOW_SKIP, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn audience(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Subscribe::VT_AUDIENCE, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Subscribe<'_> {
@@ -2541,6 +2559,8 @@ impl ::flatbuffers::Verifiable for Subscribe<'_> {
      .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
      .visit_field::<u64>("seq", Self::VT_SEQ, false)?
      .visit_field::<u64>("ts", Self::VT_TS, false)?
+     .visit_field::<bool>("allow_skip", Self::VT_ALLOW_SKIP, false)?
+     .visit_field::<bool>("audience", Self::VT_AUDIENCE, false)?
      .finish();
     Ok(())
   }
@@ -2552,6 +2572,8 @@ pub struct SubscribeArgs<'a> {
     pub epoch: u32,
     pub seq: u64,
     pub ts: u64,
+    pub allow_skip: bool,
+    pub audience: bool,
 }
 impl<'a> Default for SubscribeArgs<'a> {
   #[inline]
@@ -2563,6 +2585,8 @@ impl<'a> Default for SubscribeArgs<'a> {
       epoch: 0,
       seq: 0,
       ts: 0,
+      allow_skip: false,
+      audience: false,
     }
   }
 }
@@ -2597,6 +2621,14 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SubscribeBuilder<'a, 'b, A> {
     self.fbb_.push_slot::<u64>(Subscribe::VT_TS, ts, 0);
   }
   #[inline]
+  pub fn add_allow_skip(&mut self, allow_skip: bool) {
+    self.fbb_.push_slot::<bool>(Subscribe::VT_ALLOW_SKIP, allow_skip, false);
+  }
+  #[inline]
+  pub fn add_audience(&mut self, audience: bool) {
+    self.fbb_.push_slot::<bool>(Subscribe::VT_AUDIENCE, audience, false);
+  }
+  #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SubscribeBuilder<'a, 'b, A> {
     let start = _fbb.start_table();
     SubscribeBuilder {
@@ -2620,6 +2652,8 @@ impl ::core::fmt::Debug for Subscribe<'_> {
       ds.field("epoch", &self.epoch());
       ds.field("seq", &self.seq());
       ds.field("ts", &self.ts());
+      ds.field("allow_skip", &self.allow_skip());
+      ds.field("audience", &self.audience());
       ds.finish()
   }
 }
@@ -4943,6 +4977,8 @@ impl<'a> ::flatbuffers::Follow<'a> for Resume<'a> {
 impl<'a> Resume<'a> {
   pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
   pub const VT_PLACES: ::flatbuffers::VOffsetT = 6;
+  pub const VT_ALLOW_SKIP: ::flatbuffers::VOffsetT = 8;
+  pub const VT_AUDIENCE: ::flatbuffers::VOffsetT = 10;
 
   #[inline]
   pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
@@ -4956,6 +4992,8 @@ impl<'a> Resume<'a> {
     let mut builder = ResumeBuilder::new(_fbb);
     builder.add_request(args.request);
     if let Some(x) = args.places { builder.add_places(x); }
+    builder.add_audience(args.audience);
+    builder.add_allow_skip(args.allow_skip);
     builder.finish()
   }
 
@@ -4974,6 +5012,20 @@ impl<'a> Resume<'a> {
     // which contains a valid value in this slot
     unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Place>>>>(Resume::VT_PLACES, None)}
   }
+  #[inline]
+  pub fn allow_skip(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Resume::VT_ALLOW_SKIP, Some(false)).unwrap()}
+  }
+  #[inline]
+  pub fn audience(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Resume::VT_AUDIENCE, Some(false)).unwrap()}
+  }
 }
 
 impl ::flatbuffers::Verifiable for Resume<'_> {
@@ -4984,6 +5036,8 @@ impl ::flatbuffers::Verifiable for Resume<'_> {
     v.visit_table(pos)?
      .visit_field::<u64>("request", Self::VT_REQUEST, false)?
      .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Place>>>>("places", Self::VT_PLACES, false)?
+     .visit_field::<bool>("allow_skip", Self::VT_ALLOW_SKIP, false)?
+     .visit_field::<bool>("audience", Self::VT_AUDIENCE, false)?
      .finish();
     Ok(())
   }
@@ -4991,6 +5045,8 @@ impl ::flatbuffers::Verifiable for Resume<'_> {
 pub struct ResumeArgs<'a> {
     pub request: u64,
     pub places: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Place<'a>>>>>,
+    pub allow_skip: bool,
+    pub audience: bool,
 }
 impl<'a> Default for ResumeArgs<'a> {
   #[inline]
@@ -4998,6 +5054,8 @@ impl<'a> Default for ResumeArgs<'a> {
     ResumeArgs {
       request: 0,
       places: None,
+      allow_skip: false,
+      audience: false,
     }
   }
 }
@@ -5014,6 +5072,14 @@ impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ResumeBuilder<'a, 'b, A> {
   #[inline]
   pub fn add_places(&mut self, places: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Place<'b >>>>) {
     self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Resume::VT_PLACES, places);
+  }
+  #[inline]
+  pub fn add_allow_skip(&mut self, allow_skip: bool) {
+    self.fbb_.push_slot::<bool>(Resume::VT_ALLOW_SKIP, allow_skip, false);
+  }
+  #[inline]
+  pub fn add_audience(&mut self, audience: bool) {
+    self.fbb_.push_slot::<bool>(Resume::VT_AUDIENCE, audience, false);
   }
   #[inline]
   pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ResumeBuilder<'a, 'b, A> {
@@ -5035,6 +5101,8 @@ impl ::core::fmt::Debug for Resume<'_> {
     let mut ds = f.debug_struct("Resume");
       ds.field("request", &self.request());
       ds.field("places", &self.places());
+      ds.field("allow_skip", &self.allow_skip());
+      ds.field("audience", &self.audience());
       ds.finish()
   }
 }
@@ -16582,6 +16650,741 @@ impl ::core::fmt::Debug for SetActivity<'_> {
     let mut ds = f.debug_struct("SetActivity");
       ds.field("request", &self.request());
       ds.field("active", &self.active());
+      ds.finish()
+  }
+}
+pub enum SkippedOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Skipped<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Skipped<'a> {
+  type Inner = Skipped<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Skipped<'a> {
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 4;
+  pub const VT_EPOCH: ::flatbuffers::VOffsetT = 6;
+  pub const VT_PREV: ::flatbuffers::VOffsetT = 8;
+  pub const VT_SEQ: ::flatbuffers::VOffsetT = 10;
+  pub const VT_REASON: ::flatbuffers::VOffsetT = 12;
+  pub const VT_MESSAGES: ::flatbuffers::VOffsetT = 14;
+  pub const VT_CHANGED: ::flatbuffers::VOffsetT = 16;
+  pub const VT_REVALIDATE: ::flatbuffers::VOffsetT = 18;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Skipped { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args SkippedArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Skipped<'bldr>> {
+    let mut builder = SkippedBuilder::new(_fbb);
+    builder.add_seq(args.seq);
+    builder.add_prev(args.prev);
+    builder.add_channel(args.channel);
+    if let Some(x) = args.changed { builder.add_changed(x); }
+    builder.add_messages(args.messages);
+    builder.add_epoch(args.epoch);
+    builder.add_revalidate(args.revalidate);
+    builder.add_reason(args.reason);
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn channel(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Skipped::VT_CHANNEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn epoch(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Skipped::VT_EPOCH, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn prev(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Skipped::VT_PREV, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn seq(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Skipped::VT_SEQ, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn reason(&self) -> u8 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u8>(Skipped::VT_REASON, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn messages(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Skipped::VT_MESSAGES, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn changed(&self) -> Option<::flatbuffers::Vector<'a, u64>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u64>>>(Skipped::VT_CHANGED, None)}
+  }
+  #[inline]
+  pub fn revalidate(&self) -> bool {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<bool>(Skipped::VT_REVALIDATE, Some(false)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Skipped<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<u32>("epoch", Self::VT_EPOCH, false)?
+     .visit_field::<u64>("prev", Self::VT_PREV, false)?
+     .visit_field::<u64>("seq", Self::VT_SEQ, false)?
+     .visit_field::<u8>("reason", Self::VT_REASON, false)?
+     .visit_field::<u32>("messages", Self::VT_MESSAGES, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u64>>>("changed", Self::VT_CHANGED, false)?
+     .visit_field::<bool>("revalidate", Self::VT_REVALIDATE, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct SkippedArgs<'a> {
+    pub channel: u64,
+    pub epoch: u32,
+    pub prev: u64,
+    pub seq: u64,
+    pub reason: u8,
+    pub messages: u32,
+    pub changed: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u64>>>,
+    pub revalidate: bool,
+}
+impl<'a> Default for SkippedArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    SkippedArgs {
+      channel: 0,
+      epoch: 0,
+      prev: 0,
+      seq: 0,
+      reason: 0,
+      messages: 0,
+      changed: None,
+      revalidate: false,
+    }
+  }
+}
+
+pub struct SkippedBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> SkippedBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_channel(&mut self, channel: u64) {
+    self.fbb_.push_slot::<u64>(Skipped::VT_CHANNEL, channel, 0);
+  }
+  #[inline]
+  pub fn add_epoch(&mut self, epoch: u32) {
+    self.fbb_.push_slot::<u32>(Skipped::VT_EPOCH, epoch, 0);
+  }
+  #[inline]
+  pub fn add_prev(&mut self, prev: u64) {
+    self.fbb_.push_slot::<u64>(Skipped::VT_PREV, prev, 0);
+  }
+  #[inline]
+  pub fn add_seq(&mut self, seq: u64) {
+    self.fbb_.push_slot::<u64>(Skipped::VT_SEQ, seq, 0);
+  }
+  #[inline]
+  pub fn add_reason(&mut self, reason: u8) {
+    self.fbb_.push_slot::<u8>(Skipped::VT_REASON, reason, 0);
+  }
+  #[inline]
+  pub fn add_messages(&mut self, messages: u32) {
+    self.fbb_.push_slot::<u32>(Skipped::VT_MESSAGES, messages, 0);
+  }
+  #[inline]
+  pub fn add_changed(&mut self, changed: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u64>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Skipped::VT_CHANGED, changed);
+  }
+  #[inline]
+  pub fn add_revalidate(&mut self, revalidate: bool) {
+    self.fbb_.push_slot::<bool>(Skipped::VT_REVALIDATE, revalidate, false);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> SkippedBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    SkippedBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Skipped<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Skipped<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Skipped");
+      ds.field("channel", &self.channel());
+      ds.field("epoch", &self.epoch());
+      ds.field("prev", &self.prev());
+      ds.field("seq", &self.seq());
+      ds.field("reason", &self.reason());
+      ds.field("messages", &self.messages());
+      ds.field("changed", &self.changed());
+      ds.field("revalidate", &self.revalidate());
+      ds.finish()
+  }
+}
+pub enum TypistOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Typist<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Typist<'a> {
+  type Inner = Typist<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Typist<'a> {
+  pub const VT_USER: ::flatbuffers::VOffsetT = 4;
+  pub const VT_USER_NUMBER: ::flatbuffers::VOffsetT = 6;
+  pub const VT_SENT_MS: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Typist { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args TypistArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Typist<'bldr>> {
+    let mut builder = TypistBuilder::new(_fbb);
+    builder.add_sent_ms(args.sent_ms);
+    builder.add_user_number(args.user_number);
+    if let Some(x) = args.user { builder.add_user(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn user(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(Typist::VT_USER, None)}
+  }
+  #[inline]
+  pub fn user_number(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Typist::VT_USER_NUMBER, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn sent_ms(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Typist::VT_SENT_MS, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Typist<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("user", Self::VT_USER, false)?
+     .visit_field::<u64>("user_number", Self::VT_USER_NUMBER, false)?
+     .visit_field::<u64>("sent_ms", Self::VT_SENT_MS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct TypistArgs<'a> {
+    pub user: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub user_number: u64,
+    pub sent_ms: u64,
+}
+impl<'a> Default for TypistArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    TypistArgs {
+      user: None,
+      user_number: 0,
+      sent_ms: 0,
+    }
+  }
+}
+
+pub struct TypistBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> TypistBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_user(&mut self, user: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Typist::VT_USER, user);
+  }
+  #[inline]
+  pub fn add_user_number(&mut self, user_number: u64) {
+    self.fbb_.push_slot::<u64>(Typist::VT_USER_NUMBER, user_number, 0);
+  }
+  #[inline]
+  pub fn add_sent_ms(&mut self, sent_ms: u64) {
+    self.fbb_.push_slot::<u64>(Typist::VT_SENT_MS, sent_ms, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> TypistBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    TypistBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Typist<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Typist<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Typist");
+      ds.field("user", &self.user());
+      ds.field("user_number", &self.user_number());
+      ds.field("sent_ms", &self.sent_ms());
+      ds.finish()
+  }
+}
+pub enum AudienceOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Audience<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Audience<'a> {
+  type Inner = Audience<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Audience<'a> {
+  pub const VT_CHANNEL: ::flatbuffers::VOffsetT = 4;
+  pub const VT_TYPISTS: ::flatbuffers::VOffsetT = 6;
+  pub const VT_TYPING: ::flatbuffers::VOffsetT = 8;
+  pub const VT_VIEWERS: ::flatbuffers::VOffsetT = 10;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Audience { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args AudienceArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Audience<'bldr>> {
+    let mut builder = AudienceBuilder::new(_fbb);
+    builder.add_channel(args.channel);
+    builder.add_viewers(args.viewers);
+    builder.add_typing(args.typing);
+    if let Some(x) = args.typists { builder.add_typists(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn channel(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Audience::VT_CHANNEL, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn typists(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Typist<'a>>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Typist>>>>(Audience::VT_TYPISTS, None)}
+  }
+  #[inline]
+  pub fn typing(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Audience::VT_TYPING, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn viewers(&self) -> u32 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u32>(Audience::VT_VIEWERS, Some(0)).unwrap()}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Audience<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("channel", Self::VT_CHANNEL, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<Typist>>>>("typists", Self::VT_TYPISTS, false)?
+     .visit_field::<u32>("typing", Self::VT_TYPING, false)?
+     .visit_field::<u32>("viewers", Self::VT_VIEWERS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct AudienceArgs<'a> {
+    pub channel: u64,
+    pub typists: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<Typist<'a>>>>>,
+    pub typing: u32,
+    pub viewers: u32,
+}
+impl<'a> Default for AudienceArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    AudienceArgs {
+      channel: 0,
+      typists: None,
+      typing: 0,
+      viewers: 0,
+    }
+  }
+}
+
+pub struct AudienceBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> AudienceBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_channel(&mut self, channel: u64) {
+    self.fbb_.push_slot::<u64>(Audience::VT_CHANNEL, channel, 0);
+  }
+  #[inline]
+  pub fn add_typists(&mut self, typists: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<Typist<'b >>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Audience::VT_TYPISTS, typists);
+  }
+  #[inline]
+  pub fn add_typing(&mut self, typing: u32) {
+    self.fbb_.push_slot::<u32>(Audience::VT_TYPING, typing, 0);
+  }
+  #[inline]
+  pub fn add_viewers(&mut self, viewers: u32) {
+    self.fbb_.push_slot::<u32>(Audience::VT_VIEWERS, viewers, 0);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> AudienceBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    AudienceBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Audience<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Audience<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Audience");
+      ds.field("channel", &self.channel());
+      ds.field("typists", &self.typists());
+      ds.field("typing", &self.typing());
+      ds.field("viewers", &self.viewers());
+      ds.finish()
+  }
+}
+pub enum ReadOnlineOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct ReadOnline<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for ReadOnline<'a> {
+  type Inner = ReadOnline<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> ReadOnline<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_GROUP: ::flatbuffers::VOffsetT = 6;
+  pub const VT_USERS: ::flatbuffers::VOffsetT = 8;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    ReadOnline { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args ReadOnlineArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<ReadOnline<'bldr>> {
+    let mut builder = ReadOnlineBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.users { builder.add_users(x); }
+    if let Some(x) = args.group { builder.add_group(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(ReadOnline::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn group(&self) -> Option<&'a str> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<&str>>(ReadOnline::VT_GROUP, None)}
+  }
+  #[inline]
+  pub fn users(&self) -> Option<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>(ReadOnline::VT_USERS, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for ReadOnline<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<&str>>("group", Self::VT_GROUP, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, ::flatbuffers::ForwardsUOffset<&'_ str>>>>("users", Self::VT_USERS, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct ReadOnlineArgs<'a> {
+    pub request: u64,
+    pub group: Option<::flatbuffers::WIPOffset<&'a str>>,
+    pub users: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, ::flatbuffers::ForwardsUOffset<&'a str>>>>,
+}
+impl<'a> Default for ReadOnlineArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    ReadOnlineArgs {
+      request: 0,
+      group: None,
+      users: None,
+    }
+  }
+}
+
+pub struct ReadOnlineBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> ReadOnlineBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(ReadOnline::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_group(&mut self, group: ::flatbuffers::WIPOffset<&'b  str>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadOnline::VT_GROUP, group);
+  }
+  #[inline]
+  pub fn add_users(&mut self, users: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , ::flatbuffers::ForwardsUOffset<&'b  str>>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(ReadOnline::VT_USERS, users);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> ReadOnlineBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    ReadOnlineBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<ReadOnline<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for ReadOnline<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("ReadOnline");
+      ds.field("request", &self.request());
+      ds.field("group", &self.group());
+      ds.field("users", &self.users());
+      ds.finish()
+  }
+}
+pub enum OnlineOffset {}
+#[derive(Copy, Clone, PartialEq)]
+
+pub struct Online<'a> {
+  pub _tab: ::flatbuffers::Table<'a>,
+}
+
+impl<'a> ::flatbuffers::Follow<'a> for Online<'a> {
+  type Inner = Online<'a>;
+  #[inline]
+  unsafe fn follow(buf: &'a [u8], loc: usize) -> Self::Inner {
+    Self { _tab: unsafe { ::flatbuffers::Table::new(buf, loc) } }
+  }
+}
+
+impl<'a> Online<'a> {
+  pub const VT_REQUEST: ::flatbuffers::VOffsetT = 4;
+  pub const VT_STATES: ::flatbuffers::VOffsetT = 6;
+
+  #[inline]
+  pub unsafe fn init_from_table(table: ::flatbuffers::Table<'a>) -> Self {
+    Online { _tab: table }
+  }
+  #[allow(unused_mut)]
+  pub fn create<'bldr: 'args, 'args: 'mut_bldr, 'mut_bldr, A: ::flatbuffers::Allocator + 'bldr>(
+    _fbb: &'mut_bldr mut ::flatbuffers::FlatBufferBuilder<'bldr, A>,
+    args: &'args OnlineArgs<'args>
+  ) -> ::flatbuffers::WIPOffset<Online<'bldr>> {
+    let mut builder = OnlineBuilder::new(_fbb);
+    builder.add_request(args.request);
+    if let Some(x) = args.states { builder.add_states(x); }
+    builder.finish()
+  }
+
+
+  #[inline]
+  pub fn request(&self) -> u64 {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<u64>(Online::VT_REQUEST, Some(0)).unwrap()}
+  }
+  #[inline]
+  pub fn states(&self) -> Option<::flatbuffers::Vector<'a, u8>> {
+    // Safety:
+    // Created from valid Table for this object
+    // which contains a valid value in this slot
+    unsafe { self._tab.get::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'a, u8>>>(Online::VT_STATES, None)}
+  }
+}
+
+impl ::flatbuffers::Verifiable for Online<'_> {
+  #[inline]
+  fn run_verifier(
+    v: &mut ::flatbuffers::Verifier, pos: usize
+  ) -> Result<(), ::flatbuffers::InvalidFlatbuffer> {
+    v.visit_table(pos)?
+     .visit_field::<u64>("request", Self::VT_REQUEST, false)?
+     .visit_field::<::flatbuffers::ForwardsUOffset<::flatbuffers::Vector<'_, u8>>>("states", Self::VT_STATES, false)?
+     .finish();
+    Ok(())
+  }
+}
+pub struct OnlineArgs<'a> {
+    pub request: u64,
+    pub states: Option<::flatbuffers::WIPOffset<::flatbuffers::Vector<'a, u8>>>,
+}
+impl<'a> Default for OnlineArgs<'a> {
+  #[inline]
+  fn default() -> Self {
+    OnlineArgs {
+      request: 0,
+      states: None,
+    }
+  }
+}
+
+pub struct OnlineBuilder<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> {
+  fbb_: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>,
+  start_: ::flatbuffers::WIPOffset<::flatbuffers::TableUnfinishedWIPOffset>,
+}
+impl<'a: 'b, 'b, A: ::flatbuffers::Allocator + 'a> OnlineBuilder<'a, 'b, A> {
+  #[inline]
+  pub fn add_request(&mut self, request: u64) {
+    self.fbb_.push_slot::<u64>(Online::VT_REQUEST, request, 0);
+  }
+  #[inline]
+  pub fn add_states(&mut self, states: ::flatbuffers::WIPOffset<::flatbuffers::Vector<'b , u8>>) {
+    self.fbb_.push_slot_always::<::flatbuffers::WIPOffset<_>>(Online::VT_STATES, states);
+  }
+  #[inline]
+  pub fn new(_fbb: &'b mut ::flatbuffers::FlatBufferBuilder<'a, A>) -> OnlineBuilder<'a, 'b, A> {
+    let start = _fbb.start_table();
+    OnlineBuilder {
+      fbb_: _fbb,
+      start_: start,
+    }
+  }
+  #[inline]
+  pub fn finish(self) -> ::flatbuffers::WIPOffset<Online<'a>> {
+    let o = self.fbb_.end_table(self.start_);
+    ::flatbuffers::WIPOffset::new(o.value())
+  }
+}
+
+impl ::core::fmt::Debug for Online<'_> {
+  fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+    let mut ds = f.debug_struct("Online");
+      ds.field("request", &self.request());
+      ds.field("states", &self.states());
       ds.finish()
   }
 }

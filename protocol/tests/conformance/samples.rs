@@ -365,6 +365,7 @@ fn subscriptions() -> Vec<Sample> {
         channel: channel(),
         position,
         ts: Ts(0),
+        options: Default::default(),
     };
     let by_ts = Subscribe {
         ts: Ts::from_millis(TIME_MS),
@@ -486,6 +487,7 @@ fn resumptions() -> Vec<Sample> {
             Resume {
                 request: 10,
                 places: vec![place(group(), channel(), position(1, 41))],
+                options: Default::default(),
             }
             .into(),
         ),
@@ -494,6 +496,7 @@ fn resumptions() -> Vec<Sample> {
             Resume {
                 request: 11,
                 places: many_places(),
+                options: Default::default(),
             }
             .into(),
         ),
@@ -502,6 +505,7 @@ fn resumptions() -> Vec<Sample> {
             Resume {
                 request: 12,
                 places: vec![place(group(), channel(), position(1, 41)), by_ts],
+                options: Default::default(),
             }
             .into(),
         ),

@@ -78,6 +78,7 @@ fn a_resume_is_answered_for_each_place_and_then_done() {
         &frame_of(Resume {
             request: 4,
             places: places(2),
+            options: Default::default(),
         }),
     );
     session.respond(&subscribed(4, at(1, 1), Start::Resumed).into());
@@ -102,6 +103,7 @@ fn a_resume_that_is_refused_as_a_whole_has_that_one_answer() {
             &frame_of(Resume {
                 request: 4,
                 places: places(count),
+                options: Default::default(),
             }),
         );
         if allowed {
@@ -128,6 +130,7 @@ fn a_resume_that_is_refused_as_a_whole_has_that_one_answer() {
         &frame_of(Resume {
             request: 4,
             places: places(1),
+            options: Default::default(),
         }),
     );
     assert_eq!(only_error(&mut session).known_code(), Some(Code::TooManyRequests));

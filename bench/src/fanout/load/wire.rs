@@ -184,6 +184,7 @@ impl Control {
             channel,
             position: Position::default(),
             ts: Ts(0),
+            options: Default::default(),
         };
         self.say(subscribe).await?;
         match self.hear().await? {

@@ -37,7 +37,12 @@ impl ClientMachine {
         let timer = Timer::ResumeStall(self.next_request);
         self.timers.insert((now_ms + RESUME_STALL_MS, timer));
         self.request(now_ms, Purpose::Resume(left), |request| {
-            Resume { request, places }.into()
+            Resume {
+                request,
+                places,
+                options: Default::default(),
+            }
+            .into()
         });
     }
 

@@ -385,6 +385,7 @@ impl ClientMachine {
                     channel,
                     position,
                     ts,
+                    options: Default::default(),
                 }
                 .into()
             }),

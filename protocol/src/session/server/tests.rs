@@ -82,6 +82,7 @@ fn resume(request: u64) -> Resume {
     Resume {
         request,
         places: vec![place; 2],
+        options: Default::default(),
     }
 }
 
