@@ -20,8 +20,8 @@ use std::ops::ControlFlow;
 use throng_planted::planted;
 use throng_protocol::cluster::{Entry, FenceTable, Fenced};
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, SessionId, Ts, UserNumber};
-use throng_protocol::message::Start;
-use throng_protocol::model::Fence;
+use throng_protocol::message::{Start, SubscribeOptions};
+use throng_protocol::model::{DeliveryPolicy, Fence};
 
 use crate::LINGER_MS;
 use crate::copies::Copies;
@@ -59,6 +59,7 @@ pub struct ChannelFanout {
     seats: BTreeSet<(UserNumber, Seat)>,
     unused_since_ms: Option<u64>,
     encoded: u64,
+    policy: DeliveryPolicy,
 }
 
 impl ChannelFanout {
@@ -77,6 +78,7 @@ impl ChannelFanout {
             seats: BTreeSet::new(),
             unused_since_ms: Some(now_ms),
             encoded: 0,
+            policy: DeliveryPolicy::default(),
         }
     }
 
@@ -338,6 +340,15 @@ impl ChannelFanout {
 
     /// Begins a subscription, or places it anew. Nothing is handed out before [`Self::attach`].
     pub fn subscribe(&mut self, ask: Ask) -> Result<Subscription, SubscribeError> {
+        self.subscribe_with(ask, SubscribeOptions::default())
+    }
+
+    /// Like [`Self::subscribe`], with optional behaviour.
+    pub fn subscribe_with(
+        &mut self,
+        ask: Ask,
+        options: SubscribeOptions,
+    ) -> Result<Subscription, SubscribeError> {
         let open = self.open.as_ref().ok_or(SubscribeError::NotOpen)?;
         let head = open.known;
         let fence = match self.fences.judge(ask.rights) {
@@ -358,6 +369,7 @@ impl ChannelFanout {
                 ..ask.rights
             },
             ask.request,
+            options,
         );
         let begun = Subscription {
             position: Position {
@@ -373,6 +385,11 @@ impl ChannelFanout {
         self.crews.insert(ask.seat, subscriber);
         self.unused_since_ms = None;
         Ok(begun)
+    }
+
+    /// Sets the app's delivery policy for the channel.
+    pub fn set_policy(&mut self, policy: DeliveryPolicy) {
+        self.policy = policy;
     }
 
     /// The client knows of its subscription: it may be handed something, and is woken to look.

@@ -1,7 +1,7 @@
-//! Per-subscription state of a channel: a cursor, an ack and two flags.
+//! Per-subscription state of a channel: a cursor, an ack and a few flags.
 
 use throng_protocol::ids::{Seq, UserNumber};
-use throng_protocol::message::RequestId;
+use throng_protocol::message::{RequestId, SubscribeOptions};
 
 use crate::fences::Rights;
 
@@ -24,10 +24,12 @@ pub(crate) struct Subscriber {
     pub lapsed: bool,
     /// The client knows of the subscription: it may be handed something.
     pub attached: bool,
+    /// The optional behaviour that the client requested.
+    pub options: SubscribeOptions,
 }
 
 impl Subscriber {
-    pub fn new(cursor: Seq, rights: Rights, request: RequestId) -> Self {
+    pub fn new(cursor: Seq, rights: Rights, request: RequestId, options: SubscribeOptions) -> Self {
         Self {
             cursor,
             acked: cursor,
@@ -37,6 +39,7 @@ impl Subscriber {
             request,
             lapsed: false,
             attached: false,
+            options,
         }
     }
 

@@ -15,6 +15,8 @@ use throng_fanout::{
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Position, Seq, SessionId, Ts};
+use throng_protocol::message::SubscribeOptions;
+use throng_protocol::model::DeliveryPolicy;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -198,14 +200,26 @@ impl Channel {
     }
 
     /// Begins a subscription, or places it anew. Nothing is delivered before [`Self::attach`].
-    pub fn subscribe(self: &Arc<Self>, ask: Ask) -> Result<Subscription, SubscribeFailure> {
+    pub fn subscribe(
+        self: &Arc<Self>,
+        ask: Ask,
+        options: SubscribeOptions,
+    ) -> Result<Subscription, SubscribeFailure> {
         let mut inner = self.inner.lock();
         if inner.gone {
             return Err(SubscribeFailure::Gone);
         }
-        let begun = inner.fanout.subscribe(ask).map_err(SubscribeFailure::Fanout)?;
+        let begun = inner
+            .fanout
+            .subscribe_with(ask, options)
+            .map_err(SubscribeFailure::Fanout)?;
         inner.forget(ask.seat);
         Ok(begun)
+    }
+
+    /// Sets the app's delivery policy for the channel.
+    pub fn set_policy(self: &Arc<Self>, policy: DeliveryPolicy) {
+        self.inner.lock().fanout.set_policy(policy);
     }
 
     /// Lets deliveries of a subscription begin, unless it is over already.

@@ -77,7 +77,7 @@ impl Requests {
         options: SubscribeOptions,
     ) -> Result<Answer, Refused> {
         let mut reserved = None;
-        let begun = self.begin(id, place, &mut reserved).await;
+        let begun = self.begin(id, place, options, &mut reserved).await;
         if begun.is_err()
             && let Some(channel) = reserved
         {
@@ -91,6 +91,7 @@ impl Requests {
         &self,
         id: RequestId,
         place: Place,
+        options: SubscribeOptions,
         reserved: &mut Option<Arc<Channel>>,
     ) -> Result<Answer, Refused> {
         let by = Deadline::start();
@@ -132,7 +133,7 @@ impl Requests {
                 // What a shard said of a channel that has become public since is no part of the right.
                 judged: judged.filter(|_| channel.is_private()),
             };
-            match channel.subscribe(ask) {
+            match channel.subscribe(ask, options) {
                 Ok(begun) => {
                     self.member.hold(&channel, history_until(&begun));
                     let message = subscribed(id, place, &info, begun, located).into();
