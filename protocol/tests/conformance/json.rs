@@ -113,6 +113,7 @@ pub fn fields(message: &Message) -> Map<String, Value> {
         .or_else(|| crate::profiles::fields(message))
         .or_else(|| crate::notifications::fields(message))
         .or_else(|| crate::devices::fields(message))
+        .or_else(|| crate::hot_channels::fields(message))
         .or_else(|| rest(message));
     match value {
         Some(Value::Object(fields)) => fields,
@@ -182,7 +183,7 @@ fn reading(message: &Message) -> Option<Value> {
         Message::Subscribe(m) => {
             let names = json!({
                 "request": long(m.request), "group": m.group.as_str(), "channel": m.channel.as_str(),
-                "ts": long(m.ts.0),
+                "ts": long(m.ts.0), "allow_skip": m.options.allow_skip, "audience": m.options.audience,
             });
             with_position(names, m.position)
         }
@@ -205,6 +206,7 @@ fn reading(message: &Message) -> Option<Value> {
         Message::Unsubscribe(m) => json!({"request": long(m.request), "channel": long(m.channel.0)}),
         Message::Resume(m) => json!({
             "request": long(m.request), "places": m.places.iter().map(place).collect::<Value>(),
+            "allow_skip": m.options.allow_skip, "audience": m.options.audience,
         }),
         Message::Sync(m) => {
             let fields = json!({

@@ -8,6 +8,7 @@ mod client_delivery;
 mod decisions;
 mod devices;
 mod hidden;
+mod hot_channels;
 mod json;
 mod listing;
 mod lists;

@@ -65,6 +65,7 @@ pub fn files() -> Vec<(&'static str, Vec<Malformed>)> {
         ("profiles", crate::profiles::malformed()),
         ("notifications", crate::notifications::malformed()),
         ("devices", crate::devices::malformed()),
+        ("hot_channels", crate::hot_channels::malformed()),
         ("unread", crate::unread::malformed()),
         ("listing", crate::listing::malformed()),
         (

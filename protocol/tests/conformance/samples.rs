@@ -97,6 +97,7 @@ pub fn all() -> Vec<Sample> {
         crate::profiles::samples(),
         crate::notifications::samples(),
         crate::devices::samples(),
+        crate::hot_channels::samples(),
         rest(),
     ]
     .concat()
