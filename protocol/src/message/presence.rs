@@ -15,7 +15,7 @@ macro_rules! presence {
             /// Client: whether members of a group are online.
             ReadOnline = 89 asks Online of group,
             /// Server: the state of each user.
-            Online = 90 answers request,
+            Online = 91 answers request,
         }
     };
 }

@@ -178,6 +178,6 @@ pub fn malformed() -> Vec<Malformed> {
         read("read_online_of_nobody", Vec::new()),
         read("read_online_101", vec!["u".to_owned(); ONLINE_USERS_MAX + 1]),
         read("read_online_empty_name", vec![String::new()]),
-        field("online_101", 90, 8, &states),
+        field("online_101", 91, 8, &states),
     ]
 }
