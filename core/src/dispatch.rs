@@ -11,6 +11,7 @@ mod changes;
 mod channel;
 mod context;
 mod deletion;
+mod delivery;
 mod devices;
 mod digest;
 pub(crate) mod erasure;
@@ -116,6 +117,8 @@ fn is_for_users(request: &Request) -> bool {
             | GroupRequest::MembersAmong { .. }
             | GroupRequest::ListMembers { .. }
             | GroupRequest::Departed { .. }
+            | GroupRequest::Delivery { .. }
+            | GroupRequest::VisibleMembers { .. }
             | GroupRequest::Membership { .. } => true,
             _ => false,
         },
@@ -141,6 +144,7 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Mentions { .. }
             | ShardRequest::Memberships { .. }
             | ShardRequest::Read { .. }
+            | ShardRequest::Presence { .. }
             | ShardRequest::Unread { .. }
             | ShardRequest::News { .. }
             | ShardRequest::GroupNews { .. }
@@ -257,6 +261,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
             memberships::of_shard(ctx, shard, wanted).await
         }
         ShardRequest::Read { reads } => unread::mark_read(ctx, shard, reads).await,
+        ShardRequest::Presence { users } => online::states(ctx, shard, &users).await,
         ShardRequest::Unread { groups } => unread::count(ctx, shard, groups).await,
         ShardRequest::News { since } => list_updates::since(ctx, shard, since).await,
         ShardRequest::GroupChanges { since } => memberships::changes(ctx, shard, since).await,
@@ -463,7 +468,13 @@ mod tests {
             private: true,
         }
         .of(&app, &group);
-        for request in [role, list, create] {
+        let delivery = GroupRequest::SetDelivery {
+            channel: None,
+            settings: Default::default(),
+        }
+        .of(&app, &group);
+        let presence = GroupRequest::SetPresence { visible: true }.of(&app, &group);
+        for request in [role, list, create, delivery, presence] {
             assert!(!permitted(PeerId::Edge(EdgeId(1)), &request), "{request:?}");
             assert!(permitted(PeerId::Core(NodeId(1)), &request), "{request:?}");
         }

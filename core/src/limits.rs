@@ -235,6 +235,10 @@ pub const LIST_NOTIFICATIONS_MAX: usize = 100_000;
 /// they come anew.
 pub const ONLINE_PER_LANE_MAX: usize = 500_000;
 
+/// How long after its election a session shard's leader may still lack an edge's users. An edge abandons a silent leader after at most
+/// 3 s, of which the election has taken a part, and pauses for at most 1 s between attempts to reach the new one.
+pub const PRESENCE_GRACE: Duration = Duration::from_secs(4);
+
 /// Presence lanes of a node: one per edge and session shard that it leads.
 pub const PRESENCE_LANES_MAX: usize = 4_096;
 

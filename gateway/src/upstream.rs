@@ -533,12 +533,15 @@ fn changes(request: &Request) -> bool {
                 | GroupRequest::MembersAmong { .. }
                 | GroupRequest::ListMembers { .. }
                 | GroupRequest::Departed { .. }
+                | GroupRequest::Delivery { .. }
+                | GroupRequest::VisibleMembers { .. }
                 | GroupRequest::Membership { .. }
         ),
         Request::Shard { request, .. } => !matches!(
             request,
             ShardRequest::Mentions { .. }
                 | ShardRequest::Memberships { .. }
+                | ShardRequest::Presence { .. }
                 | ShardRequest::Unread { .. }
                 | ShardRequest::GroupChanges { .. }
                 | ShardRequest::Pages { .. }

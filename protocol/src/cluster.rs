@@ -12,6 +12,7 @@ mod apps;
 mod arrival;
 mod backup;
 mod codes;
+mod delivery;
 mod devices;
 mod digest;
 mod erasure;
@@ -60,6 +61,7 @@ pub use access::{
 pub use apps::{APPS_PAGE_MAX, AppChange, AppOutcome, AppSummary, AppsReply, AppsRequest};
 pub use arrival::{Arrival, FoundChannel};
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
+pub use delivery::DeliverySettings;
 pub use devices::{DeviceOperation, DeviceReply, DeviceRequest};
 pub use digest::DigestReply;
 pub use erasure::{
@@ -93,8 +95,8 @@ pub use pages::{
 };
 pub use presence::{
     ADDRESS_BYTES_MAX, DEVICE_READS_MAX, DEVICE_READS_PER_FRAME, DeviceRead, DeviceReads, EDGE_PLACE_SINCE,
-    EdgePlace, OnlineAt, PRESENCE_BEAT, PRESENCE_LANE, PresenceEvent, PresenceRequest, ROW_CHANGES_SINCE,
-    RowChange, SIGN_OUTS_SINCE, group_mark,
+    EdgePlace, OnlineAt, PRESENCE_BEAT, PRESENCE_LANE, PRESENCE_UNSUPPORTED, PresenceEvent, PresenceRequest,
+    ROW_CHANGES_SINCE, RowChange, SIGN_OUTS_SINCE, group_mark,
 };
 pub use profile::{
     AppSettings, AppSettingsUpdate, ChangedProfiles, Heading, HeadingUpdate, ProfileReply, ProfileRequest,
@@ -347,6 +349,9 @@ pub struct GroupInfo {
     /// The interval between its list updates, in seconds; 0 for the default.
     #[serde(with = "encoding::Since::<3>")]
     pub list_interval_s: u8,
+    /// Whether its members may query each other's presence.
+    #[serde(with = "encoding::Since::<3>")]
+    pub presence_visible: bool,
 }
 
 /// A member of a group.

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use throng_protocol::cluster::{
-    Answer, FenceRequest, MetaRequest, PeerId, Refusal, Reply, Request, ShardRequest, UserRequest,
+    Answer, FenceRequest, GroupRequest, MetaRequest, PeerId, Refusal, Reply, Request, ShardRequest,
+    UserRequest,
 };
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{NodeId, ShardId};
@@ -185,6 +186,18 @@ async fn attempt(
                 request: FenceRequest::SetListInterval { .. },
                 ..
             } => Err(super::fences::interval_needs_upgrade()),
+            Request::Group {
+                request: GroupRequest::Delivery { .. } | GroupRequest::SetDelivery { .. },
+                ..
+            } => Err(super::delivery::needs_upgrade()),
+            Request::Group {
+                request: GroupRequest::SetPresence { .. },
+                ..
+            }
+            | Request::Shard {
+                request: ShardRequest::Presence { .. },
+                ..
+            } => Err(super::online::needs_upgrade()),
             Request::Push(_) => Err(super::push::needs_upgrade()),
             Request::Devices(request) => super::devices::before_upgrade(&request.operation, false),
             _ => Err(refused(Code::Unavailable, error.to_string())),

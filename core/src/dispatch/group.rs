@@ -2,9 +2,10 @@
 
 use throng_protocol::cluster::{Answer, GroupRequest, PeerId};
 use throng_protocol::ids::{AppId, GroupId, GroupRef};
+use throng_state::command::SetDelivery;
 
 use super::Context;
-use super::{access, management, members, memberships, mentions};
+use super::{access, delivery, management, members, memberships, mentions, online};
 
 pub(super) async fn execute(
     ctx: &Context,
@@ -13,6 +14,10 @@ pub(super) async fn execute(
     group: GroupId,
     request: GroupRequest,
 ) -> Answer {
+    let of = GroupRef {
+        app: &app,
+        group: &group,
+    };
     match request {
         GroupRequest::CreateGroup { user, number } => {
             management::create_group(ctx, peer, app, group, user, number).await
@@ -33,39 +38,27 @@ pub(super) async fn execute(
         GroupRequest::Roles => management::roles(ctx, &app, &group).await,
         GroupRequest::Extent { user } => mentions::extent(ctx, &app, &group, user.as_ref()).await,
         GroupRequest::ReadAccess { question } => access::read(ctx, &app, &group, question).await,
-        GroupRequest::Accessible { number, channels } => {
-            access::accessible(
-                ctx,
-                GroupRef {
-                    app: &app,
-                    group: &group,
-                },
-                number,
-                channels,
-            )
-            .await
-        }
+        GroupRequest::Accessible { number, channels } => access::accessible(ctx, of, number, channels).await,
         GroupRequest::MemberChannels { number, after } => {
-            access::member_channels(
-                ctx,
-                GroupRef {
-                    app: &app,
-                    group: &group,
-                },
-                number,
-                after,
-            )
-            .await
+            access::member_channels(ctx, of, number, after).await
         }
-        GroupRequest::Membership { number, after } => {
-            let of = GroupRef {
-                app: &app,
-                group: &group,
-            };
-            memberships::of_group(ctx, of, number, after).await
-        }
+        GroupRequest::Membership { number, after } => memberships::of_group(ctx, of, number, after).await,
         GroupRequest::MembersAmong { users } => management::members_among(ctx, &app, &group, users).await,
         GroupRequest::ListMembers { by, query } => members::list(ctx, &app, &group, by, &query).await,
         GroupRequest::Departed { users } => members::departed(ctx, &app, &group, &users).await,
+        GroupRequest::Delivery { channel } => delivery::read(ctx, &app, &group, channel.as_ref()).await,
+        GroupRequest::SetDelivery { channel, settings } => {
+            let set = SetDelivery {
+                app,
+                group,
+                channel,
+                settings,
+            };
+            delivery::set(ctx, set).await
+        }
+        GroupRequest::SetPresence { visible } => online::set_visible(ctx, app, group, visible).await,
+        GroupRequest::VisibleMembers { by, users } => {
+            online::visible_members(ctx, &app, &group, by, &users).await
+        }
     }
 }

@@ -1,10 +1,18 @@
-//! The operator's query for the edges at which a user is online.
+//! Presence queries. Operators get the edges at which a user is online; apps get only whether users are online.
 
-use throng_protocol::cluster::{Answer, Reply};
-use throng_protocol::ids::{AppId, UserId, UserNumber};
-use throng_protocol::placement::PlacementKey;
+use throng_protocol::cluster::{Answer, PRESENCE_UNSUPPORTED, Refusal, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, GroupId, GroupRef, ShardId, UserId, UserNumber};
+use throng_protocol::limits::ONLINE_USERS_MAX;
+use throng_protocol::model::Level;
+use throng_protocol::placement::{PlacementKey, Plane};
+use throng_state::command::ManagementCommand;
+use throng_state::query;
 
-use super::Context;
+use super::upgrade::settled_level;
+use super::{Context, delivery};
+use crate::limits::PRESENCE_GRACE;
+use crate::refusal::{accepted, refused, unexpected};
 
 /// The edges at which a user has sessions, which the leader of the user's session shard has heard. A node that has led it
 /// for less than a moment may not have heard all of them yet.
@@ -15,4 +23,58 @@ pub(super) async fn edges(ctx: &Context, app: &AppId, user: &UserId, number: Use
     };
     ctx.cluster.replica(shard.id)?.check_lease().await?;
     Ok(Reply::Online(Some(ctx.presence.edges_of(shard.id, number))))
+}
+
+/// Whether users of a session shard are online. A new leader reports nobody as offline, because edges may still be reconnecting.
+pub(super) async fn states(ctx: &Context, shard: ShardId, users: &[UserNumber]) -> Answer {
+    check_count(users)?;
+    let replica = ctx.cluster.replica_of(shard, Plane::Session)?;
+    replica.check_lease().await?;
+    let leadership = replica.handle().leadership();
+    let have_reported = leadership.leads
+        && leadership
+            .since
+            .is_some_and(|since| since.elapsed() >= PRESENCE_GRACE);
+    Ok(Reply::Presence(ctx.presence.states(shard, users, have_reported)))
+}
+
+/// The users whose presence a member may query.
+pub(super) async fn visible_members(
+    ctx: &Context,
+    app: &AppId,
+    group: &GroupId,
+    by: UserNumber,
+    users: &[UserNumber],
+) -> Answer {
+    check_count(users)?;
+    let replica = ctx.cluster.group_replica(app, group)?;
+    replica.linearize().await?;
+    if !settled_level(ctx, &replica, Level::stores_delivery_policies)?.stores_delivery_policies() {
+        return Err(needs_upgrade());
+    }
+    match replica.read(|view| query::visible_members(view, GroupRef { app, group }, by, users))? {
+        Ok((version, members)) => Ok(Reply::MembersAmong { version, members }),
+        Err(refusal) => Err(unexpected(&accepted(refusal)?)),
+    }
+}
+
+/// Sets whether a group's members may query each other's presence.
+pub(super) async fn set_visible(ctx: &Context, app: AppId, group: GroupId, visible: bool) -> Answer {
+    let replica = ctx.cluster.group_replica(&app, &group)?;
+    let command = ManagementCommand::SetPresence { app, group, visible };
+    delivery::write(ctx, &replica, command, needs_upgrade).await?;
+    Ok(Reply::Done)
+}
+
+/// The refusal below cluster version 3.
+pub(super) fn needs_upgrade() -> Refusal {
+    refused(Code::NotSupported, PRESENCE_UNSUPPORTED)
+}
+
+fn check_count(users: &[UserNumber]) -> Result<(), Refusal> {
+    if users.len() <= ONLINE_USERS_MAX {
+        return Ok(());
+    }
+    let text = format!("{} users exceed the limit of {ONLINE_USERS_MAX}", users.len());
+    Err(refused(Code::InvalidField, text))
 }

@@ -222,6 +222,19 @@ impl Presence {
         found.into_values().collect()
     }
 
+    /// Whether each user has a session at any edge. Unless all edges `have_reported`, users who are not found are left out.
+    pub fn states(
+        &self,
+        shard: ShardId,
+        users: &[UserNumber],
+        have_reported: bool,
+    ) -> Vec<(UserNumber, bool)> {
+        let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
+        let is_online = |user| edges.iter().any(|edge| edge.online.read().contains(user));
+        let states = users.iter().map(|user| (*user, is_online(user)));
+        states.filter(|(_, online)| *online || have_reported).collect()
+    }
+
     /// Whether a user has an active session at any edge.
     pub fn is_active(&self, shard: ShardId, user: UserNumber) -> bool {
         let edges = self.edges.read().get(&shard).cloned().unwrap_or_default();
@@ -370,6 +383,19 @@ mod tests {
         assert_eq!(presence.edges_of(ShardId(8), ANN), []);
         second.leave(&[ANN]);
         assert_eq!(presence.edges_of(SHARD, ANN), both[..1]);
+    }
+
+    #[test]
+    fn a_user_is_offline_only_once_all_edges_have_reported() {
+        let presence = Presence::default();
+        let [first, second] = [1, 2].map(|id| presence.open(SHARD, edge(id)));
+        first.enter(&[ANN]);
+        second.enter(&[BOB]);
+        let states = |have_reported| presence.states(SHARD, &[EVE, BOB, ANN], have_reported);
+        assert_eq!(states(false), [(BOB, true), (ANN, true)]);
+        assert_eq!(states(true), [(EVE, false), (BOB, true), (ANN, true)]);
+        presence.close(SHARD, &second);
+        assert_eq!(states(true), [(EVE, false), (BOB, false), (ANN, true)]);
     }
 
     #[test]

@@ -62,6 +62,8 @@ pub(crate) struct Leadership {
     pub leads: bool,
     /// The term.
     pub term: u64,
+    /// When the other fields last changed; `None` if they never have.
+    pub since: Option<Instant>,
 }
 
 /// What a replica's Raft group says of itself.
@@ -651,11 +653,15 @@ async fn track_leadership(raft: Raft, me: Member, sender: watch::Sender<Leadersh
                 leader: metrics.current_leader.map(|id| Member::of(id).node),
                 leads: metrics.state == ServerState::Leader && metrics.current_leader == Some(me.id()),
                 term: metrics.vote.leader_id.term,
+                since: sender.borrow().since,
             }
         };
         sender.send_if_modified(|known| {
             let changed = *known != now;
-            *known = now;
+            if changed {
+                let since = Some(Instant::now());
+                *known = Leadership { since, ..now };
+            }
             changed
         });
         if metrics.changed().await.is_err() {

@@ -39,9 +39,9 @@ mod tests {
 
     fn at(term: u64, leads: bool) -> Leadership {
         Leadership {
-            leader: None,
             leads,
             term,
+            ..Leadership::default()
         }
     }
 

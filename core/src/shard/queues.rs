@@ -157,8 +157,10 @@ fn management_flow(command: &ManagementCommand) -> Option<Flow> {
         | C::Access { app, group, .. }
         | C::Push(PushCommand::SetPolicy { app, group, .. })
         | C::SetListInterval { app, group, .. }
+        | C::SetPresence { app, group, .. }
         | C::SetLimits { app, group, .. } => Some(Flow::group(app, group)),
         C::SetRetention(set) => Some(Flow::group(&set.app, &set.group)),
+        C::SetDelivery(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetHeading(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetNotifyDefault(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetProfile(set) => Some(Flow::app(&set.app)),

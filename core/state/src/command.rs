@@ -11,7 +11,9 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{AppSettingsUpdate, HeadingUpdate, KeepChange, RuleChange, UserProfileUpdate};
+use throng_protocol::cluster::{
+    AppSettingsUpdate, DeliverySettings, HeadingUpdate, KeepChange, RuleChange, UserProfileUpdate,
+};
 use throng_protocol::encoding::{self, As, Since};
 use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, Epoch, GroupId, Position, RoleId, Seq, ShardId, UserId,
@@ -85,7 +87,11 @@ impl Command {
             Self::Meta(MetaCommand::ChangePush { .. }) | Self::Management(ManagementCommand::Push(_)) => {
                 Level::THIRD
             }
-            Self::Management(ManagementCommand::SetListInterval { .. }) => Level::THIRD,
+            Self::Management(
+                ManagementCommand::SetListInterval { .. }
+                | ManagementCommand::SetDelivery(_)
+                | ManagementCommand::SetPresence { .. },
+            ) => Level::THIRD,
             _ => Level::FIRST,
         }
     }
@@ -450,6 +456,30 @@ pub enum ManagementCommand {
         /// The interval.
         seconds: u8,
     },
+    /// Replaces the delivery settings of a group or a channel. Answer: `Done`.
+    SetDelivery(SetDelivery),
+    /// Sets whether a group's members may query each other's presence. Answer: `Done`.
+    SetPresence {
+        /// The app.
+        app: AppId,
+        /// The group.
+        group: GroupId,
+        /// Whether they may.
+        visible: bool,
+    },
+}
+
+/// New delivery settings of a group or a channel.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetDelivery {
+    /// The app.
+    pub app: AppId,
+    /// The group.
+    pub group: GroupId,
+    /// The channel; `None` for the group.
+    pub channel: Option<ChannelId>,
+    /// The settings.
+    pub settings: DeliverySettings,
 }
 
 /// An update of a user's profile, on the shard of the user's directory entry.

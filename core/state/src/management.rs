@@ -6,6 +6,7 @@ pub(crate) mod access;
 pub(crate) mod access_history;
 mod channel;
 mod decide;
+pub(crate) mod delivery;
 mod directory;
 mod end;
 pub(crate) mod erase;
@@ -19,6 +20,7 @@ mod member;
 pub(crate) mod membership;
 mod mute;
 pub(crate) mod notifications;
+pub(crate) mod presence;
 mod profile;
 mod push;
 pub(crate) mod role;
@@ -99,6 +101,8 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
         Command::SetListInterval { app, group, seconds } => {
             list_interval::set(view, GroupRef { app, group }, *seconds, effects)
         }
+        Command::SetDelivery(set) => delivery::set(view, set, effects),
+        Command::SetPresence { app, group, visible } => presence::set(view, app, group, *visible, effects),
         Command::Push(command) => push::apply(view, command, effects),
         Command::Purge => purge::purge_small(view, effects),
         Command::OutboxAcked { target, through } => outbox::acknowledge(view, *target, *through, effects),

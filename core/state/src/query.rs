@@ -34,6 +34,8 @@ use crate::management::membership as memberships_of_users;
 use crate::message::recount;
 use crate::{ApplyError, View, purge};
 
+pub use crate::management::delivery::delivery_policy;
+pub use crate::management::presence::visible_members;
 pub use crate::message::changes::ChangesWanted;
 pub use crate::message::page::PageWanted;
 pub use crate::message::rights::Right;

@@ -83,6 +83,10 @@ pub(super) fn flow_of(request: &Request) -> Option<Flow> {
             group,
             request: FenceRequest::Kick { .. } | FenceRequest::Mute { .. },
         } => Some(Flow::group(app, group).with(Priority::Moderation)),
+        Request::Group {
+            request: GroupRequest::Delivery { .. },
+            ..
+        } => None,
         Request::Group { app, group, .. }
         | Request::Fence { app, group, .. }
         | Request::Profile(
@@ -148,6 +152,7 @@ fn shard_flow(request: &ShardRequest) -> Option<Flow> {
         | ShardRequest::Groups { app, .. }
         | ShardRequest::Deletion { app, .. } => Some(Flow::app(app)),
         ShardRequest::Read { .. }
+        | ShardRequest::Presence { .. }
         | ShardRequest::News { .. }
         | ShardRequest::GroupNews { .. }
         | ShardRequest::GroupChanges { .. }

@@ -150,6 +150,8 @@ pub struct State {
     pub upgrading: Mutex<Option<ShardId>>,
     /// While set, management does not say how far the group is.
     pub no_extent: AtomicBool,
+    /// The reads of delivery policies: the channel and the time of each.
+    pub policy_reads: watch::Sender<Vec<(Option<ChannelId>, tokio::time::Instant)>>,
     /// While set, the list of erased users is unavailable.
     pub no_erasures: AtomicBool,
     /// Signals to users, wherever they are online.
@@ -221,6 +223,7 @@ impl State {
             read_commands: AtomicUsize::new(0),
             upgrading: Mutex::default(),
             no_extent: AtomicBool::new(false),
+            policy_reads: watch::Sender::default(),
             no_erasures: AtomicBool::new(false),
             presence: Presence::default(),
             hidden: Mutex::default(),

@@ -15,6 +15,10 @@ use crate::ids::{AppId, ChannelId, EdgeId, GroupId, Region, ShardId, UserNumber}
 /// The kind of a lane that carries [`PresenceRequest`]s one way and [`PresenceEvent`]s the other, one per frame.
 pub const PRESENCE_LANE: u8 = 3;
 
+/// The text of the refusal of presence for clients below cluster version 3.
+pub const PRESENCE_UNSUPPORTED: &str =
+    "presence needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
+
 /// How often a node says over a lane that it leads the shard still. A few bytes, and what bounds how long users cannot be
 /// signalled to after their shard's leader has died.
 pub const PRESENCE_BEAT: Duration = Duration::from_millis(500);

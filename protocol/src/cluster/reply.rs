@@ -272,6 +272,16 @@ pub enum Reply {
         /// The requested groups that have changed.
         groups: Vec<super::GroupUpdate>,
     },
+    /// To `Delivery` and `SetDelivery`.
+    Delivery {
+        /// The settings of exactly that group or channel.
+        own: super::DeliverySettings,
+        /// The policy in effect there.
+        #[serde(with = "crate::encoding::DeliveryPolicy")]
+        effective: crate::model::DeliveryPolicy,
+    },
+    /// To `Presence`: whether each user is online. The state of a user who is left out is unknown.
+    Presence(Vec<(UserNumber, bool)>),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

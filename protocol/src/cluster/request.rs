@@ -237,6 +237,30 @@ pub enum GroupRequest {
         /// Each user with the group version of the grant, at most [`DEPARTED_CHECK_MAX`](super::DEPARTED_CHECK_MAX).
         users: Vec<(UserNumber, u64)>,
     },
+    /// The delivery policy of the group or of a channel, under the leader's lease.
+    Delivery {
+        /// The channel; `None` for the group.
+        channel: Option<ChannelId>,
+    },
+    /// Replaces the delivery settings of the group or of a channel. Answered with `Delivery`. Idempotent; not from edges.
+    SetDelivery {
+        /// The channel; `None` for the group.
+        channel: Option<ChannelId>,
+        /// The new settings.
+        settings: super::DeliverySettings,
+    },
+    /// Sets whether members may query each other's presence. Answered with `Done`. Idempotent; not from edges.
+    SetPresence {
+        /// Whether they may.
+        visible: bool,
+    },
+    /// Authorizes a member's presence query. Answered with `MembersAmong`. Linearizable.
+    VisibleMembers {
+        /// The requesting member.
+        by: UserNumber,
+        /// At most [`ONLINE_USERS_MAX`](crate::limits::ONLINE_USERS_MAX).
+        users: Vec<UserNumber>,
+    },
 }
 
 impl GroupRequest {
@@ -540,6 +564,11 @@ pub enum ShardRequest {
     GroupChanges {
         /// After this log index.
         since: u64,
+    },
+    /// Whether users of one session shard are online, under the leader's lease. Answered with `Presence`.
+    Presence {
+        /// At most [`ONLINE_USERS_MAX`](crate::limits::ONLINE_USERS_MAX).
+        users: Vec<UserNumber>,
     },
 }
 

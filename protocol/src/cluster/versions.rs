@@ -104,6 +104,18 @@ impl Request {
                 request: super::GroupRequest::ListMembers { .. } | super::GroupRequest::Departed { .. },
                 ..
             } => Some(THIRD_LEVEL_SINCE),
+            Self::Group {
+                request:
+                    super::GroupRequest::Delivery { .. }
+                    | super::GroupRequest::SetDelivery { .. }
+                    | super::GroupRequest::SetPresence { .. }
+                    | super::GroupRequest::VisibleMembers { .. },
+                ..
+            }
+            | Self::Shard {
+                request: ShardRequest::Presence { .. },
+                ..
+            } => Some(THIRD_LEVEL_SINCE),
             Self::Fence {
                 request: super::FenceRequest::SetListInterval { .. },
                 ..

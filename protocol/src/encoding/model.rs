@@ -249,7 +249,24 @@ pub struct ClusterMap {
     shards: Vec<placement::ShardInfo>,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "model::DeliveryMode")]
+pub enum DeliveryMode {
+    Auto,
+    Complete,
+    Direct,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "model::DeliveryPolicy")]
+pub struct DeliveryPolicy {
+    #[serde(with = "DeliveryMode")]
+    mode: model::DeliveryMode,
+    max_rate: u32,
+}
+
 shape_of! {
+    DeliveryMode => model::DeliveryMode;
     ChannelInfo => model::ChannelInfo;
     EntryKind => model::EntryKind;
     Hole => model::Hole;

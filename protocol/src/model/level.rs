@@ -78,6 +78,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether management shards store delivery policies and the visibility of presence.
+    #[inline]
+    pub fn stores_delivery_policies(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether management shards index memberships by user.
     #[inline]
     pub fn indexes_memberships(self) -> bool {

@@ -4,6 +4,7 @@ use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
 use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
 use throng_protocol::listing::{LastContent, LastMessage, NewsItem, NewsRow};
+use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
 use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, ShardInfo};
 use throng_protocol::rate_limit::Subject;
 
@@ -30,6 +31,7 @@ pub fn add(samples: &mut Samples) {
         log_reads(),
         sessions(),
         list_updates(),
+        delivery_and_presence(),
         vec![Reply::Erasure(ErasureReply::Step(None))],
         vec![Reply::Profile(ProfileReply::Heading(Heading::default()))],
         vec![Reply::Limits(LimitsReply::Changed)],
@@ -202,6 +204,7 @@ fn management() -> Vec<Reply> {
             limits: limits(),
             closed: true,
             list_interval_s: 30,
+            presence_visible: true,
         }),
         Reply::Groups(vec![group()]),
         Reply::Channels(vec![listed_channel()]),
@@ -492,6 +495,18 @@ fn list_updates() -> Vec<Reply> {
             index: 20,
             groups: vec![group_update(row.last)],
         },
+    ]
+}
+
+fn delivery_and_presence() -> Vec<Reply> {
+    let own = DeliverySettings {
+        mode: Some(DeliveryMode::Complete),
+        max_rate: None,
+    };
+    let effective = own.over(DeliveryPolicy::default());
+    vec![
+        Reply::Delivery { own, effective },
+        Reply::Presence(vec![(NUMBER, true), (OTHER, false)]),
     ]
 }
 

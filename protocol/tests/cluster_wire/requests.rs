@@ -3,6 +3,7 @@
 use throng_protocol::block::Block;
 use throng_protocol::cluster::*;
 use throng_protocol::ids::*;
+use throng_protocol::model::DeliveryMode;
 
 use crate::sample::Samples;
 use crate::values::*;
@@ -12,7 +13,7 @@ pub fn add(samples: &mut Samples) {
     let of_node = |request| Request::Node(NodeRequest::Nodes(request));
     samples.requests(meta(), Request::Meta);
     apps(samples);
-    samples.requests(groups(), of_group);
+    samples.requests([groups(), delivery_and_presence()].concat(), of_group);
     samples.requests(member_queries(), |query| {
         of_group(GroupRequest::ListMembers { by: NUMBER, query })
     });
@@ -180,6 +181,26 @@ fn groups() -> Vec<GroupRequest> {
         },
         GroupRequest::Departed {
             users: vec![(number, 7), (OTHER, 300)],
+        },
+    ]
+}
+
+fn delivery_and_presence() -> Vec<GroupRequest> {
+    vec![
+        GroupRequest::Delivery {
+            channel: Some(channel()),
+        },
+        GroupRequest::SetDelivery {
+            channel: Some(channel()),
+            settings: DeliverySettings {
+                mode: Some(DeliveryMode::Direct),
+                max_rate: Some(300),
+            },
+        },
+        GroupRequest::SetPresence { visible: true },
+        GroupRequest::VisibleMembers {
+            by: NUMBER,
+            users: vec![OTHER],
         },
     ]
 }
@@ -466,6 +487,7 @@ fn shard_reads() -> Vec<ShardRequest> {
         },
         ShardRequest::News { since: 20 },
         ShardRequest::GroupChanges { since: 20 },
+        ShardRequest::Presence { users: vec![NUMBER] },
         ShardRequest::GroupNews {
             since: 20,
             groups: vec![21],

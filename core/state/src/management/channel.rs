@@ -1,6 +1,7 @@
 //! Channel creation. Names and numbers are assigned here; a message shard opens the log when the outbox
 //! notifies it.
 
+use throng_protocol::cluster::DeliverySettings;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, GroupId, GroupRef, ShardId, UserNumber};
 use throng_protocol::model::{ChannelInfo, GroupLimits, Permissions, Retention};
@@ -163,6 +164,7 @@ pub(super) fn create_channel(
                 private,
                 ..ChannelAccess::default()
             },
+            delivery: DeliverySettings::default(),
         },
     );
     effects.put(keys::channel_counter(), &counter);

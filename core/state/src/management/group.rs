@@ -1,5 +1,6 @@
 //! Group creation and lookup.
 
+use throng_protocol::cluster::DeliverySettings;
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, GroupRef, UserId, UserNumber};
 use throng_protocol::model::GroupLimits;
@@ -59,6 +60,8 @@ pub(super) fn create_group(
             closed: false,
             creator_lists_members: effects.level().lists_members(),
             list_interval_s: 0,
+            delivery: DeliverySettings::default(),
+            presence_visible: false,
         },
     );
     effects.put(

@@ -1,5 +1,7 @@
 //! The records of the management plane.
 
+use throng_protocol::cluster::DeliverySettings;
+
 use super::*;
 
 /// User numbers `start..end`.
@@ -62,6 +64,12 @@ pub struct GroupRecord {
     /// The interval between list updates, in seconds; 0 for the default.
     #[serde(with = "Since::<3>")]
     pub list_interval_s: u8,
+    /// The delivery settings that its channels inherit.
+    #[serde(with = "Since::<3>")]
+    pub delivery: DeliverySettings,
+    /// Whether its members may query each other's presence.
+    #[serde(with = "Since::<3>")]
+    pub presence_visible: bool,
 }
 
 /// Management: a group of this name was deleted, and there is no other yet.
@@ -97,6 +105,9 @@ pub struct ChannelRecord {
     pub retention: Retention,
     /// Who gets in.
     pub access: ChannelAccess,
+    /// The delivery settings that override the group's.
+    #[serde(with = "Since::<3>")]
+    pub delivery: DeliverySettings,
 }
 
 /// Who gets into a channel, apart from the members on its list, who are [`ListedRecord`]s.

@@ -107,6 +107,8 @@ fn a_kick_ends_the_membership_and_tells_each_shard_with_channels_once() {
                         closed: false,
                         creator_lists_members: false,
                         list_interval_s: 0,
+                        delivery: Default::default(),
+                        presence_visible: false,
                         default_channel: None,
                         epoch: Epoch(1),
                         private: 0,

@@ -11,6 +11,7 @@ mod changes;
 mod clocks;
 mod decoding;
 mod deletion;
+mod delivery;
 mod device_model;
 mod devices;
 mod end;

@@ -29,6 +29,8 @@ fn group_record(version: u64, members: u64, channels: u32) -> GroupRecord {
         closed: false,
         creator_lists_members: false,
         list_interval_s: 0,
+        delivery: Default::default(),
+        presence_visible: false,
         default_channel: None,
         epoch: Epoch(1),
         private: 0,
@@ -357,6 +359,7 @@ fn a_channel_and_the_order_to_open_it_are_committed_together() {
                     &ChannelRecord {
                         retention: Retention::FOREVER,
                         access: throng_state::record::ChannelAccess::default(),
+                        delivery: Default::default(),
                         info: info.clone(),
                         archived: false,
                         decided: 0,

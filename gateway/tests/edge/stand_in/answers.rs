@@ -85,10 +85,18 @@ impl State {
                 more: false,
             }),
             GroupRequest::Membership { number, .. } => self.membership(of, number),
-            GroupRequest::MembersAmong { users } => Ok(Reply::MembersAmong {
-                version: self.group.lock().version(),
-                members: users.into_iter().map(|user| self.member(user)).collect(),
-            }),
+            GroupRequest::Delivery { channel } => {
+                let read = (channel, tokio::time::Instant::now());
+                self.policy_reads.send_modify(|reads| reads.push(read));
+                let (own, effective) = Default::default();
+                Ok(Reply::Delivery { own, effective })
+            }
+            GroupRequest::MembersAmong { users } | GroupRequest::VisibleMembers { users, .. } => {
+                Ok(Reply::MembersAmong {
+                    version: self.group.lock().version(),
+                    members: users.into_iter().map(|user| self.member(user)).collect(),
+                })
+            }
             GroupRequest::Leave { number } => {
                 let users = self.users.lock();
                 let user = users.iter().find(|(_, known)| **known == number);
@@ -213,6 +221,14 @@ impl State {
                 index: 1,
                 changes: Some(Vec::new()),
             }),
+            ShardRequest::Presence { .. } if self.presence.leaderless.load(Ordering::SeqCst) => {
+                Err(Refusal::NotLeader { leader: None })
+            }
+            ShardRequest::Presence { users } => {
+                let online = self.presence.online.borrow();
+                let states = users.iter().map(|user| (*user, online.contains(user)));
+                Ok(Reply::Presence(states.collect()))
+            }
             ShardRequest::Pages { questions } => self.places(questions),
             ShardRequest::Memberships {
                 app,

@@ -100,6 +100,8 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::Purge => "purge",
         ManagementCommand::SetLimits { .. } => "set limits",
         ManagementCommand::SetListInterval { .. } => "set list interval",
+        ManagementCommand::SetDelivery(_) => "set delivery",
+        ManagementCommand::SetPresence { .. } => "set presence",
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
         ManagementCommand::SetNotifyDefault(_) => "set notification default",
@@ -142,6 +144,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
 
 pub fn all() -> Vec<(String, Command)> {
     let management = of_groups().into_iter().chain(of_rights()).chain(of_access());
+    let management = management.chain(of_policies());
     let commands = meta().into_iter().map(Command::Meta);
     let commands = commands.chain(app_changes().map(Command::Meta));
     let commands = commands.chain(management.map(Command::Management));
@@ -319,6 +322,23 @@ fn of_rights() -> [ManagementCommand; 9] {
             app: app.clone(),
             group: group.clone(),
             seconds: 30,
+        },
+    ]
+}
+
+fn of_policies() -> [ManagementCommand; 2] {
+    let (app, group) = (app(), group("g"));
+    [
+        ManagementCommand::SetDelivery(throng_state::command::SetDelivery {
+            app: app.clone(),
+            group: group.clone(),
+            channel: Some(channel("hall")),
+            settings: words::delivery(),
+        }),
+        ManagementCommand::SetPresence {
+            app,
+            group,
+            visible: true,
         },
     ]
 }

@@ -157,6 +157,8 @@ fn of_groups() -> Vec<Sample> {
             closed: true,
             creator_lists_members: true,
             list_interval_s: 30,
+            delivery: words::delivery(),
+            presence_visible: true,
         }),
         of(GoneGroupRecord {
             version: 15,
@@ -181,6 +183,7 @@ fn of_groups() -> Vec<Sample> {
                 opened_before_ms: NOW - 3,
                 ended: vec![span(AccessPath::Public)],
             },
+            delivery: words::delivery(),
         }),
         of(AccessHistoryRecord {
             spans: vec![

@@ -1,12 +1,13 @@
 //! One of each word, with no field as it is by default.
 
 use bytes::Bytes;
+use throng_protocol::cluster::DeliverySettings;
 use throng_protocol::ids::{
     Badge, ChannelNumber, Epoch, NodeId, Position, Seq, ShardId, UserGroupId, UserNumber,
 };
 use throng_protocol::model::{
-    ApiKey, AppKey, ChannelInfo, Fence, FenceKind, Found, GrantClaims, GroupLimits, KeptMentions,
-    KeptQualities, KeptQuote, MemberBadge, Mentions, Permissions, Qualities, Quote, Retention,
+    ApiKey, AppKey, ChannelInfo, DeliveryMode, Fence, FenceKind, Found, GrantClaims, GroupLimits,
+    KeptMentions, KeptQualities, KeptQuote, MemberBadge, Mentions, Permissions, Qualities, Quote, Retention,
     TokenAlgorithm,
 };
 use throng_protocol::placement::{ClusterMap, NodeInfo, Plane, ShardInfo};
@@ -180,5 +181,12 @@ pub fn claims() -> GrantClaims {
             since: 6,
         }],
         limits: Some(limits()),
+    }
+}
+
+pub fn delivery() -> DeliverySettings {
+    DeliverySettings {
+        mode: Some(DeliveryMode::Complete),
+        max_rate: Some(300),
     }
 }

@@ -1,0 +1,56 @@
+//! The visibility of presence: whether a group's members may query which of them are online.
+
+use throng_protocol::code::Code;
+use throng_protocol::ids::{AppId, GroupId, GroupRef, UserNumber};
+
+use super::group;
+use crate::effect::Effects;
+use crate::outcome::{Outcome, Stop, verdict};
+use crate::record::{GroupRecord, read};
+use crate::{ApplyError, Reply, Verdict, View, keys, query};
+
+/// Sets the visibility. Each query checks it here, so no cache needs invalidating.
+pub(super) fn set(
+    view: &dyn View,
+    app: &AppId,
+    group: &GroupId,
+    visible: bool,
+    effects: &mut Effects,
+) -> Outcome {
+    let key = keys::group(app, group);
+    let Some(mut record) = read::<GroupRecord>(view, &key)? else {
+        return Err(group::unknown(group));
+    };
+    if record.presence_visible != visible {
+        record.presence_visible = visible;
+        effects.put(key, &record);
+    }
+    Ok(Reply::Done)
+}
+
+/// Like [`query::members_among`], if the user `by` may query presence in the group.
+pub fn visible_members(
+    view: &dyn View,
+    of: GroupRef<'_>,
+    by: UserNumber,
+    users: &[UserNumber],
+) -> Result<Verdict<(u64, Vec<UserNumber>)>, ApplyError> {
+    verdict(authorize(view, of, by).and_then(|()| {
+        query::members_among(view, of.app, of.group, users)?.ok_or_else(|| group::unknown(of.group))
+    }))
+}
+
+fn authorize(view: &dyn View, GroupRef { app, group }: GroupRef<'_>, by: UserNumber) -> Outcome<()> {
+    let Some(record) = read::<GroupRecord>(view, &keys::group(app, group))? else {
+        return Err(group::unknown(group));
+    };
+    if view.get(&keys::member(app, group, by))?.is_none() {
+        let text = format!("only members of {group} may query presence in it");
+        return Err(Stop::refused(Code::NotMember, text));
+    }
+    if !record.presence_visible {
+        let text = format!("presence is not visible in {group}; the app's back end can enable it");
+        return Err(Stop::refused(Code::Forbidden, text));
+    }
+    Ok(())
+}
