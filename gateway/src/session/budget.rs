@@ -38,7 +38,7 @@ impl Budget {
         wait.max(self.attention.owe(ATTENTION_RATE, now_ms, 1))
     }
 
-    /// Charges a request: subscriptions and reads of members, profiles, notification settings and devices share one rate, and
+    /// Charges a request: subscriptions and reads of members, presence, profiles, notification settings and devices share one rate, and
     /// writes of the last three have their own.
     pub fn request(&mut self, now_ms: u64, request: &ServerRequest) -> u64 {
         let places = match request {
@@ -51,6 +51,7 @@ impl Budget {
             | ServerRequest::ReadDevices(_) => 1,
             // Each name may cost a directory read, before the shard has checked the permission.
             ServerRequest::FindMembers(find) => u32::try_from(find.users.len().max(1)).unwrap_or(u32::MAX),
+            ServerRequest::ReadOnline(read) => u32::try_from(read.users.len()).unwrap_or(u32::MAX),
             ServerRequest::SetProfile(_)
             | ServerRequest::SetGroupProfile(_)
             | ServerRequest::SetNotifications(_)
@@ -84,7 +85,7 @@ mod tests {
     use throng_protocol::ids::{ChannelId, ChannelNumber, GroupId, Position, Ts, UserId};
     use throng_protocol::limits::{MEMBERS_MAX, RESUME_POSITIONS_MAX, SUBSCRIPTIONS_MAX};
     use throng_protocol::message::{
-        FindMembers, Place, ReadMembers, RemoveDevice, Resume, SetProfile, Unsubscribe,
+        FindMembers, Place, ReadMembers, ReadOnline, RemoveDevice, Resume, SetProfile, Unsubscribe,
     };
 
     use super::*;
@@ -150,7 +151,17 @@ mod tests {
             cursor: String::new(),
             limit: 0,
         });
-        for (request, cost) in [(page, 1), (find(0), 1), (find(MEMBERS_MAX), MEMBERS_MAX)] {
+        let online = ServerRequest::ReadOnline(ReadOnline {
+            request: 1,
+            group: group.clone(),
+            users: vec![UserId::new("ann").expect("valid"); 40],
+        });
+        for (request, cost) in [
+            (page, 1),
+            (find(0), 1),
+            (find(MEMBERS_MAX), MEMBERS_MAX),
+            (online, 40),
+        ] {
             let mut budget = Budget::default();
             let first_delayed = (0..=PLACES_RATE.burst).position(|_| budget.request(0, &request) > 0);
             assert_eq!(first_delayed, Some(PLACES_RATE.burst as usize / cost));

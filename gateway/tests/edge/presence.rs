@@ -1,13 +1,17 @@
 //! What an edge says of who is online, and signals that come to users because of it.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
+use throng_protocol::code::Code;
 use throng_protocol::ids::{UserId, UserNumber};
+use throng_protocol::message::{Message, ReadOnline};
+use throng_protocol::model::OnlineState;
 use tokio::time::timeout;
 
 use crate::client::{Client, PATIENCE};
 use crate::online::Presence;
-use crate::stand_in::Edge;
+use crate::stand_in::{Edge, group};
 
 pub fn numbers(edge: &Edge, names: &[&str]) -> BTreeSet<UserNumber> {
     let number = |name: &&str| edge.core.number_of(&UserId::new(name).unwrap());
@@ -99,4 +103,53 @@ async fn a_user_is_online_as_long_as_any_session_is() {
     expect_online(&edge, &["ann", "bob", "eve"]).await;
     drop((sessions, eve));
     expect_online(&edge, &["ann"]).await;
+}
+
+async fn read_online(client: &mut Client, names: &[&str]) -> Result<Vec<OnlineState>, u16> {
+    let request = client.next_request();
+    let users = names.iter().map(|name| UserId::new(name).unwrap()).collect();
+    let group = group();
+    client
+        .say(ReadOnline {
+            request,
+            group,
+            users,
+        })
+        .await;
+    match client.hear().await {
+        Message::Online(online) => Ok(online.states),
+        Message::Error(error) => Err(error.code),
+        other => panic!("unexpected: {other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn presence_is_unknown_for_non_members_and_while_the_session_shard_has_no_leader() {
+    use OnlineState::{Online, Unknown};
+    let edge = Edge::start().await;
+    let mut ann = Client::open(&edge, "ann").await;
+    let _eve = Client::open(&edge, "eve").await;
+    expect_online(&edge, &["ann", "eve"]).await;
+    edge.core.strangers.lock().push(UserId::new("eve").unwrap());
+    let states = read_online(&mut ann, &["eve", "ann", "zoe", "ann"]).await;
+    assert_eq!(states, Ok(vec![Unknown, Online, Unknown, Online]));
+    assert_eq!(edge.core.known(&UserId::new("zoe").unwrap()), None);
+    edge.core.presence.leaderless.store(true, Ordering::SeqCst);
+    assert_eq!(read_online(&mut ann, &["ann"]).await, Ok(vec![Unknown]));
+}
+
+#[tokio::test]
+async fn a_presence_query_needs_1_to_100_users_and_a_core_that_supports_it() {
+    let edge = Edge::speaking(&[10]).await;
+    let mut ann = Client::open(&edge, "ann").await;
+    for (count, code) in [
+        (0, Code::InvalidField),
+        (101, Code::InvalidField),
+        (100, Code::NotSupported),
+    ] {
+        assert_eq!(
+            read_online(&mut ann, &vec!["ann"; count]).await,
+            Err(code.number())
+        );
+    }
 }
