@@ -3,6 +3,7 @@
 mod channel;
 mod feed;
 mod lane;
+mod policy;
 mod receiver;
 
 use std::collections::HashMap;
@@ -21,7 +22,7 @@ pub(crate) use receiver::Receiver;
 
 use crate::clock::Clock;
 use crate::directory::Directory;
-use crate::limits::HEAD_READS_MAX;
+use crate::limits::{HEAD_READS_MAX, POLICY_READS_MAX};
 use crate::metrics::{Metrics, gauge};
 use crate::pages::Pages;
 use crate::upstream::Upstream;
@@ -39,6 +40,8 @@ pub(crate) struct Channels {
     metrics: Metrics,
     /// Bounds the heads asked for at once.
     heads: Semaphore,
+    /// Bounds the concurrent reads of delivery policies.
+    policy_reads: Semaphore,
     /// Ends all feeds.
     stop: CancellationToken,
     /// Where feeds run, whoever asks for them.
@@ -64,6 +67,7 @@ impl Channels {
             pages,
             metrics,
             heads: Semaphore::new(HEAD_READS_MAX),
+            policy_reads: Semaphore::new(POLICY_READS_MAX),
             stop: CancellationToken::new(),
             runtime: Handle::current(),
             followed: Mutex::new(HashMap::new()),
@@ -91,10 +95,19 @@ impl Channels {
         ));
         followed.insert(info.number, Arc::clone(&channel));
         self.metrics.channels.set(gauge(followed.len()));
-        let feed = feed::run(Arc::clone(self), Arc::clone(&channel));
+        let task = Arc::clone(self).serve(Arc::clone(&channel));
         self.runtime
-            .spawn(self.stop.clone().run_until_cancelled_owned(feed));
+            .spawn(self.stop.clone().run_until_cancelled_owned(task));
         channel
+    }
+
+    /// Maintains a channel's feed and its delivery policy, until the feed ends.
+    async fn serve(self: Arc<Self>, channel: Arc<Channel>) {
+        tokio::select! {
+            biased;
+            () = policy::run(Arc::clone(&self), Arc::clone(&channel)) => {}
+            () = feed::run(self, channel) => {}
+        }
     }
 
     /// Sets the gauges that are read off the channels.

@@ -352,6 +352,18 @@ pub(crate) const FOLLOW_TIMEOUT: ByDistance = ByDistance {
     most: Duration::from_secs(4),
 };
 
+/// The least time between two reads of a channel's delivery policy, and so the time in which a change reaches a busy channel.
+pub(crate) const POLICY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The longest wait of a subscription for a channel's first policy read: half of [`REQUEST_BUDGET`].
+pub(crate) const POLICY_WAIT: Duration = Duration::from_millis(750);
+
+/// Concurrent policy reads. After a restart an edge needs the policies of thousands of channels at once.
+pub(crate) const POLICY_READS_MAX: usize = 256;
+
+/// Up to this many subscribers a channel is never coalesced, so its policy matters only if one of them allows skipping.
+pub(crate) const POLICY_SUBSCRIBERS: usize = 100;
+
 /// First wait before a channel is followed elsewhere; doubled up to [`FOLLOW_BACKOFF_MAX`].
 pub(crate) const FOLLOW_BACKOFF_MIN: Duration = Duration::from_millis(50);
 

@@ -21,6 +21,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::Receiver;
+use super::policy::PolicyPoll;
 use crate::clock::Clock;
 use crate::directory::Directory;
 use crate::metrics::Metrics;
@@ -116,6 +117,8 @@ pub(crate) struct Channel {
     open: watch::Sender<Opening>,
     /// The version up to which fences are known.
     told: watch::Sender<u64>,
+    /// Triggers reads of the delivery policy.
+    pub policy: PolicyPoll,
     /// Wakes the feed task.
     pub(super) signal: Notify,
 }
@@ -153,6 +156,7 @@ impl Channel {
             inner: Mutex::new(inner),
             open: watch::Sender::new(Opening::Waits),
             told: watch::Sender::new(0),
+            policy: PolicyPoll::default(),
             signal: Notify::new(),
         }
     }
@@ -379,6 +383,7 @@ impl Channel {
                 fanout.on_kept(epoch, oldest, effects);
                 fanout.on_batch(epoch, prev, &entries, effects);
                 self.pages.forget_changed(self.info.number, epoch, &entries);
+                self.policy.on_entries(fanout.subscribers());
             }
             FeedEvent::Kept { epoch, oldest, .. } => fanout.on_kept(epoch, oldest, effects),
             FeedEvent::Fence { after, fence, .. } => {

@@ -105,6 +105,9 @@ impl Requests {
         }
         loop {
             let channel = self.shared.channels.follow(&info);
+            if options.allow_skip {
+                channel.policy.before_skipping(by).await;
+            }
             if !self.opened(&channel, by).await? {
                 continue;
             }

@@ -24,6 +24,7 @@ mod metrics;
 mod notifications;
 mod online;
 mod operations;
+mod policy_reads;
 mod presence;
 mod rate_limits;
 mod refusals;

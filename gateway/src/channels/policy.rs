@@ -1,0 +1,93 @@
+//! Lazy polling of a channel's delivery policy. It is read only where it can make a difference, and only while the channel is in use,
+//! so idle channels cost nothing.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use throng_protocol::cluster::{ChannelInfo, GroupRequest, Reply};
+use throng_protocol::model::DeliveryPolicy;
+use throng_protocol::placement::PlacementKey;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout_at};
+
+use super::{Channel, Channels};
+use crate::limits::{POLICY_INTERVAL, POLICY_SUBSCRIBERS, POLICY_WAIT};
+use crate::refused::Refused;
+use crate::upstream::Deadline;
+
+/// The triggers of a channel's policy reads.
+#[derive(Debug, Default)]
+pub(crate) struct PolicyPoll {
+    /// Whether a subscriber has ever allowed skipping.
+    may_skip: AtomicBool,
+    /// Holds a permit while a read is due.
+    due: Notify,
+    /// Whether the first read has ended, successfully or not.
+    attempted: watch::Sender<bool>,
+}
+
+impl PolicyPoll {
+    /// Prepares for a subscriber that allows skipping. It waits briefly for the first read, because the policy may forbid the skip
+    /// with which a subscription far behind the head begins.
+    pub async fn before_skipping(&self, by: Deadline) {
+        self.may_skip.store(true, Ordering::Relaxed);
+        self.due.notify_one();
+        let mut attempted = self.attempted.subscribe();
+        let _ = timeout_at(by.at_most(POLICY_WAIT).at(), attempted.wait_for(|done| *done)).await;
+    }
+
+    /// Requests a read after entries have arrived, unless all policies would deliver them alike.
+    pub(super) fn on_entries(&self, subscribers: usize) {
+        if subscribers > POLICY_SUBSCRIBERS || self.may_skip.load(Ordering::Relaxed) {
+            self.due.notify_one();
+        }
+    }
+}
+
+/// Reads the policy whenever that is due, with a minimum interval. After a failure the previous policy stays. Never returns.
+pub(super) async fn run(channels: Arc<Channels>, channel: Arc<Channel>) {
+    loop {
+        channel.policy.due.notified().await;
+        // Boxed to keep the task of an idle channel small.
+        match Box::pin(read(&channels, channel.info())).await {
+            Ok(policy) => channel.set_policy(policy),
+            Err(error) => {
+                tracing::debug!(channel = %channel.info().number, %error, "cannot read the delivery policy");
+            }
+        }
+        channel.policy.attempted.send_replace(true);
+        sleep(POLICY_INTERVAL).await;
+    }
+}
+
+async fn read(channels: &Channels, info: &ChannelInfo) -> Result<DeliveryPolicy, Refused> {
+    // Never closed.
+    let _permit = channels.policy_reads.acquire().await;
+    let channel = Some(info.channel.clone());
+    let request = GroupRequest::Delivery { channel }.of(&info.app, &info.group);
+    let placed = PlacementKey::Group(&info.app, &info.group);
+    match channels
+        .upstream
+        .call_key(placed, &request, Deadline::start())
+        .await?
+    {
+        Reply::Delivery { effective, .. } => Ok(effective),
+        other => Err(Refused::unexpected(&other)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn entries_trigger_a_read_once_the_channel_could_be_coalesced() {
+        let poll = PolicyPoll::default();
+        poll.on_entries(100);
+        assert_eq!(poll.due.notified().now_or_never(), None);
+        poll.on_entries(101);
+        assert_eq!(poll.due.notified().now_or_never(), Some(()));
+    }
+}
