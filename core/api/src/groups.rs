@@ -19,6 +19,7 @@ use crate::error::{ApiError, ErrorBody};
 use crate::input::{self, Input, Names, Parameters};
 use crate::list_updates::ListUpdates;
 use crate::people::number;
+use crate::presence::PresenceVisibility;
 use crate::rate_limits::remove_deleted;
 use crate::{Api, unexpected};
 
@@ -52,6 +53,8 @@ pub struct Group {
     policy: Policy,
     /// How it updates live channel lists.
     list_updates: ListUpdates,
+    /// The visibility of its members' presence.
+    presence: PresenceVisibility,
 }
 
 /// Pagination of groups.
@@ -375,6 +378,7 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
             limits,
             closed,
             list_interval_s,
+            presence_visible,
             ..
         }) => Ok(Json(Group {
             group: group.to_string(),
@@ -388,6 +392,9 @@ async fn shown(api: &Api, caller: &Caller, group: GroupId) -> Result<Json<Group>
                 join: if closed { Join::Closed } else { Join::Open },
             },
             list_updates: ListUpdates::stored(list_interval_s),
+            presence: PresenceVisibility {
+                visible: presence_visible,
+            },
         })),
         other => Err(unexpected(&other)),
     }

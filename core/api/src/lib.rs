@@ -24,6 +24,7 @@ mod channels;
 mod content;
 mod deciding;
 mod deletion;
+mod delivery;
 mod devices;
 mod erasure;
 mod error;
@@ -48,6 +49,7 @@ mod parameters;
 mod patient;
 mod people;
 mod plain;
+mod presence;
 mod profiles;
 pub mod push;
 mod qualities;
@@ -173,6 +175,8 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .merge(profile_routes())
         .merge(rate_limit_routes())
         .merge(notifications::routes())
+        .merge(delivery::routes())
+        .merge(presence::routes())
         .merge(device_routes())
         .merge(push::routes())
         .routes(routes!(openapi::read_document))

@@ -68,3 +68,6 @@ pub const SIGN_OUT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum channels listed with a user's unread counts: at most 250 KB.
 pub const UNREAD_LISTED_MAX: usize = 1_000;
+
+/// How long a presence query waits for a session shard before its users' state is `unknown`. A later state would be outdated.
+pub const PRESENCE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -33,6 +33,8 @@ use crate::{Api, call_limit, parameters};
         (name = "devices", description = "Devices of users and their push tokens; sign-out"),
         (name = "push", description = "Offline push: policy, status, pauses, tests and explanations"),
         (name = "rate limits", description = "Rate limits of groups, channels and users; slow mode"),
+        (name = "delivery", description = "Delivery policies of groups and channels"),
+        (name = "presence", description = "Online status of users, and its visibility in groups"),
         (name = "settings", description = "Settings of the app"),
         (name = "api", description = "This document"),
     ),

@@ -5,6 +5,7 @@
 mod basics;
 mod call_limit;
 mod deletion;
+mod delivery;
 mod devices;
 mod document;
 mod http;

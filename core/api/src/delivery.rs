@@ -1,0 +1,296 @@
+//! The endpoints of delivery policies, which decide whether edges may coalesce or skip the entries of a hot channel.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{DeliverySettings, GroupRequest, Reply, Request};
+use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Input, Names};
+use crate::{Api, unexpected};
+
+/// The endpoints.
+pub fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(
+            get_group_delivery,
+            set_group_delivery,
+            reset_group_delivery
+        ))
+        .routes(routes!(
+            get_channel_delivery,
+            set_channel_delivery,
+            reset_channel_delivery
+        ))
+}
+
+/// The allowed delivery modes. `auto`: edges coalesce a hot channel, and skip entries for subscribers that allow it. `complete`: they
+/// coalesce, but never skip. `direct`: they send every entry at once.
+#[derive(Debug, Clone, Copy, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AllowedDelivery {
+    /// Coalescing and skipping.
+    Auto,
+    /// Coalescing only.
+    Complete,
+    /// Neither.
+    Direct,
+}
+
+impl From<DeliveryMode> for AllowedDelivery {
+    fn from(mode: DeliveryMode) -> Self {
+        match mode {
+            DeliveryMode::Auto => Self::Auto,
+            DeliveryMode::Complete => Self::Complete,
+            DeliveryMode::Direct => Self::Direct,
+        }
+    }
+}
+
+impl From<AllowedDelivery> for DeliveryMode {
+    fn from(mode: AllowedDelivery) -> Self {
+        match mode {
+            AllowedDelivery::Auto => Self::Auto,
+            AllowedDelivery::Complete => Self::Complete,
+            AllowedDelivery::Direct => Self::Direct,
+        }
+    }
+}
+
+/// New delivery settings. A field that is omitted or `null` is inherited: by a channel from its group, by a group from the default.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewDelivery {
+    /// The allowed modes; by default `auto`.
+    mode: Option<AllowedDelivery>,
+    /// The most entries per second for a subscriber that allows skipping; by default 50.
+    #[schema(value_type = Option<u32>, minimum = 2, maximum = 10_000, example = 20)]
+    max_rate: Option<serde_json::Number>,
+}
+
+impl NewDelivery {
+    /// Reports the valid range for any invalid rate, also a negative, fractional or huge one.
+    fn checked(self) -> Result<DeliverySettings, ApiError> {
+        let check = |given: serde_json::Number| {
+            let rate = given.as_u64().and_then(|rate| u32::try_from(rate).ok());
+            rate.filter(|rate| DeliveryPolicy::RATES.contains(rate))
+                .ok_or_else(|| {
+                    let (min, max) = DeliveryPolicy::RATES.into_inner();
+                    ApiError::invalid(format!(
+                        "`max_rate` is an integer from {min} to {max}, not {given}"
+                    ))
+                })
+        };
+        Ok(DeliverySettings {
+            mode: self.mode.map(DeliveryMode::from),
+            max_rate: self.max_rate.map(check).transpose()?,
+        })
+    }
+}
+
+/// The delivery policy of a group or channel.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Delivery {
+    /// Its own setting of the allowed modes; `null` if inherited.
+    mode: Option<AllowedDelivery>,
+    /// Its own setting of the rate; `null` if inherited.
+    max_rate: Option<u32>,
+    /// The policy in effect.
+    effective: EffectiveDelivery,
+}
+
+/// A delivery policy with inherited fields filled in.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct EffectiveDelivery {
+    /// The allowed modes.
+    mode: AllowedDelivery,
+    /// The most entries per second for a subscriber that allows skipping.
+    max_rate: u32,
+}
+
+/// Get the delivery policy of a group
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/delivery",
+    tag = "delivery",
+    params(
+        ("group" = String, Path, description = "The group"),
+    ),
+    responses(
+        (status = OK, description = "The policy", body = Delivery),
+        (status = FORBIDDEN, description = "A core node runs an older release", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn get_group_delivery(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+) -> Result<Json<Delivery>, ApiError> {
+    let request = GroupRequest::Delivery { channel: None };
+    execute(&api, request.of(&app, &group)).await
+}
+
+/// Set the delivery policy of a group
+///
+/// Replaces the group's settings: an omitted field is inherited. Edges apply the change within about 5 s. Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/groups/{group}/delivery",
+    tag = "delivery",
+    params(
+        ("group" = String, Path, description = "The group"),
+    ),
+    request_body = NewDelivery,
+    responses(
+        (status = OK, description = "The policy after the change", body = Delivery),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn set_group_delivery(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+    Input(new): Input<NewDelivery>,
+) -> Result<Json<Delivery>, ApiError> {
+    let request = GroupRequest::SetDelivery {
+        channel: None,
+        settings: new.checked()?,
+    };
+    execute(&api, request.of(&app, &group)).await
+}
+
+/// Reset the delivery policy of a group
+///
+/// All fields are inherited again. Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/groups/{group}/delivery",
+    tag = "delivery",
+    params(
+        ("group" = String, Path, description = "The group"),
+    ),
+    responses(
+        (status = OK, description = "The policy after the change", body = Delivery),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn reset_group_delivery(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+) -> Result<Json<Delivery>, ApiError> {
+    let request = GroupRequest::SetDelivery {
+        channel: None,
+        settings: DeliverySettings::default(),
+    };
+    execute(&api, request.of(&app, &group)).await
+}
+
+/// Get the delivery policy of a channel
+#[utoipa::path(
+    get,
+    path = "/v1/groups/{group}/channels/{channel}/delivery",
+    tag = "delivery",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    responses(
+        (status = OK, description = "The policy", body = Delivery),
+        (status = FORBIDDEN, description = "A core node runs an older release", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn get_channel_delivery(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+) -> Result<Json<Delivery>, ApiError> {
+    let request = GroupRequest::Delivery {
+        channel: Some(channel),
+    };
+    execute(&api, request.of(&app, &group)).await
+}
+
+/// Set the delivery policy of a channel
+///
+/// Replaces the channel's settings: an omitted field is inherited. Edges apply the change within about 5 s. Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/groups/{group}/channels/{channel}/delivery",
+    tag = "delivery",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    request_body = NewDelivery,
+    responses(
+        (status = OK, description = "The policy after the change", body = Delivery),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn set_channel_delivery(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+    Input(new): Input<NewDelivery>,
+) -> Result<Json<Delivery>, ApiError> {
+    let request = GroupRequest::SetDelivery {
+        channel: Some(channel),
+        settings: new.checked()?,
+    };
+    execute(&api, request.of(&app, &group)).await
+}
+
+/// Reset the delivery policy of a channel
+///
+/// All fields are inherited again. Idempotent.
+#[utoipa::path(
+    delete,
+    path = "/v1/groups/{group}/channels/{channel}/delivery",
+    tag = "delivery",
+    params(
+        ("group" = String, Path, description = "The group"),
+        ("channel" = String, Path, description = "The channel"),
+    ),
+    responses(
+        (status = OK, description = "The policy after the change", body = Delivery),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group or channel", body = ErrorBody),
+    ),
+)]
+pub async fn reset_channel_delivery(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names((group, channel)): Names<(GroupId, ChannelId)>,
+) -> Result<Json<Delivery>, ApiError> {
+    let request = GroupRequest::SetDelivery {
+        channel: Some(channel),
+        settings: DeliverySettings::default(),
+    };
+    execute(&api, request.of(&app, &group)).await
+}
+
+async fn execute(api: &Api, request: Request) -> Result<Json<Delivery>, ApiError> {
+    match api.ask(request).await? {
+        Reply::Delivery { own, effective } => Ok(Json(Delivery {
+            mode: own.mode.map(AllowedDelivery::from),
+            max_rate: own.max_rate,
+            effective: EffectiveDelivery {
+                mode: effective.mode.into(),
+                max_rate: effective.max_rate,
+            },
+        })),
+        other => Err(unexpected(&other)),
+    }
+}

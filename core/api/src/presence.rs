@@ -1,0 +1,164 @@
+//! The endpoints of presence: whether users are online, and whether a group's members may query that.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{GroupRequest, MetaRequest, Reply, Request, ShardRequest};
+use throng_protocol::ids::{GroupId, ShardId, UserId, UserNumber};
+use throng_protocol::limits::ONLINE_USERS_MAX;
+use tokio::time::timeout;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Input, Names};
+use crate::limits::{LOOKUPS_AT_ONCE, PRESENCE_TIMEOUT};
+use crate::people::number_or_nobody;
+use crate::{Api, unexpected};
+
+/// The endpoints.
+pub fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(set_presence_visibility))
+        .routes(routes!(query_presence))
+}
+
+/// The visibility of presence in a group.
+#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PresenceVisibility {
+    /// Whether members may query which other members are online; `false` in a new group.
+    pub visible: bool,
+}
+
+/// A batch of users to look up.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PresenceQuery {
+    /// 1 to 100 users.
+    #[schema(value_type = Vec<String>, min_items = 1, max_items = 100)]
+    users: Vec<UserId>,
+}
+
+/// `online`: the user has a session. `offline`: the user has none, or does not exist. `unknown`: the user's session shard is
+/// unavailable, or has changed its leader in the last seconds.
+#[derive(Debug, Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PresenceState {
+    /// The user has a session.
+    Online,
+    /// The user has none.
+    Offline,
+    /// The cluster cannot tell.
+    Unknown,
+}
+
+/// One user's presence.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UserPresence {
+    /// The user.
+    user: String,
+    /// Whether the user is online.
+    state: PresenceState,
+}
+
+/// The presence of a batch of users.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Presence {
+    /// One for each user, in the order of the request.
+    users: Vec<UserPresence>,
+}
+
+/// Set the visibility of presence in a group
+///
+/// Applies to clients from their next query on. Idempotent.
+#[utoipa::path(
+    put,
+    path = "/v1/groups/{group}/presence",
+    tag = "presence",
+    params(("group" = String, Path, description = "The group")),
+    request_body = PresenceVisibility,
+    responses(
+        (status = OK, description = "The visibility after the change", body = PresenceVisibility),
+        (status = FORBIDDEN, description = "The cluster version is below 3", body = ErrorBody),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn set_presence_visibility(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Names(group): Names<GroupId>,
+    Input(PresenceVisibility { visible }): Input<PresenceVisibility>,
+) -> Result<Json<PresenceVisibility>, ApiError> {
+    match api
+        .ask(GroupRequest::SetPresence { visible }.of(&app, &group))
+        .await?
+    {
+        Reply::Done => Ok(Json(PresenceVisibility { visible })),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Query whether up to 100 users are online
+///
+/// Independent of the groups' visibility settings. Registers no user.
+#[utoipa::path(
+    post,
+    path = "/v1/presence",
+    tag = "presence",
+    request_body = PresenceQuery,
+    responses((status = OK, description = "The state of each user", body = Presence)),
+)]
+pub async fn query_presence(
+    State(api): State<Api>,
+    Caller { app }: Caller,
+    Input(PresenceQuery { users }): Input<PresenceQuery>,
+) -> Result<Json<Presence>, ApiError> {
+    if !(1..=ONLINE_USERS_MAX).contains(&users.len()) {
+        let text = format!("`users` has 1 to {ONLINE_USERS_MAX} names, not {}", users.len());
+        return Err(ApiError::invalid(text));
+    }
+    let (api, app, nobody) = (&api, &app, UserNumber::default());
+    let lookups =
+        stream::iter(users.clone()).map(|user| async move { number_or_nobody(api, app, &user).await });
+    let numbers: Vec<UserNumber> = lookups.buffered(LOOKUPS_AT_ONCE).try_collect().await?;
+    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
+        Reply::Map(map) => map,
+        other => return Err(unexpected(&other)),
+    };
+    let named = || users.iter().zip(numbers.iter().copied());
+    let shards = map.session_shards(app, named().filter(|(_, number)| *number != nobody));
+    let queries = shards
+        .into_iter()
+        .map(|(shard, users)| presence_on(api, shard, users));
+    let mut known: BTreeMap<UserNumber, bool> = join_all(queries).await.into_iter().flatten().collect();
+    known.insert(nobody, false);
+    let presence = |(user, number): (&UserId, UserNumber)| UserPresence {
+        user: user.to_string(),
+        state: match known.get(&number) {
+            Some(true) => PresenceState::Online,
+            Some(false) => PresenceState::Offline,
+            None => PresenceState::Unknown,
+        },
+    };
+    let users = named().map(presence).collect();
+    Ok(Json(Presence { users }))
+}
+
+/// The states that one session shard knows; none if it does not respond in time.
+async fn presence_on(api: &Api, shard: ShardId, users: Vec<UserNumber>) -> Vec<(UserNumber, bool)> {
+    let query = api.ask(ShardRequest::Presence { users }.to(shard));
+    match timeout(PRESENCE_TIMEOUT, query).await {
+        Ok(Ok(Reply::Presence(states))) => states,
+        answer => {
+            tracing::debug!(%shard, ?answer, "cannot query presence");
+            Vec::new()
+        }
+    }
+}
