@@ -144,6 +144,12 @@ impl Api {
         Ok(())
     }
 
+    /// Lets the members of a group see which of them are online.
+    pub async fn show_presence(&self, group: &str) -> Result<(), ApiError> {
+        let path = format!("{}/presence", group_path(group));
+        self.put(&path, json!({ "visible": true })).await.map(drop)
+    }
+
     /// Fails over to the next node if one is down or draining, so the request must be idempotent.
     async fn call(
         &self,

@@ -61,6 +61,7 @@ pub async fn create(api: &Api) -> Result<bool, ApiError> {
     let heading = json!({ "title": "The Crowd", "topic": "100,000 generated members, a few bots, and you" });
     api.patch(&format!("{group}/profile"), heading).await?;
     api.grant_member_list(GROUP).await?;
+    api.show_presence(GROUP).await?;
     try_join_all(CHANNELS.iter().map(|channel| create_channel(api, channel))).await?;
     api.put(&format!("{group}/default-channel"), json!({ "channel": WELCOME }))
         .await?;

@@ -117,8 +117,9 @@ impl BackEnd {
         if unless(Code::ChannelUnknown, api.get(&channel).await)?.is_none() {
             api.put(&channel, json!({})).await?;
         }
-        // Fails below cluster version 3. Chat works without a member list, and the next sign-in retries.
+        // Both fail below cluster version 3. Chat works without them, and the next sign-in retries.
         let _ = api.grant_member_list(LOBBY).await;
+        let _ = api.show_presence(LOBBY).await;
         Ok(())
     }
 
@@ -164,10 +165,11 @@ impl BackEnd {
         ))
     }
 
-    /// `POST /member-list`: lets all members of a group list its members.
+    /// `POST /member-list`: lets all members of a group list its members and see which are online.
     pub async fn member_list(&self, GroupRequest { group }: GroupRequest) -> Result<Value, Refusal> {
         check_name("group", GroupId::new(&group))?;
         self.api.grant_member_list(&group).await?;
+        self.api.show_presence(&group).await?;
         Ok(json!({}))
     }
 
@@ -211,6 +213,8 @@ impl BackEnd {
             .await?;
         api.put(&format!("{path}/channels/{DIRECT_CHANNEL}"), json!({}))
             .await?;
+        // Fails below cluster version 3, where the chat works without it.
+        let _ = api.show_presence(&group).await;
         Ok(json!({ "group": group, "channel": DIRECT_CHANNEL }))
     }
 }

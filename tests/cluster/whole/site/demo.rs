@@ -137,6 +137,7 @@ async fn the_demo_has_labelled_bots_that_talk_and_resumes_after_a_kill() {
 
 fn first_impression(back_end: &BackEnd) {
     assert_eq!(back_end.read("groups/crowd")["default_channel"], "welcome");
+    assert_eq!(back_end.read("groups/crowd")["presence"]["visible"], true);
     let permissions = super::permissions_of_everyone(back_end, "crowd");
     assert_eq!(
         permissions,
