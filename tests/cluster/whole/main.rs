@@ -73,6 +73,12 @@ use std::time::Duration;
 
 use throng_cluster::process::{Binary, Running};
 
+/// The longest test by far. Tests start in the order of their names, and this one is first so that the others run beside it.
+#[test]
+fn a_browser_runs_the_web_app_at_desktop_and_phone_width() {
+    web::test_the_app();
+}
+
 /// The binary that cargo built for these tests.
 fn throng() -> Binary {
     Binary::new(env!("CARGO_BIN_EXE_throng"))

@@ -90,8 +90,8 @@ fn what_a_window_cannot_send_or_keep_is_not_lost() {
     in_a_browser("page", "what a window cannot send or keep is not lost");
 }
 
-#[test]
-fn the_web_app_works_at_desktop_and_phone_width() {
+/// Runs all tests of the web app. Their `#[test]` is in `main.rs`.
+pub fn test_the_app() {
     // Holding the port on one loopback address keeps it free on another, where the test's push service listens.
     let reserved = TcpListener::bind("127.0.0.1:0").expect("a port");
     let origin = format!(
