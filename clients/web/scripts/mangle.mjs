@@ -10,9 +10,10 @@ const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:
  * Internal members of the main bundle that `internalMembers` misses, because they are in an interface or an exported class, or share their name
  * with a variable or a property of the DOM. None may be in a released or stored type, a message to the worker, or used on a built-in object.
  */
-const LISTED = `addOrDrop admit advance alive applyRows attempt busy calls carrier confirmed connected convert firstHeardAt follows greet
-  heading heard hold hooks invalidate isInTransit isOver isReceiving isRestart keep latest limited lost mark outgoingChanged over pipe
-  processed queue received release removes report restored resume retain retry rowQuestion run settings slot transferMs typists unanswered`.split(/\s+/);
+const LISTED = `acknowledged addOrDrop admit advance alive applyRows attempt begin calls carrier complete confirmed connected convert deliver delivered
+  evict evicted firstHeardAt follower follows greet hasGap heading heard hold hooks invalidate isInTransit isOriginal isOver isReceiving isRestart keep
+  keepFrom keepOnly latest limited load lost mark outgoingChanged over pipe processed queue received release removes report restored resume retain retry
+  rowQuestion run setAudience settings slot stale stop transferMs typedAt typingState unanswered`.split(/\s+/);
 const OTHER_ENTRY = /^(notifications|push|react)\b/;
 const SOURCES = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.ts'));
 
@@ -80,7 +81,8 @@ export const manglePrivate = {
   name: 'mangle-private',
   setup(build) {
     build.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-      const source = readFileSync(path, 'utf8');
+      // An unset private flag is as good as `false`.
+      const source = readFileSync(path, 'utf8').replace(/^( {2}private \w+) = false;$/gm, '$1?: boolean;');
       const names = (await privateNames(source)).slice(0, LETTERS.length);
       return { contents: await renamed(source, names, (_, index) => LETTERS[index], { sourcemap: 'inline', sourcefile: path }) };
     });

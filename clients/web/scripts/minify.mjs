@@ -13,9 +13,9 @@ const sharedClasses = {
   setup: (build) => build.onResolve({ filter: /\/(errors|list)\.ts$/ }, () => ({ path: '@throng/client', external: true })),
 };
 /** Modules with a similar vocabulary are adjacent, because gzip looks back only 32 KiB. It saves 1.5%. Others go before their first importer. */
-const ORDER = `wire/flat wire/rows wire/checks reactions collections model wire/frames device edges originals errors arguments groups session
-  receiving follow follows signals timeline updates list writes quotes carriers abort queues addresses connection history removed kept sweep reading
-  channel settings profiles listing host outbox store`.split(/\s+/);
+const ORDER = `wire/schema wire/encoding wire/flat errors arguments collections levels groups originals wire/rows wire/checks wire/frames reactions
+  model addresses carriers device edges session receiving follow follows updates timeline list reading writes signals host abort connection queues
+  history removed stream quotes profiles subscription chat kept channel sweep listing settings store outbox`.split(/\s+/);
 const ordered = `${ORDER.map((name) => `import './${name}.ts';`).join('')} export * from './index.ts';`;
 const ENTRIES = {
   index: { stdin: { contents: ordered, resolveDir: 'src', sourcefile: 'ordered.js' }, ignoreAnnotations: true, mangleProps: listedMembers() },
@@ -25,7 +25,7 @@ const ENTRIES = {
 };
 const properties = { regex: internalMembers() };
 /** `unsafe` assumes that the built-in objects are not replaced, and `pure_getters` that an unused property read has no effect. */
-const compress = { passes: 2, unsafe: true, pure_getters: true, unsafe_arrows: true };
+const compress = { passes: 2, unsafe: true, pure_getters: true, unsafe_arrows: true, unsafe_methods: true, keep_fargs: false };
 mkdirSync(directory, { recursive: true });
 for (const [name, entry] of Object.entries(ENTRIES)) {
   const file = `${name}.js`;

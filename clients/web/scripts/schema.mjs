@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs';
 
 const SCALARS = { bool: 'b', ubyte: 'y', ushort: 'h', uint: 'i', ulong: 'l', string: 's' };
 const TYPES = { b: 'boolean', y: 'number', h: 'number', i: 'number', l: 'bigint', s: 'string' };
+/** A semicolon, and a line continuation that is not part of the string. */
+const SEPARATOR = ';\\\n';
 
 /** The text of schema.ts. */
 export function made(path) {
@@ -65,9 +67,9 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 export const ENUMS: Record<string, string[]> = ${JSON.stringify(Object.fromEntries(enums))};
 
 /** The table of each frame type, on the line with its number: the name, and the fields with their types. A field without a type is a ulong. */
-export const FRAMES = \`${frames.join('\n')}\`;
+export const FRAMES = \`${frames.join(SEPARATOR)}\`;
 
 /** The tables that occur only within others. */
-export const NESTED = \`${nested.join('\n')}\`;
+export const NESTED = \`${nested.join(SEPARATOR)}\`;
 `;
 }

@@ -57,50 +57,35 @@ const FRAME_TOO_LARGE = 101;
 const LANES = [1, 2, 3];
 const DATAGRAMS_WAITING = 64;
 
-const one = <T>(all: T[]): T | undefined => all[Math.floor(Math.random() * all.length)];
-
-/** Races the transports, keeps the first that opens, and sends the initial frames. */
+/** Races the first address of each transport, keeps the first that opens, and sends the initial frames. */
 export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard, options: ConnectOptions): Promise<Carrier> {
   const { signal } = options;
-  const edge = typeof WebTransport === 'undefined' ? undefined : one(addresses.edges);
-  const socket = one(addresses.webSockets);
+  const edge = typeof WebTransport === 'undefined' ? undefined : addresses.edges[0];
+  const socket = addresses.webSockets[0];
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const reasons: string[] = [];
     let chosen: Carrier | undefined;
-    let left = Number(Boolean(edge)) + Number(Boolean(socket));
-    const attempt = (where: string, open: (heard: Heard) => Promise<Carrier>): void => {
+    const attempt = async (where: string, open: (heard: Heard) => Promise<Carrier>): Promise<void> => {
       let own: Carrier | undefined;
       let early: string | undefined;
-      const mine: Heard = {
-        frame: (frame) => heard.frame(frame),
-        progress: () => heard.progress?.(),
-        closed: (code, reason) => {
-          if (!own) early = reason;
-          else if (own === chosen) heard.closed(code, reason);
-        },
+      const closed = (code: number, reason: string): void => {
+        if (!own) early = reason;
+        else if (own === chosen) heard.closed(code, reason);
       };
-      const opened = open(mine).then((carrier) => {
-        own = carrier;
+      try {
+        own = await open({ ...heard, closed });
         // An edge that takes no pages from here says so at once.
         if (early) throw new Error(early);
-        return carrier;
-      });
-      opened.then(
-        (carrier) => {
-          if (chosen) return carrier.close(0, '');
-          chosen = carrier;
-          settle();
-          for (const frame of first) carrier.send(frame);
-          resolve(carrier);
-        },
-        (error: unknown) => {
-          reasons.push(`${where}: ${error instanceof Error ? error.message : error}`);
-          left -= 1;
-          if (left === 0) fail();
-          else second();
-        },
-      );
+      } catch (error) {
+        const isLast = reasons.push(`${where}: ${(error as Error).message}`) === (edge && socket ? 2 : 1);
+        return isLast ? fail() : second();
+      }
+      if (chosen) return own.close(0, '');
+      chosen = own;
+      settle();
+      for (const frame of first) own.send(frame);
+      resolve(own);
     };
     const settle = (): void => {
       clearTimeout(late);
@@ -120,17 +105,17 @@ export function connect(addresses: Addresses, first: Uint8Array[], heard: Heard,
     const second = (): void => {
       if (!socket || isTried || chosen) return;
       isTried = true;
-      attempt(socket, (mine) => webSocket(socket, mine, options));
+      void attempt(socket, (mine) => webSocket(socket, mine, options));
     };
     if (edge) {
-      attempt(edge.url, (mine) => webTransport(edge, mine));
+      void attempt(edge.url, (mine) => webTransport(edge, mine));
       setTimeout(second, HEAD_START_MS);
     } else if (socket) second();
     else fail();
   });
 }
 
-const unhex = (text: string): Uint8Array<ArrayBuffer> => Uint8Array.from(text.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));
+const unhex = (text: string): Uint8Array<ArrayBuffer> => Uint8Array.from(text.match(/../g) ?? [], (byte) => Number(`0x${byte}`));
 
 async function webTransport({ url, certificate, certificateHashes = [] }: Edge, heard: Heard): Promise<Carrier> {
   const hashes = [certificate ?? '', ...certificateHashes].filter(Boolean).map((hash) => ({ algorithm: 'sha-256', value: unhex(hash) }));
@@ -148,9 +133,7 @@ async function webTransport({ url, certificate, certificateHashes = [] }: Edge, 
     .then(() => transport.createBidirectionalStream())
     .catch(async (error: unknown) => {
       const info = await transport.closed.catch(() => undefined);
-      // Browsers do not reveal the cause of a failed handshake.
-      const trust = hashes.length > 0 ? 'that `certificateHashes` is current' : 'that the browser trusts its certificate, or pin it with `certificateHashes`';
-      throw new Error(info?.reason || `the WebTransport handshake failed (${error}): check that UDP reaches the edge and ${trust}`);
+      throw new Error(info?.reason || `the WebTransport handshake failed (${error})`);
     });
   const writer = control.writable.getWriter();
   const close = (code: number, reason: string): void => {
@@ -191,10 +174,13 @@ async function webTransport({ url, certificate, certificateHashes = [] }: Edge, 
   return { kind: 'WebTransport', send, close };
 }
 
-/** Explains a WebSocket that did not open. Only Node reports an `error`. */
-function openFailure(url: string, error: { message: string; code?: string } | undefined): string {
-  const cause = error ? error.message || error.code : !url.startsWith('ws:') && 'check the port, and that the browser trusts the certificate';
-  return `the connection failed to open${cause ? `: ${cause}` : ''}`;
+/** Adds advice to the error of `connect`, since browsers do not reveal why a handshake failed. It is separate to keep the texts out of the worker. */
+export function withAdvice(message: string, { edges: [edge] }: Addresses): string {
+  const isPinned = edge?.certificate || edge?.certificateHashes?.length;
+  const trust = isPinned ? '`certificateHashes` is current' : 'the browser trusts the certificate, or pin it with `certificateHashes`';
+  return message
+    .replace(/the WebTransport handshake failed [^;]*/, `$&: check that UDP reaches the edge and that ${trust}`)
+    .replace(/wss:\S* the connection failed to open(?!:)/, '$&: check the port, and that the browser trusts the certificate');
 }
 
 function webSocket(url: string, heard: Heard, { ca, signal }: ConnectOptions): Promise<Carrier> {
@@ -202,15 +188,17 @@ function webSocket(url: string, heard: Heard, { ca, signal }: ConnectOptions): P
     const socket = platform.webSocket(url, ['throng.1'], ca);
     const abort = (): void => socket.close();
     signal.addEventListener('abort', abort);
-    let error: Error | undefined;
+    let cause = '';
     socket.onerror = (event) => {
-      error = (event as ErrorEvent).error;
+      // Only Node reports an error.
+      const { error } = event as ErrorEvent;
+      if (error) cause = `: ${error.message || error.code}`;
     };
     socket.binaryType = 'arraybuffer';
     socket.onmessage = ({ data }) => heard.frame(new Uint8Array(data as ArrayBuffer));
     socket.onclose = ({ code, reason }) => {
       signal.removeEventListener('abort', abort);
-      reject(new Error(reason || openFailure(url, error)));
+      reject(new Error(reason || `the connection failed to open${cause}`));
       heard.closed(code >= CODES ? code - CODES : 0, reason);
     };
     socket.onopen = () => {

@@ -12,11 +12,11 @@ import type { Fate } from './outbox.ts';
 import { Quotes } from './quotes.ts';
 import { reactionChange } from './reactions.ts';
 import { ReadPosition } from './reading.ts';
-import type { Told } from './receiving.ts';
+import type { Skip, Told } from './receiving.ts';
 import { Removed } from './removed.ts';
-import { TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
+import { type Audience, TYPING, TYPING_EVERY_MS, Typists } from './signals.ts';
 import type { Outgoing } from './store.ts';
-import { type Range, type Stretch, Timeline } from './timeline.ts';
+import { type Gap, type Stretch, Timeline } from './timeline.ts';
 import { change, extension, type ModifyOptions, type SendOptions } from './writes.ts';
 
 /** A client that was away for more entries begins with the newest ones (SPEC.md section 6.7). */
@@ -28,6 +28,8 @@ const FIRST_PAGES_MAX = 5;
 const EXPANSION_READS_MAX = 3;
 /** A page that ends without a word loses so much of what it keeps; the next one asks the cluster for it. */
 const KEEP_EVERY_MS = 10_000;
+/** While entries are skipped, stale messages are refetched after this time and up to as much jitter: all viewers get the same skips. */
+const REFRESH_EVERY_MS = 1_000;
 
 /** A live view of a channel, for a UI. Messages are named by their `seq`. Each array keeps its identity until it changes. */
 export class Channel {
@@ -37,14 +39,21 @@ export class Channel {
   /** @internal */
   readonly position: ReadPosition;
   /** @internal */
-  readonly typists: Typists;
+  readonly typingState: Typists;
   /** The sequence number of the last known entry. */
   head = 0;
   /** The reason why the channel cannot be read, if any. */
   error: ThrongError | undefined;
-  /** The open chats, and the channel itself between `open` and `close`. */
-  private readonly holders = new Set<object>();
-  private knownGaps: Range[] = [];
+  /**
+   * The seq of a message on screen, or `Infinity` at the end. In a hot channel the messages around it are refreshed first and never evicted.
+   * Loading a page moves it there.
+   */
+  focus = Number.POSITIVE_INFINITY;
+  /** The open chats, and the channel itself between `open` and `close`; each with whether it allows skipping. */
+  private readonly holders = new Map<object, boolean>();
+  private knownGaps: Gap[] = [];
+  /** The user's stored messages that the subscription has not reached. */
+  private acked: number[] = [];
   private pending: Outgoing[] = [];
   /** The pending messages that listeners were last notified of. */
   private notified = this.pending;
@@ -53,7 +62,10 @@ export class Channel {
   private stop: (() => void) | undefined;
   private loading: Promise<void> | undefined;
   private prev = 0;
-  private typed = Number.NEGATIVE_INFINITY;
+  private isRefreshing = false;
+  /** Whether there was a skip since the last pause of `refresh`. */
+  private isHot = false;
+  private areQuotesStale = false;
   private isKeeping = false;
 
   /** @internal */
@@ -68,7 +80,7 @@ export class Channel {
       for (const channel of [...client.channels.values()]) if (channel.group === group) channel.prune();
     });
     this.position = new ReadPosition(client, this.place);
-    this.typists = new Typists(client.host, () => this.notify());
+    this.typingState = new Typists(client.host, () => this.notify());
     const read = async ({ channel, epoch, seqs }: Wanted): Promise<Entry[]> => {
       const { removed } = client.channel(group, channel);
       return entriesOf(await removed.load(client.request('ReadMessages', { group, channel, epoch, seqs }, Number.POSITIVE_INFINITY)));
@@ -91,12 +103,17 @@ export class Channel {
     return this.timeline.messages;
   }
 
-  /** The other users who are typing. A user leaves it after 5 s, or with a message. */
+  /** The other users who are typing; {@link audience} counts those beyond three. A user leaves it after about 5 s, or with a message. */
   get typingUsers(): readonly string[] {
-    return this.typists.users;
+    return this.audience.typists;
   }
 
-  /** Registers a listener for changes to the messages, quotes, gaps, pending messages, typing users and error. Returns a function that removes it. */
+  /** The typists and the number of viewers. It keeps its identity until it changes. */
+  get audience(): Audience {
+    return this.typingState.audience;
+  }
+
+  /** Registers a listener for changes to the messages, quotes, gaps, pending messages, audience and error. Returns a function that removes it. */
   on(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -108,10 +125,10 @@ export class Channel {
   }
 
   /** @internal */
-  retain(holder: object): void {
-    this.holders.add(holder);
+  retain(holder: object, allowSkip = true): void {
+    this.holders.set(holder, allowSkip);
     const { error } = this;
-    if (this.stop && !error) return;
+    if (this.stop && !error && allowSkip) return;
     // A refused page sets the error and leaves the subscription.
     this.stop?.();
     this.error = undefined;
@@ -119,17 +136,19 @@ export class Channel {
     this.stop = () => {
       isOver = true;
     };
-    void this.restore().then(() => {
-      if (!isOver) this.follow();
+    void this.showKept().then(() => {
+      if (!isOver) this.subscribe();
     });
     if (error) this.notify();
   }
 
-  private follow(): void {
+  private subscribe(): void {
     const from = this.head > 0 ? { epoch: this.timeline.epoch, seq: this.prev } : undefined;
     let isOver = false;
     const inTurn = (action: () => void): void => this.removed.whenKnown(() => isOver || action());
     const stop = this.client.follows.add(this.group, this.name, from, ABSENCE_MAX, {
+      allowSkip: [...this.holders.values()].every(Boolean),
+      audience: true,
       subscribing: () => this.revalidate(),
       begun: (at) =>
         inTurn(() => {
@@ -151,7 +170,8 @@ export class Channel {
     this.removed.hold();
     if (this.head === 0) return;
     // The smallest response that names the oldest entry.
-    const [epoch, head] = [this.timeline.epoch, BigInt(this.head)];
+    const { epoch } = this.timeline;
+    const { head } = this;
     this.client.request('ReadVersions', { ...this.place, epoch, from: head, to: head, since: head }).then(
       ({ oldest }) => this.removed.add(epoch, Number(oldest)),
       // The subscription reports a channel that is closed or rebuilt.
@@ -180,10 +200,15 @@ export class Channel {
   release(holder: object): void {
     this.holders.delete(holder);
     if (this.holders.size > 0) return;
-    this.stop?.();
-    this.stop = undefined;
+    this.unsubscribe();
     void this.position.report();
     void this.keep();
+  }
+
+  private unsubscribe(): void {
+    this.stop?.();
+    this.stop = undefined;
+    this.typingState.setAudience();
   }
 
   /** The message that `of` quotes; `undefined` if it is unavailable to the user or not loaded yet. */
@@ -205,13 +230,28 @@ export class Channel {
     this.notify();
   }
 
+  /** @internal The cluster has stored a message of the user. If its entry is skipped, a page must replace the pending message. */
+  acknowledged(seq: number): void {
+    this.acked.push(seq);
+    this.loadAcked();
+  }
+
+  private loadAcked(): void {
+    for (const seq of this.acked.splice(0)) {
+      if (seq > this.prev) this.acked.push(seq);
+      else void this.load(seq + 1);
+    }
+  }
+
   /** Loads the messages before a sequence number. Resolves when they are in the timeline, or {@link error} is set. */
   older(before: number, options?: CallOptions): Promise<void> {
+    this.focus = before;
     return abortable(options?.signal, () => this.load(before));
   }
 
   /** Loads the messages after a sequence number, to fill a gap before newer loaded messages. */
   newer(after: number, options?: CallOptions): Promise<void> {
+    this.focus = after;
     return abortable(options?.signal, () => this.load(after, 'After'));
   }
 
@@ -236,7 +276,7 @@ export class Channel {
   }
 
   /** The unloaded ranges, oldest first. */
-  get gaps(): Range[] {
+  get gaps(): Gap[] {
     this.knownGaps = stable(this.knownGaps, this.timeline.gaps(this.head), (one, other) => one.from === other.from && one.to === other.to);
     return this.knownGaps;
   }
@@ -287,8 +327,8 @@ export class Channel {
 
   /** Sends a typing indicator, at most once every 3 s. */
   typing(): void {
-    if (performance.now() - this.typed < TYPING_EVERY_MS) return;
-    this.typed = performance.now();
+    if (performance.now() - this.typingState.typedAt < TYPING_EVERY_MS) return;
+    this.typingState.typedAt = performance.now();
     this.client.signal(this.group, this.name, TYPING).catch(() => {});
   }
 
@@ -307,7 +347,7 @@ export class Channel {
   }
 
   /** Begins with what an earlier page has kept. */
-  private async restore(): Promise<void> {
+  private async showKept(): Promise<void> {
     if (this.head > 0) return;
     const before = await kept(this.client.store, this.group, this.name);
     if (!before || this.head > 0) return;
@@ -320,7 +360,7 @@ export class Channel {
   private async keep(): Promise<void> {
     const { group, name } = this;
     // Nothing stays of a channel that is closed to the user.
-    if (this.closed !== undefined) return keepOnly(this.client.store, (...one) => one[0] !== group || one[1] !== name);
+    if (this.error) return keepOnly(this.client.store, (...one) => one[0] !== group || one[1] !== name);
     const now = this.timeline.kept(this.head);
     if (now) await keep(this.client.store, [group, name], now);
   }
@@ -328,37 +368,66 @@ export class Channel {
   /** Loads the newest page, and older ones while the view has no message: a page may hold only changes, such as reactions. */
   private async newest(): Promise<void> {
     await this.load(0);
-    for (let pages = 1; pages < FIRST_PAGES_MAX && this.messages.length === 0; pages += 1) await this.loadOlder();
+    for (let pages = 1; pages < FIRST_PAGES_MAX && this.messages.length === 0; pages += 1) await this.load((this.gaps.at(-1)?.to ?? 0) + 1);
   }
 
   /** The edge may read the first page before the subscription begins at `seq`: neither has the entries in between. */
   private async closeGap(seq: number): Promise<void> {
     await this.loading?.catch(() => {});
-    if (this.closed === undefined && seq >= this.timeline.oldest && !this.timeline.isLoaded(seq)) await this.newest();
+    if (!this.error && seq >= this.timeline.oldest && !this.timeline.isLoaded(seq)) await this.newest();
   }
 
   /** Goes on at the head after a long absence, and learns what has changed in messages from before it. */
   private async comeBack(): Promise<void> {
     await this.newest();
-    this.quotes.doubt();
+    this.areQuotesStale = true;
+    await this.refresh();
+  }
+
+  /** Refetches stale messages and quotes, one request at a time, and paced while entries are skipped. */
+  private async refresh(): Promise<void> {
+    if (this.isRefreshing) return;
+    this.isRefreshing = true;
+    const { timeline } = this;
     try {
-      for (const one of this.timeline.stale(this.head)) await this.versions(one);
-      for (let one = this.timeline.stale(this.head).at(-1); one; one = this.timeline.stale(this.head).at(-1)) await this.changes(one);
+      while (this.stop && (this.areQuotesStale || timeline.stale(this.prev).length > 0)) {
+        if (this.isHot) {
+          this.isHot = false;
+          await new Promise<void>((resolve) => this.client.host.after(REFRESH_EVERY_MS * (1 + Math.random()), resolve));
+        }
+        if (this.areQuotesStale) this.quotes.doubt();
+        this.areQuotesStale = false;
+        const long = this.nearestStale();
+        if (long && long.to - long.from >= SEQS_MAX) await this.readVersions(long);
+        await this.readChanges();
+        this.tell();
+      }
     } catch {
       // The channel is closed to the user, which is told, or its log is another one.
     }
-    this.tell();
+    this.isRefreshing = false;
   }
 
-  private async versions(of: Stretch): Promise<void> {
-    if (of.to - of.from < SEQS_MAX) return;
-    const asked = { ...this.place, epoch: this.timeline.epoch, from: BigInt(of.from), to: BigInt(of.to), since: BigInt(of.since) };
+  /** The stale range that is next to the focus. */
+  private nearestStale(): Stretch | undefined {
+    const stale = this.timeline.stale(this.prev);
+    return stale.find((one) => one.to >= this.focus) ?? stale.at(-1);
+  }
+
+  private async readVersions(of: Stretch): Promise<void> {
+    const asked = { ...this.place, epoch: this.timeline.epoch, ...of };
     this.timeline.versions(of, await this.client.request('ReadVersions', asked, Number.POSITIVE_INFINITY));
   }
 
-  private async changes(of: Stretch): Promise<void> {
-    const part = { ...of, from: Math.max(of.from, of.to - SEQS_MAX + 1) };
-    this.timeline.changes(part, await changes(this.client, this.place, this.at(part.from), part.to, of.since, Number.POSITIVE_INFINITY));
+  /** Refetches the stale messages that fit into one request with the nearest one. */
+  private async readChanges(): Promise<void> {
+    const nearest = this.nearestStale();
+    if (!nearest) return;
+    const to = Math.min(nearest.to, Math.max(nearest.from, this.focus) + SEQS_MAX / 2);
+    const parts = this.timeline.stale(this.prev).filter((one) => one.from <= to && one.to > to - SEQS_MAX);
+    const from = Math.max((parts[0] as Stretch).from, to - SEQS_MAX + 1);
+    const since = Math.min(...parts.map((one) => one.since));
+    this.timeline.changes({ from, to, since }, await changes(this.client, this.place, this.at(from), to, since, Number.POSITIVE_INFINITY));
   }
 
   /** One page at a time: what is asked for meanwhile may be in it. */
@@ -366,15 +435,17 @@ export class Channel {
     await this.loading?.catch(() => {});
     const next = direction === 'Before' ? from - 1 : from + 1;
     // A channel that is closed to the user refuses everything.
-    if (from > 0 && (this.closed !== undefined || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
+    if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
     this.loading = (async () => {
-      const asked = { ...this.place, anchor: BigInt(from), direction, limit: PAGE };
+      const asked = { ...this.place, anchor: from, direction, limit: PAGE };
       const page = await this.removed.load(this.client.request('History', asked, Number.POSITIVE_INFINITY));
       this.timeline.page(page);
       this.head = Math.max(this.head, Number(page.head));
       // Nothing before it is for the user.
       if (from > 0 && direction === 'Before' && page.entries.length === 0) this.timeline.keepFrom(from);
       this.delivered(entriesOf(page));
+      // A skip may have overtaken the page.
+      if (this.isHot) void this.refresh();
       this.tell();
     })();
     try {
@@ -396,15 +467,28 @@ export class Channel {
       this.prev = (entries.at(-1) as Entry).seq;
       this.head = Math.max(this.head, this.prev);
       this.delivered(entries);
-      for (const one of entries) if (one.kind === 'message') this.typists.remove(one.sender);
-    } else if ('reset' in told) this.begin(told.reset);
+      for (const one of entries) if (one.kind === 'message') this.typingState.remove(one.sender);
+    } else if ('skip' in told) this.applySkip(epoch, told.skip as Skip);
+    else if ('reset' in told) this.begin(told.reset);
     else if ('gone' in told) this.timeline.keepFrom(told.gone + 1);
     else {
       this.error = new ThrongError(codeName(told.ended), told.message || 'you have no access to this channel');
-      this.stop?.();
-      this.stop = undefined;
+      this.unsubscribe();
     }
+    this.loadAcked();
     this.tell();
+  }
+
+  private applySkip(epoch: number, skip: Skip): void {
+    this.timeline.skip(epoch, skip);
+    this.prev = skip.to;
+    this.head = Math.max(this.head, this.prev);
+    if (this.timeline.evict(this.head, this.focus)) this.quotes.evicted();
+    // No entries follow.
+    if (skip.reason === 'slow') void this.newest();
+    this.areQuotesStale ||= skip.revalidate || skip.changed.some((seq) => this.quotes.isOriginal(seq));
+    this.isHot = true;
+    void this.refresh();
   }
 
   private begin(at: Position): void {
@@ -417,8 +501,7 @@ export class Channel {
 
   private delivered(entries: Entry[]): void {
     this.quotes.follow(entries);
-    const own = entries.filter((one) => one.senderNumber === this.client.userNumber);
-    const ids = own.map((one) => one.id);
+    const ids = entries.filter((one) => one.senderNumber === this.client.userNumber).map((one) => one.id);
     this.client.outbox.delivered(this.place, ids);
   }
 
@@ -430,6 +513,7 @@ export class Channel {
   }
 
   private notify(): void {
+    this.typingState.deriveAudience(this.client.user, this.timeline);
     for (const listener of this.listeners) listener();
   }
 

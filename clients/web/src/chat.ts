@@ -3,8 +3,15 @@ import type { CallOptions } from './abort.ts';
 import type { Channel } from './channel.ts';
 import type { ThrongError } from './errors.ts';
 import type { Entry } from './model.ts';
+import type { Audience } from './signals.ts';
 import type { Outgoing } from './store.ts';
-import type { Range } from './timeline.ts';
+import type { Gap, Range } from './timeline.ts';
+
+/** The options of {@link Client.chat}. */
+export interface ChatOptions {
+  /** Whether the edge may skip entries of a hot channel; by default it may. A channel skips only if all its chats and subscriptions allow it. */
+  allowSkip?: boolean | undefined;
+}
 
 /** An open view of a channel. The channel stays subscribed until all of its chats are closed. Each array keeps its identity until it changes. */
 export class Chat {
@@ -14,8 +21,9 @@ export class Chat {
   constructor(
     /** The view that all chats of this channel share. It has the methods to send, change and read messages. */
     readonly channel: Channel,
+    options?: ChatOptions,
   ) {
-    channel.retain(this);
+    channel.retain(this, options?.allowSkip);
   }
 
   /** The loaded messages in their current state, oldest first. */
@@ -24,7 +32,7 @@ export class Chat {
   }
 
   /** The unloaded ranges, oldest first. */
-  get gaps(): readonly Range[] {
+  get gaps(): readonly Gap[] {
     return this.channel.gaps;
   }
 
@@ -36,6 +44,11 @@ export class Chat {
   /** The other users who are typing. */
   get typingUsers(): readonly string[] {
     return this.channel.typingUsers;
+  }
+
+  /** The typists and the number of viewers. */
+  get audience(): Audience {
+    return this.channel.audience;
   }
 
   /** The reason why the channel cannot be read, if any. */

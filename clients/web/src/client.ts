@@ -3,7 +3,7 @@ import { abortable, type BoundCall, type CallOptions } from './abort.ts';
 import type { AddressOptions } from './addresses.ts';
 import { arrayOf, positionOf } from './arguments.ts';
 import { Channel } from './channel.ts';
-import { Chat } from './chat.ts';
+import { Chat, type ChatOptions } from './chat.ts';
 import { ANSWER_WITHIN_MS, Connection, type Hooks } from './connection.ts';
 import { defaultDevice } from './device.ts';
 import { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
@@ -14,7 +14,7 @@ import * as log from './history.ts';
 import { type Host, here, inWorker, type WebWorker } from './host.ts';
 import { ChannelList, type Listed, type Read } from './list.ts';
 import { Listing } from './listing.ts';
-import { type Body, bodyOf, type Entry, keyOf, type Position } from './model.ts';
+import { type Body, bodyOf, type Entry, keyOf, type Place, type Position } from './model.ts';
 import { Outbox } from './outbox.ts';
 import { type Heading, type HeadingUpdate, type Profile, type ProfileChange, Profiles, type ProfileUpdate } from './profiles.ts';
 import { Queues } from './queues.ts';
@@ -22,12 +22,12 @@ import { reactionChange } from './reactions.ts';
 import type { Told } from './receiving.ts';
 import type { Session } from './session.ts';
 import { Settings } from './settings.ts';
-import { type Signal, type SignalOptions, signalOf } from './signals.ts';
+import { type Signal, type SignalOptions, signalOf, TYPING } from './signals.ts';
 import { memoryStore, type Store, USER } from './store.ts';
 import { Pipe, type Stream } from './stream.ts';
 import { feed, type SubscribeOptions, type Subscription, subscribe } from './subscription.ts';
 import type { Message } from './wire/frames.ts';
-import type { Ack, Fields, Messages, Responses, Signalled } from './wire/schema.ts';
+import type { Ack, Audience, Fields, Messages, Responses, Signalled } from './wire/schema.ts';
 import { change, DELETE, extension, type ModifyOptions, modification, RECALL, type SendOptions, type Sent } from './writes.ts';
 
 /** Client configuration. */
@@ -114,7 +114,7 @@ export class Client {
     this.store = options.store ?? memoryStore();
     this.device = options.device ?? defaultDevice();
     this.connection = new Connection(options, this.device, this.host, this.hooks());
-    this.follows = new Follows(this.host, this.connection);
+    this.follows = new Follows(this.host, this.connection, (place, frame) => this.audienceChanged(place, frame));
     this.listing = new Listing(this, () => this.emit('list', this.list));
     this.outbox = new Outbox(this, this.store, options.storeName ?? '', () => this.outgoingChanged());
     void this.outbox.begin();
@@ -344,8 +344,8 @@ export class Client {
   }
 
   /** Opens the view of a channel for a UI. Any number of chats can be open on one channel; close each one. */
-  chat(group: string, channel: string): Chat {
-    return new Chat(this.channel(group, channel));
+  chat(group: string, channel: string, options?: ChatOptions): Chat {
+    return new Chat(this.channel(group, channel), options);
   }
 
   /** Returns the view of a channel without opening it, always the same object. */
@@ -477,6 +477,11 @@ export class Client {
   /** Returns those of the named users who are members of a group, with their roles. */
   findMembers(group: string, users: readonly string[], options?: CallOptions): Promise<groups.Member[]> {
     return groups.findMembers(this, group, users, options);
+  }
+
+  /** Returns whether members of a group are online, in the order of `users`. Rejects with `forbidden` unless the app has made presence visible there. */
+  online(group: string, users: readonly string[], options?: CallOptions): Promise<groups.OnlineState[]> {
+    return groups.online(this, group, users, options);
   }
 
   // ---- profiles
@@ -623,7 +628,7 @@ export class Client {
   }
 
   private receive({ name, fields }: Message): void {
-    if (name === 'Deliver') this.follows.deliver(fields);
+    if (name === 'Deliver' || name === 'Skipped' || name === 'Audience') this.follows.deliver(fields);
     else if (name === 'Ended') this.follows.ended(fields);
     else if (name === 'ListChanged') this.listing.invalidate(fields);
     else if (name === 'ListRead') this.listing.hasRead(fields);
@@ -631,8 +636,15 @@ export class Client {
     else if (name === 'ProfilesChanged') this.profilesChanged(fields);
     else if (name === 'Signalled') {
       const signal = signalOf(fields);
-      if (signal.isTyping && signal.sender !== this.user) this.channels.get(keyOf(signal))?.typists.add(signal.sender);
+      if (signal.isTyping && signal.sender !== this.user) this.channels.get(keyOf(signal))?.typingState.add(signal.sender);
       this.emit('signal', signal);
+    }
+  }
+
+  /** `Audience` replaces the typing signals on the wire, but the `signal` event still reports them. */
+  private audienceChanged({ group, channel }: Place, frame?: Audience): void {
+    for (const { user: sender, user_number: sender_number, sent_ms } of this.channel(group, channel).typingState.setAudience(frame)) {
+      if (sender !== this.user) this.emit('signal', signalOf({ group, channel, sender, sender_number, sent_ms, content_type: TYPING, body: new Uint8Array() }));
     }
   }
 

@@ -1,56 +1,59 @@
 // Error codes and the SDK's error type.
 import type { Error as WireError } from './wire/schema.ts';
 
-const CODES = {
-  malformed_frame: 100,
-  frame_too_large: 101,
-  out_of_order: 102,
-  unknown_critical_frame: 103,
-  version_unsupported: 104,
-  invalid_field: 105,
-  too_many_requests: 106,
-  timeout: 107,
-  flooding: 108,
-  not_supported: 109,
-  token_invalid: 200,
-  token_expired: 201,
-  app_unknown: 202,
-  group_unknown: 300,
-  channel_unknown: 301,
-  not_member: 302,
-  forbidden: 303,
-  already_exists: 304,
-  too_many_subscriptions: 305,
-  not_subscribed: 306,
-  muted: 307,
-  channel_archived: 309,
-  message_too_large: 400,
-  idempotency_conflict: 401,
-  retry_too_old: 402,
-  target_unknown: 403,
-  target_gone: 404,
-  expansion_full: 405,
-  send_unknown: 406,
-  group_limit: 407,
-  rate_limited: 408,
-  unavailable: 500,
-  store_failed: 501,
-  draining: 502,
-  overloaded: 503,
-  internal: 504,
-} as const;
+/** The names of the codes from 100 on, from 200 on, and so on; empty for one that is not assigned. */
+const CODES = [
+  [
+    'malformed_frame',
+    'frame_too_large',
+    'out_of_order',
+    'unknown_critical_frame',
+    'version_unsupported',
+    'invalid_field',
+    'too_many_requests',
+    'timeout',
+    'flooding',
+    'not_supported',
+  ],
+  ['token_invalid', 'token_expired', 'app_unknown'],
+  [
+    'group_unknown',
+    'channel_unknown',
+    'not_member',
+    'forbidden',
+    'already_exists',
+    'too_many_subscriptions',
+    'not_subscribed',
+    'muted',
+    '',
+    'channel_archived',
+  ],
+  [
+    'message_too_large',
+    'idempotency_conflict',
+    'retry_too_old',
+    'target_unknown',
+    'target_gone',
+    'expansion_full',
+    'send_unknown',
+    'group_limit',
+    'rate_limited',
+  ],
+  ['unavailable', 'store_failed', 'draining', 'overloaded', 'internal'],
+] as const;
 
 /**
  * The reason for an error: a code of the protocol (SPEC.md section 8), or one of this client. A later server may add others, which appear as
  * `code_NUMBER`.
  */
-export type ErrorCode = keyof typeof CODES | 'closed' | 'no_connection' | 'no_answer' | 'other_user' | 'cancelled' | (string & {});
+export type ErrorCode = Exclude<(typeof CODES)[number][number], ''> | 'closed' | 'no_connection' | 'no_answer' | 'other_user' | 'cancelled' | (string & {});
 
 /** The name of an error code (SPEC.md section 8). */
-export const codeName = (code: number): string => Object.entries(CODES).find(([, known]) => known === code)?.[0] ?? `code_${code}`;
+export const codeName = (code: number): string => CODES[Math.floor(code / 100) - 1]?.[code % 100] || `code_${code}`;
 
 /** The number of an error code. */
-export const codeNumber = (name: string): number => (CODES as Record<string, number>)[name] ?? 0;
+export const codeNumber = (name: string): number =>
+  Math.max(0, ...CODES.flatMap((names, row) => names.map((one, at) => (one === name ? 100 * row + 100 + at : 0))));
 
 /** A rate limit that delays requests ({@link Client.rateLimits}) or has refused one ({@link ThrongError.rateLimit}). */
 export interface RateLimit {

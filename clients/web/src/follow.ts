@@ -5,10 +5,14 @@ import type { Host } from './host.ts';
 import type { Position } from './model.ts';
 import { Receiver, type Told } from './receiving.ts';
 import { FRAME_TRANSFER_MS, type Session } from './session.ts';
-import type { Deliver, Ended, Fields, Messages, Page, Responses, Subscribed } from './wire/schema.ts';
+import type { Deliver, Ended, Fields, Messages, Page, Responses, Skipped, Subscribe, Subscribed } from './wire/schema.ts';
 
 /** Callbacks of a subscription. */
 export interface Follower {
+  /** @internal Whether the edge may skip entries. */
+  allowSkip?: boolean | undefined;
+  /** @internal Whether it wants `Audience` frames. */
+  audience?: boolean;
   /** Called before each `Subscribe`: at the start, and on every new connection. */
   subscribing?(): void;
   /** The subscription starts after this position: the channel's head, unless a position was given. */
@@ -38,6 +42,7 @@ export function placeAfter(told: Told, epoch: number): Position | undefined {
 export class Follow {
   /** The channel number used in deliveries; 0 while not subscribed. */
   number = 0n;
+  /** Setting it stops all callbacks. */
   isOver = false;
   private receiver: Receiver;
   private last: Position | undefined;
@@ -58,28 +63,29 @@ export class Follow {
     readonly channel: string,
     from: Position | undefined,
     private readonly skips: number,
-    private readonly follower: Follower,
+    readonly follower: Follower,
+    /** The options of the edge's subscription, which others may share. */
+    private readonly options: () => Pick<Subscribe, 'allow_skip' | 'audience'>,
     /** Called with each `Subscribed`, which restarts the channel's deliveries for other subscriptions too. */
     private readonly confirmed: (response: Subscribed) => void,
   ) {
     this.last = from;
     this.epoch = from?.epoch ?? 0;
-    this.receiver = new Receiver(from);
+    this.receiver = this.receiverAt(from);
   }
 
   /** Subscribes on a new connection. Resolves on the response. */
   async begin(session: Session): Promise<void> {
     if (this.isOver) return;
+    this.lost();
     this.session = session;
-    this.number = 0n;
-    this.receiver.lost();
     const { group, channel } = this;
     this.follower.subscribing?.();
     try {
       let said = await this.subscribe(session, this.last);
       if (this.last && said.start === 'Resumed' && Number(said.head - said.seq) > this.skips) {
         said = await this.subscribe(session, undefined);
-        this.receiver = new Receiver(undefined);
+        this.receiver = this.receiverAt();
         this.follower.skipped();
       }
       this.number = said.channel;
@@ -92,7 +98,7 @@ export class Follow {
       this.receiver.subscribed(said, performance.now());
       this.expect(Number(said.head));
       this.follower.subscribed?.();
-      this.after();
+      this.dispatch();
     } catch (error) {
       if (this.isOver || session !== this.session) return;
       const why = error as ThrongError;
@@ -103,12 +109,16 @@ export class Follow {
     }
   }
 
+  private receiverAt(position?: Position): Receiver {
+    return new Receiver(position, this.follower.allowSkip);
+  }
+
   private subscribe(session: Session, from: Position | undefined): Promise<Subscribed> {
-    return this.ask(session, 'Subscribe', { group: this.group, channel: this.channel, ...from });
+    return this.askPaced(session, 'Subscribe', { group: this.group, channel: this.channel, ...from, ...this.options() });
   }
 
   /** Sends a request on one session, and again after a rate limit unless the subscription is over. */
-  private ask<Name extends 'Subscribe' | 'Sync'>(session: Session, name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
+  private askPaced<Name extends 'Subscribe' | 'Sync'>(session: Session, name: Name, fields: Fields<Messages[Name]>): Promise<Responses[Name]> {
     return this.connection.paced(() => (this.isOver ? Promise.reject(new ThrongError('closed', 'the subscription is over')) : session.ask(name, fields)));
   }
 
@@ -116,7 +126,7 @@ export class Follow {
   restarted({ request, epoch, seq }: Subscribed): void {
     this.begunBy = request;
     this.receiver.restarted(epoch, Number(seq));
-    this.after();
+    this.dispatch();
   }
 
   private again(session: Session): void {
@@ -137,16 +147,16 @@ export class Follow {
     return position !== undefined && position.seq < this.expected && performance.now() < this.progressAt + FRAME_TRANSFER_MS;
   }
 
-  deliver(said: Deliver): void {
+  deliver(said: Deliver | Skipped): void {
     this.progressAt = performance.now();
     this.receiver.deliver(said, performance.now());
-    this.after();
+    this.dispatch();
   }
 
   ended(said: Ended): void {
     if (said.request !== this.begunBy) return;
     this.receiver.ended(said, performance.now());
-    this.after();
+    this.dispatch();
   }
 
   /** Handles the loss of the connection. */
@@ -156,34 +166,27 @@ export class Follow {
     this.receiver.lost();
   }
 
-  /** Stops all callbacks. */
-  stop(): void {
-    this.isOver = true;
-  }
-
   private end(why: ThrongError): void {
     this.isOver = true;
     this.follower.told({ ended: codeNumber(why.code), message: why.message }, this.epoch);
   }
 
   /** Hands over what there is to be told, and looks after gaps. */
-  private after(): void {
+  private dispatch(): void {
     if (this.isOver) return;
-    const all = this.receiver.told;
-    this.receiver.told = [];
-    for (const told of all) {
+    for (const told of this.receiver.told.splice(0)) {
       // The follower may have stopped it.
       if (this.isOver) return;
       if ('reset' in told) this.epoch = told.reset.epoch;
       this.last = placeAfter(told, this.epoch) ?? this.last;
       if ('ended' in told && /^(channel_unknown|unavailable|internal|overloaded)$/.test(codeName(told.ended)) && this.session) {
         // It may go on where it was: only asking again tells (SPEC.md, AC-4.4-M3).
-        this.receiver = new Receiver(this.last);
+        this.receiver = this.receiverAt(this.last);
         this.again(this.session);
         continue;
       }
       if ('ended' in told) this.isOver = true;
-      if ('entries' in told) this.untold += told.entries.length;
+      this.untold += 'entries' in told ? told.entries.length : Number('skip' in told);
       this.follower.told(told, this.epoch);
     }
     this.last = this.receiver.position ?? this.last;
@@ -192,16 +195,15 @@ export class Follow {
   }
 
   private look(): void {
-    const { session } = this;
+    const { session, group, channel } = this;
     const at = session && this.receiver.sync(performance.now());
     if (at) {
-      const place = { group: this.group, channel: this.channel, epoch: at.epoch, seq: BigInt(at.seq) };
-      const take = (page: Page | undefined): void => {
+      const take = (page?: Page): void => {
         if (session !== this.session) return;
         this.receiver.page(page, performance.now());
-        this.after();
+        this.dispatch();
       };
-      this.ask(session, 'Sync', place).then(take, () => take(undefined));
+      this.askPaced(session, 'Sync', { group, channel, ...at }).then(take, () => take());
     } else if (this.receiver.hasGap && !this.isLooking) {
       this.isLooking = true;
       this.host.after(GAP_LOOK_MS, () => {
@@ -219,7 +221,7 @@ export class Follow {
       this.isAcking = false;
       this.untold = 0;
       const at = this.receiver.position;
-      if (at && this.number > 0n) this.session?.send('ClientAck', { channel: this.number, epoch: at.epoch, seq: BigInt(at.seq) });
+      if (at && this.number > 0n) this.session?.send('ClientAck', { channel: this.number, ...at });
     });
   }
 }

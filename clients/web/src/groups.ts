@@ -4,6 +4,7 @@ import { arrayOf, ensure, isRecord, limitOf } from './arguments.ts';
 import type { Client } from './client.ts';
 import { batches } from './collections.ts';
 import type { PageOptions } from './history.ts';
+import { expiryOf } from './levels.ts';
 import type { Position } from './model.ts';
 import type * as Wire from './wire/schema.ts';
 
@@ -78,6 +79,9 @@ export interface MemberPage {
   count: number;
 }
 
+/** Whether a user has a session. It is `'unknown'` for a user who is not a member, and if the cluster cannot tell right now. */
+export type OnlineState = 'online' | 'offline' | 'unknown';
+
 /** The unread counts of a channel. */
 export interface UnreadChannel {
   channel: string;
@@ -124,7 +128,7 @@ export interface MentionPage {
   missing: number;
 }
 
-/** The most members of a page or a `FindMembers`, and the most mentions of a page. */
+/** The most members of a page, a `FindMembers` or a `ReadOnline`, and the most mentions of a page. */
 const MEMBERS_MAX = 100;
 const MENTIONS_MAX = 50;
 
@@ -175,8 +179,7 @@ const countsOf = ({ unread, mentions }: { unread: bigint; mentions: bigint }): {
 
 export async function rights(client: Client, group: string, options?: CallOptions): Promise<Rights> {
   const { permissions, roles, muted_until_ms: until } = await client.request('ReadRights', { group }, options);
-  // The latest time that a `Date` can hold.
-  return { permissions, roles, mutedUntil: until > 0n ? new Date(Math.min(Number(until), 8.64e15)) : undefined };
+  return { permissions, roles, mutedUntil: expiryOf(until) };
 }
 
 export const fencedOf = ({ pending, more }: Wire.Fenced): Fenced => ({ pending, more });
@@ -192,6 +195,15 @@ export async function findMembers(client: Client, group: string, users: readonly
   const found: Member[] = [];
   const names = [...new Set(arrayOf('users', users))];
   for (const batch of batches(names, MEMBERS_MAX)) found.push(...(await client.request('FindMembers', { group, users: batch }, options)).members);
+  return found;
+}
+
+export async function online(client: Client, group: string, users: readonly string[], options?: CallOptions): Promise<OnlineState[]> {
+  const found: OnlineState[] = [];
+  for (const batch of batches(arrayOf('users', users), MEMBERS_MAX)) {
+    const { states } = await client.request('ReadOnline', { group, users: batch }, options);
+    found.push(...batch.map((_, at) => (states[at] === 1 ? 'online' : states[at] === 2 ? 'offline' : 'unknown')));
+  }
   return found;
 }
 

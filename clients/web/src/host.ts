@@ -44,7 +44,6 @@ export function here(ca?: string): Host {
 /** What the client asks of the worker. */
 export type Asked =
   | { do: 'timer'; id: number; ms: number }
-  | { do: 'give_up'; id: number }
   | { do: 'connect'; id: number; addresses: Addresses; first: Uint8Array[] }
   | { do: 'send'; id: number; frame: Uint8Array }
   | { do: 'close'; id: number; code: number; reason: string };
@@ -57,56 +56,6 @@ export type Answered =
   | { is: 'frame'; id: number; frame: Uint8Array }
   | { is: 'progress'; id: number }
   | { is: 'closed'; id: number; code: number; reason: string };
-
-/** The worker's side: returns the handler for the client's requests. */
-export function serve(host: Host, tell: (answered: Answered) => void): (asked: Asked) => void {
-  const timers = new Map<number, () => void>();
-  const carriers = new Map<number, Carrier>();
-  return (data) => {
-    const { id } = data;
-    switch (data.do) {
-      case 'timer':
-        timers.set(
-          id,
-          host.after(data.ms, () => {
-            timers.delete(id);
-            tell({ is: 'timer', id });
-          }),
-        );
-        break;
-      case 'give_up':
-        timers.get(id)?.();
-        timers.delete(id);
-        break;
-      case 'connect': {
-        const closed = (code: number, reason: string): void => {
-          carriers.delete(id);
-          tell({ is: 'closed', id, code, reason });
-        };
-        host
-          .connect(data.addresses, data.first, {
-            frame: (frame) => tell({ is: 'frame', id, frame: frame.slice() }),
-            progress: () => tell({ is: 'progress', id }),
-            closed,
-          })
-          .then(
-            (carrier) => {
-              carriers.set(id, carrier);
-              tell({ is: 'open', id, kind: carrier.kind });
-            },
-            (error: Error) => tell({ is: 'failed', id, reason: error.message }),
-          );
-        break;
-      }
-      case 'send':
-        carriers.get(id)?.send(data.frame);
-        break;
-      case 'close':
-        carriers.get(id)?.close(data.code, data.reason);
-        break;
-    }
-  };
-}
 
 /** In a worker, whose script is `worker.js` of this package. If that does not start, `failed` is called and the page takes over. */
 export function inWorker(worker: WebWorker, failed: (why: string) => void): Host {
@@ -126,7 +75,14 @@ export function inWorker(worker: WebWorker, failed: (why: string) => void): Host
     early = undefined;
     worker.onmessage = null;
     worker.terminate();
-    ask = serve(page, take);
+    // A carrier of the page needs no further requests.
+    ask = (asked) => {
+      const { id } = asked;
+      const link = links.get(id);
+      if (asked.do === 'timer') page.after(asked.ms, () => take({ is: 'timer', id }));
+      else if (asked.do === 'connect' && link) page.connect(asked.addresses, asked.first, link.heard).then(link.resolve, link.reject);
+      links.delete(id);
+    };
     for (const asked of requests) ask(asked);
     failed('the worker failed to start: the URL given to `new Worker` must serve @throng/client/worker.js. Until then a hidden page may lose its connection');
   };
@@ -161,19 +117,18 @@ export function inWorker(worker: WebWorker, failed: (why: string) => void): Host
   };
   return {
     after(ms, call) {
-      last += 1;
-      const id = last;
+      const id = ++last;
       timers.set(id, call);
       ask({ do: 'timer', id, ms });
-      return () => {
-        if (timers.delete(id)) ask({ do: 'give_up', id });
-      };
+      // The worker's timer still fires, and `take` ignores it.
+      return () => timers.delete(id);
     },
     connect(addresses, first, heard) {
-      last += 1;
-      const id = last;
-      ask({ do: 'connect', id, addresses, first });
-      return new Promise((resolve, reject) => links.set(id, { heard, resolve, reject }));
+      const id = ++last;
+      return new Promise((resolve, reject) => {
+        links.set(id, { heard, resolve, reject });
+        ask({ do: 'connect', id, addresses, first });
+      });
     },
     end() {
       early = undefined;

@@ -6,7 +6,7 @@ export type { BoundCall, CallOptions } from './abort.ts';
 export type { AddressOptions } from './addresses.ts';
 export type { Addresses, Edge } from './carriers.ts';
 export { Channel } from './channel.ts';
-export { Chat, type LoadOptions } from './chat.ts';
+export { Chat, type ChatOptions, type LoadOptions } from './chat.ts';
 export { Client, type ClientEvents, type Options, type State } from './client.ts';
 export { type ErrorCode, type RateLimit, ThrongError } from './errors.ts';
 export type { Follower } from './follow.ts';
@@ -19,6 +19,7 @@ export type {
   MemberPage,
   Mention,
   MentionPage,
+  OnlineState,
   Permission,
   Rights,
   UnreadChannel,
@@ -33,12 +34,12 @@ export { type Original, Originals, type Wanted } from './originals.ts';
 export type { Draft, Fate, Outbox } from './outbox.ts';
 export type { Heading, HeadingUpdate, Profile, ProfileChange, ProfileUpdate } from './profiles.ts';
 export { type Reaction, reactionKey, reactions } from './reactions.ts';
-export type { Told } from './receiving.ts';
-export type { Signal, SignalOptions } from './signals.ts';
+export type { Skip, Told } from './receiving.ts';
+export type { Audience, Signal, SignalOptions } from './signals.ts';
 export { indexedStore, memoryStore, type Outgoing, type Store } from './store.ts';
 export type { Stream } from './stream.ts';
 export type { SubscribeOptions, Subscription, SubscriptionEvent } from './subscription.ts';
-export type { Range, Timeline } from './timeline.ts';
+export type { Gap, Range, Timeline } from './timeline.ts';
 export { text } from './wire/encoding.ts';
 export type { LastMessage, Row, RowLevel } from './wire/rows.ts';
 /** The frames of the protocol, for {@link Client.request}. */

@@ -32,9 +32,7 @@ export const afterUpdates = (store: Store, operation: () => Promise<void>): Prom
 export const keptChannels = async (store: Store): Promise<Place[]> => ((await store.get(CHANNELS)) as Place[] | undefined) ?? [];
 
 /** What was kept of a channel. */
-export async function kept(store: Store, ...of: Place): Promise<KeptMessages | undefined> {
-  return (await store.get(nameOf(of))) as KeptMessages | undefined;
-}
+export const kept = (store: Store, ...of: Place): Promise<KeptMessages | undefined> => store.get(nameOf(of)) as Promise<KeptMessages | undefined>;
 
 /** Keeps the messages of a channel. */
 export function keep(store: Store, of: Place, messages: KeptMessages): Promise<void> {

@@ -110,6 +110,12 @@ export const NO_QUALITIES: Qualities = {
   priority: 0,
 };
 
+/** Completes message options; `null` if they all have their defaults. */
+export function qualitiesOf(fields: Partial<Qualities>): Qualities | null {
+  const all = { ...NO_QUALITIES, ...fields };
+  return Object.values(all).some((value) => (Array.isArray(value) ? value.length > 0 : value)) ? all : null;
+}
+
 /** Adds the derived fields to an entry of the log `epoch`. */
 export function derive(stored: StoredEntry, epoch: number): Entry {
   const options = stored.qualities ?? NO_QUALITIES;

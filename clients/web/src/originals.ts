@@ -34,8 +34,7 @@ export class Originals {
     for (const one of entries) {
       const quote = one.qualities?.quote;
       if (!quote || quote.channel === '' || quote.number === channel) continue;
-      const place = { channel: quote.channel, number: quote.number, epoch: quote.epoch, seq: Number(quote.seq) };
-      this.note(place, one.kind === 'quoted' ? one.version : 0);
+      this.note({ ...quote, seq: Number(quote.seq) }, one.kind === 'quoted' ? one.version : 0);
     }
   }
 
@@ -50,6 +49,11 @@ export class Originals {
   /** Marks all originals as stale, since changes may have been missed. Cached content stays until it is refetched. */
   doubt(): void {
     for (const original of this.all.values()) original.state = 'not_read';
+  }
+
+  /** @internal Forgets all other originals. */
+  keepOnly(wanted: (Original | undefined)[]): void {
+    for (const [key, original] of this.all) if (!wanted.includes(original)) this.all.delete(key);
   }
 
   /** The originals to fetch, grouped by channel and epoch. */

@@ -264,8 +264,11 @@ export class Outbox {
     this.all = this.all.flatMap((one) => {
       if (one.key !== key) return [one];
       if ('refused' in fate) return fate.code === 'cancelled' ? [] : [{ ...one, ...fate }];
+      const channel = this.client.channel(one.group, one.channel);
       // No delivery follows in a channel that is not open, or for an id that an earlier send has used.
-      return this.client.channel(one.group, one.channel).isOpen && !(fate.repeat && one.id !== undefined) ? [one] : [];
+      if (!channel.isOpen || (fate.repeat && one.id !== undefined)) return [];
+      channel.acknowledged(fate.stored.seq);
+      return [one];
     });
     this.waiters.get(key)?.(fate);
     this.waiters.delete(key);

@@ -14,6 +14,8 @@ type Read = (of: Wanted) => Promise<Entry[]>;
 export class Quotes {
   private readonly originals = new Originals();
   private isReading = false;
+  /** Whether all originals must be read again. A read in flight may be too early. */
+  private isStale = false;
 
   constructor(
     private readonly name: string,
@@ -27,20 +29,30 @@ export class Quotes {
   follow(entries: Entry[]): void {
     this.originals.follow(OWN, entries);
     const { epoch } = this.timeline;
-    const own = (seq: number): { channel: string; number: bigint; epoch: number; seq: number } => ({ channel: this.name, number: OWN, epoch, seq });
-    for (const one of entries) {
-      const quote = one.qualities?.quote;
-      const isOutside = quote?.channel === '' && quote.epoch === epoch && !this.timeline.get(Number(quote.seq));
-      if (isOutside) this.originals.note(own(Number(quote.seq)), 0);
-      if (one.target > 0 && this.originals.of({ number: OWN, epoch, seq: BigInt(one.target) })) this.originals.note(own(one.target), one.seq);
+    const note = (seq: number, version: number): void => this.originals.note({ channel: this.name, number: OWN, epoch, seq }, version);
+    for (const { quote, target, seq } of entries) {
+      if (quote?.epoch === epoch && !quote.channel && !this.timeline.get(quote.seq)) note(quote.seq, 0);
+      if (this.isOriginal(target)) note(target, seq);
     }
     void this.load();
   }
 
   /** Entries were skipped that may have told of changes: all originals are read again. */
   doubt(): void {
-    this.originals.doubt();
+    this.isStale = true;
     void this.load();
+  }
+
+  /** Whether a message of this channel is cached as an original. */
+  isOriginal(seq: number): boolean {
+    return this.originals.of({ number: OWN, epoch: this.timeline.epoch, seq: BigInt(seq) }) !== undefined;
+  }
+
+  /** After an eviction, forgets the originals that no message quotes, and fetches those that have left the timeline. */
+  evicted(): void {
+    const { messages } = this.timeline;
+    this.originals.keepOnly(messages.map((one) => this.originalOf(one)));
+    this.follow(messages);
   }
 
   /** Forgets originals that are hidden or removed by retention; returns whether any was shown. */
@@ -50,17 +62,24 @@ export class Quotes {
 
   /** What a message quotes; `undefined` if that is not there for the user, or not yet. */
   of(one: Entry): Entry | undefined {
+    const { quote } = one;
+    return (quote && !quote.channel ? this.timeline.get(quote.seq) : undefined) ?? this.originalOf(one)?.entry;
+  }
+
+  private originalOf(one: Entry): Original | undefined {
     const quote = one.qualities?.quote;
-    if (!quote) return undefined;
-    if (quote.channel !== '') return this.originals.of(quote)?.entry;
-    return this.timeline.get(Number(quote.seq)) ?? this.originals.of({ ...quote, number: OWN })?.entry;
+    return quote ? this.originals.of(quote.channel ? quote : { ...quote, number: OWN }) : undefined;
   }
 
   private async load(): Promise<void> {
     if (this.isReading) return;
     this.isReading = true;
     try {
-      for (let [of] = this.originals.wanted; of; [of] = this.originals.wanted) {
+      for (;;) {
+        if (this.isStale) this.originals.doubt();
+        this.isStale = false;
+        const [of] = this.originals.wanted;
+        if (!of) return;
         this.originals.read(of, await this.ask(of));
         this.prune();
         this.changed();

@@ -1,12 +1,29 @@
 // The reorder buffer of a subscription: delivers each entry once and in order despite duplicates, reordering and loss (SPEC.md section 6.2).
 import { type Entry, entriesOf, type Position } from './model.ts';
-import type { Deliver, Ended, Page, Subscribed } from './wire/schema.ts';
+import type { Deliver, Ended, Page, Skipped, Subscribed } from './wire/schema.ts';
+
+/** Entries that the edge has not delivered, because the subscription allows skipping. They stay in the log. */
+export interface Skip {
+  /** The sequence numbers of the first and the last skipped entry. */
+  from: number;
+  to: number;
+  /** The channel is over its allowed rate, the client was too far behind, or the edge is overloaded. */
+  reason: 'busy' | 'slow' | 'overload' | 'other';
+  /** The number of messages among them, for display. */
+  messages: number;
+  /** The earlier messages that skipped entries have changed. */
+  changed: number[];
+  /** Whether any earlier message may have changed; `changed` is empty then. */
+  revalidate: boolean;
+}
+
+const REASONS = ['busy', 'slow', 'overload'] as const;
 
 /** An event of a subscription, delivered in order. */
 export type Told =
   | { entries: Entry[] }
-  /** The log was rebuilt, or the user was out of the group: delivery continues after this position. */
-  | { reset: Position }
+  /** The log was rebuilt, the user was out of the group, or entries were skipped: delivery continues after this position. */
+  | { reset: Position; skip?: Skip }
   /** Entries up to this one are no longer retained. */
   | { gone: number }
   | { ended: number; message: string };
@@ -19,7 +36,7 @@ export class Receiver {
   /** Events that the application has not consumed yet. */
   told: Told[] = [];
   private isActive = false;
-  private early: Deliver[] = [];
+  private early: (Deliver | Skipped)[] = [];
   private held = new Map<number, { prev: number; entry: Entry }>();
   private mustReach = 0;
   private oldest = 0;
@@ -31,7 +48,10 @@ export class Receiver {
   private now = 0;
 
   /** `position` is the resume position from an earlier connection. */
-  constructor(public position: Position | undefined) {}
+  constructor(
+    public position: Position | undefined,
+    private readonly allowsSkip = false,
+  ) {}
 
   /** Handles the loss of the connection; the next one resubscribes. */
   lost(): void {
@@ -46,12 +66,10 @@ export class Receiver {
     this.isActive = true;
     this.end = undefined;
     if (!this.position) this.position = at;
-    else if (at.epoch !== this.position.epoch || said.start === 'FullFence') this.reset(at);
+    else if (at.epoch !== this.position.epoch || said.start === 'FullFence') this.resetTo(at);
     else if (said.start === 'FullRetention') this.passGone(at.seq + 1);
     else this.mustReach = Math.max(this.mustReach, at.seq);
-    const early = this.early;
-    this.early = [];
-    for (const frame of early) this.take(frame, false);
+    for (const frame of this.early.splice(0)) this.take(frame, false);
     this.watch();
   }
 
@@ -60,7 +78,7 @@ export class Receiver {
     if (epoch === this.position?.epoch && !this.end) this.mustReach = Math.max(this.mustReach, seq);
   }
 
-  deliver(said: Deliver, now: number): void {
+  deliver(said: Deliver | Skipped, now: number): void {
     this.now = now;
     if (!this.isActive) {
       this.early.push(said);
@@ -86,7 +104,7 @@ export class Receiver {
     const seq = Number(said.seq);
     this.end = { seq, code: said.code, message: said.message };
     this.mustReach = seq;
-    for (const place of [...this.held.keys()].filter((place) => place > seq)) this.held.delete(place);
+    for (const place of this.held.keys()) if (place > seq) this.held.delete(place);
     this.watch();
   }
 
@@ -106,10 +124,11 @@ export class Receiver {
     return this.held.size > 0 || this.mustReach > (this.position?.seq ?? 0);
   }
 
-  private take(said: Deliver | Page, isPage: boolean): void {
+  private take(said: Deliver | Page | Skipped, isPage: boolean): void {
     const at = this.position as Position;
     if (said.epoch < at.epoch) return;
-    if (said.epoch > at.epoch) this.reset({ epoch: said.epoch, seq: Number(said.prev) });
+    if (said.epoch > at.epoch) this.resetTo({ epoch: said.epoch, seq: Number(said.prev) });
+    if ('changed' in said) return this.applySkip(said);
     this.oldest = Math.max(this.oldest, Number(said.oldest));
     if (isPage) this.passGone(this.oldest);
     let prev = Number(said.prev);
@@ -121,6 +140,19 @@ export class Receiver {
       }
       prev = one.seq;
     }
+    this.release();
+  }
+
+  private applySkip({ epoch, prev, seq, reason, messages, changed, revalidate }: Skipped): void {
+    const to = Math.min(Number(seq), this.end?.seq ?? Number.POSITIVE_INFINITY);
+    this.mustReach = Math.max(this.mustReach, to);
+    // Without consent the frame is from before a restart, and only shows a gap.
+    if (to <= this.seq || !this.allowsSkip) return;
+    // `changed` is complete only for the frame's own range.
+    revalidate ||= Number(prev) !== this.seq || to < seq;
+    const skip: Skip = { from: this.seq + 1, to, reason: REASONS[reason - 1] ?? 'other', messages, changed: revalidate ? [] : changed.map(Number), revalidate };
+    this.told.push({ reset: { epoch, seq: to }, skip });
+    this.move(to);
     this.release();
   }
 
@@ -136,26 +168,21 @@ export class Receiver {
     this.held.delete(last);
   }
 
-  private release(): void {
-    while (this.held.size > 0) {
-      const first = Math.min(...this.held.keys());
-      const { prev, entry: one } = this.held.get(first) as { prev: number; entry: Entry };
-      if (first > this.seq && prev > this.seq) return;
-      this.held.delete(first);
-      if (first > this.seq) this.tell(one);
+  /** Delivers the buffered entries that follow the position, and those before `oldest`, whose predecessors are gone. */
+  private release(oldest = 0): void {
+    for (const [seq, { prev, entry }] of [...this.held].sort(([one], [other]) => one - other)) {
+      if (seq >= oldest && prev > this.seq) return;
+      this.held.delete(seq);
+      if (seq > this.seq) this.tell(entry);
     }
   }
 
   private passGone(oldest: number): void {
-    for (const place of [...this.held.keys()].filter((place) => place < oldest).sort((one, other) => one - other)) {
-      const { entry: one } = this.held.get(place) as { entry: Entry };
-      this.held.delete(place);
-      this.tell(one);
-    }
+    this.release(oldest);
     if (oldest - 1 > this.seq) this.lose(oldest - 1);
   }
 
-  private reset(to: Position): void {
+  private resetTo(to: Position): void {
     this.position = to;
     this.held.clear();
     this.mustReach = 0;

@@ -1,5 +1,5 @@
 // One connection with an open session: request-response matching and liveness detection (SPEC.md sections 3, 4 and 7).
-import type { Addresses, Carrier } from './carriers.ts';
+import { type Addresses, type Carrier, withAdvice } from './carriers.ts';
 import { codeName, codeNumber, refusal, ThrongError } from './errors.ts';
 import type { Host } from './host.ts';
 import { names } from './wire/flat.ts';
@@ -66,7 +66,7 @@ export class Session {
   private readonly waiting = new Map<bigint, Waiting>();
   private queue: Waiting[] = [];
   private last = 0n;
-  private nonce = 0n;
+  private pings = 0n;
   private carrier!: Carrier;
   private judge: (() => void) | undefined;
   private judgedAt = 0;
@@ -104,7 +104,7 @@ export class Session {
         closed: (code, reason) => session.over(session.why(code, reason)),
       });
     } catch (error) {
-      throw new ThrongError('no_connection', `no connection: ${(error as Error).message}`, true);
+      throw new ThrongError('no_connection', `no connection: ${withAdvice((error as Error).message, addresses)}`, true);
     }
     const giveUp = (): void => session.close(new ThrongError('no_answer', 'timed out opening the session', true));
     const timers = [host.after(WELCOME_WITHIN_MS, giveUp)];
@@ -180,10 +180,9 @@ export class Session {
     if (this.leaving && this.waiting.size === 0 && this.queue.length === 0) return this.close(this.leaving);
     while (this.waiting.size < IN_FLIGHT_MAX && this.queue.length > 0) {
       const next = this.queue.shift() as Waiting;
-      this.last += 1n;
+      const request = ++this.last;
       try {
-        const frame = next.frame(this.last);
-        const request = this.last;
+        const frame = next.frame(request);
         // Twice: a message comes back to its sender as a delivery, possibly ahead of the `Ack`.
         next.transferMs = Math.max(next.transferMs, (2 * frame.length) / BYTES_PER_MS_MIN);
         // A ping behind a large frame waits for it. One ahead of it still finds a dead connection quickly.
@@ -209,8 +208,7 @@ export class Session {
 
   private ping(within: number): void {
     if (this.isOver) return;
-    this.nonce += 1n;
-    this.send('Ping', { nonce: this.nonce });
+    this.send('Ping', { nonce: ++this.pings });
     const at = performance.now() + within;
     // Another doubt gives no more time.
     if (this.judge && this.judgedAt <= at) return;

@@ -21,7 +21,10 @@ const NOT_EXECUTED = new Set(['too_many_requests', 'overloaded', 'draining']);
 
 const DRAFT_BYTES_MAX = 4_096;
 /** The values of `KeepChannel.change`. */
-const [PIN, UNPIN, HIDE, DRAFT] = [1, 2, 3, 4];
+const PIN = 1;
+const UNPIN = 2;
+const HIDE = 3;
+const DRAFT = 4;
 
 type Value = string | boolean;
 

@@ -1,8 +1,10 @@
 // Signals, and the typing indicator that is built on them (SPEC.md section 5.6).
 import type { CallOptions } from './abort.ts';
+import { stable } from './collections.ts';
 import type { Host } from './host.ts';
+import type { Timeline } from './timeline.ts';
 import { text } from './wire/encoding.ts';
-import type { Signalled } from './wire/schema.ts';
+import type { Signalled, Typist, Audience as WireAudience } from './wire/schema.ts';
 
 /** A received signal. */
 export interface Signal {
@@ -28,6 +30,16 @@ export interface SignalOptions extends CallOptions {
   lowPriority?: boolean | undefined;
 }
 
+/** The other users who are typing in a channel, and its viewers. */
+export interface Audience {
+  /** The names of some typists: at most three, unless the cluster is of an older release. */
+  typists: readonly string[];
+  /** The approximate number of typists, including the named ones. */
+  typing: number;
+  /** The approximate number of subscribed sessions, including this one; `undefined` while it is unknown. */
+  viewers: number | undefined;
+}
+
 /** The content type of a typing indicator. */
 export const TYPING = 'typing';
 export const TYPING_EVERY_MS = 3_000;
@@ -44,10 +56,13 @@ export const signalOf = (wire: Signalled): Signal & Signalled => ({
   isTyping: wire.content_type === TYPING,
 });
 
-/** The users who are typing in one channel. */
+/** The users who are typing in one channel: from `Audience` frames, or from the signals of an older cluster (SPEC.md section 6.9). */
 export class Typists {
-  /** In the order in which they started. */
-  users: readonly string[] = [];
+  audience: Audience = { typists: [], typing: 0, viewers: undefined };
+  private frame: WireAudience | undefined;
+  /** When this client last sent a typing signal. */
+  typedAt = Number.NEGATIVE_INFINITY;
+  /** The senders of signals, in the order in which they started. */
   private readonly timers = new Map<string, () => void>();
 
   constructor(
@@ -61,16 +76,30 @@ export class Typists {
     cancel?.();
     const expire = (): void => this.remove(user);
     this.timers.set(user, this.host.after(TYPING_EXPIRES_MS, expire));
-    if (!cancel) this.update();
+    if (!cancel) this.changed();
   }
 
   remove(user: string): void {
     this.timers.get(user)?.();
-    if (this.timers.delete(user)) this.update();
+    if (this.timers.delete(user)) this.changed();
   }
 
-  private update(): void {
-    this.users = [...this.timers.keys()];
-    this.changed();
+  /** Replaces the `Audience` frame, and returns the typists who have signalled since the previous one. */
+  setAudience(frame?: WireAudience): Typist[] {
+    const before = this.frame;
+    this.frame = frame;
+    if (frame !== before) this.changed();
+    return frame?.typists.filter((one) => !before?.typists.some(({ user, sent_ms }) => user === one.user && sent_ms === one.sent_ms)) ?? [];
+  }
+
+  /** Derives `audience`, without the own user and the typists whose message has arrived. */
+  deriveAudience(self: string, timeline: Timeline): void {
+    const { typists: named = [], typing: all = 0, viewers } = this.frame ?? {};
+    const others = named.filter(({ user, sent_ms }) => user !== self && !timeline.messages.some((one) => one.sender === user && one.at > sent_ms));
+    const typists = stable(this.audience.typists as string[], [...new Set([...others.map(({ user }) => user), ...this.timers.keys()])]);
+    const isSelfUnnamed = performance.now() < this.typedAt + TYPING_EXPIRES_MS && !named.some(({ user }) => user === self);
+    const typing = typists.length + Math.max(0, all - named.length - Number(isSelfUnnamed));
+    const before = this.audience;
+    if (typists !== before.typists || typing !== before.typing || viewers !== before.viewers) this.audience = { typists, typing, viewers };
   }
 }

@@ -6,7 +6,7 @@ import { codeName, type ErrorCode, ThrongError } from './errors.ts';
 import { placeAfter } from './follow.ts';
 import { history } from './history.ts';
 import { type Entry, keyOf, type Place, type Position } from './model.ts';
-import type { Told } from './receiving.ts';
+import type { Skip, Told } from './receiving.ts';
 import type { Pipe, Stream } from './stream.ts';
 
 /** The options of {@link Client.subscribe}. `signal` also ends the stream. */
@@ -17,6 +17,8 @@ export interface SubscribeOptions extends CallOptions {
    * An event counts as processed when the next one is requested.
    */
   from?: 'head' | 'first' | 'stored' | Position | Date | undefined;
+  /** Lets the edge skip entries of a hot channel, which a `gap` event reports. By default every entry is delivered. */
+  allowSkip?: boolean | undefined;
 }
 
 /** An event of a subscription. */
@@ -25,6 +27,8 @@ export type SubscriptionEvent =
   | { type: 'entry'; entry: Entry }
   /** Entries were skipped, and delivery continues after `position`: retention removed them, or the log or the membership was reset. */
   | { type: 'gap'; reason: 'retention' | 'reset'; position: Position }
+  /** Only with `allowSkip`: the edge has skipped the entries up to `position`. */
+  | { type: 'gap'; reason: 'skipped'; position: Position; skip: Skip }
   /** The last event: the cluster has ended the subscription, for example with `not_member` after a kick. */
   | { type: 'ended'; code: ErrorCode; message: string };
 
@@ -38,7 +42,7 @@ export interface Subscription extends Stream<SubscriptionEvent> {
 const BUFFERED_MAX = 1_000;
 
 /** Subscribes, and resolves once the edge has confirmed it. */
-export async function subscribe(client: Client, place: Place, { from = 'head', signal }: SubscribeOptions): Promise<Subscription> {
+export async function subscribe(client: Client, place: Place, { from = 'head', allowSkip, signal }: SubscribeOptions): Promise<Subscription> {
   const cursor = `cursor ${keyOf(place)}`;
   const start = from === 'stored' ? ((await client.store.get(cursor)) as Position | undefined) : await locate(client, place, from, signal);
   signal?.throwIfAborted();
@@ -50,6 +54,7 @@ export async function subscribe(client: Client, place: Place, { from = 'head', s
     );
     pipe.onEnd(cancel);
     feed(client, place, start, pipe, {
+      allowSkip,
       subscribed(at) {
         cancel();
         if (at) save?.(at);
@@ -74,6 +79,7 @@ export async function subscribe(client: Client, place: Place, { from = 'head', s
 
 /** How `feed` serves one kind of stream. */
 interface Consumer<T> {
+  allowSkip?: boolean | undefined;
   convert(told: Told, epoch: number): T[];
   /** The edge has confirmed the subscription; `head` is where it starts if it had no position. */
   subscribed?(head?: Position): void;
@@ -88,6 +94,7 @@ export function feed<T>(client: Client, { group, channel }: Place, from: Positio
   const resume = (): void => {
     isPaused = false;
     stop = client.follows.add(group, channel, position, Number.POSITIVE_INFINITY, {
+      allowSkip: consumer.allowSkip,
       begun(at) {
         position = at;
         consumer.subscribed?.(at);
@@ -125,7 +132,9 @@ async function locate(client: Client, place: Place, from: 'head' | 'first' | Pos
 function eventsOf(told: Told, epoch: number): SubscriptionEvent[] {
   if ('entries' in told) return told.entries.map((entry) => ({ type: 'entry', entry }));
   if ('ended' in told) return [{ type: 'ended', code: codeName(told.ended), message: told.message }];
-  return ['gone' in told ? { type: 'gap', reason: 'retention', position: { epoch, seq: told.gone } } : { type: 'gap', reason: 'reset', position: told.reset }];
+  if ('gone' in told) return [{ type: 'gap', reason: 'retention', position: { epoch, seq: told.gone } }];
+  const { reset: position, skip } = told;
+  return [skip ? { type: 'gap', reason: 'skipped', position, skip } : { type: 'gap', reason: 'reset', position }];
 }
 
 /** Saves the latest position, with one write in flight. */

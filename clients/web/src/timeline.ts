@@ -2,13 +2,20 @@
 import { stable } from './collections.ts';
 import type { VersionedExpansion } from './history.ts';
 import type { KeptMessages } from './kept.ts';
-import { derive, type Entry, entriesOf, NO_QUALITIES, type StoredEntry, storedOf } from './model.ts';
-import type { Deliver, Page, Qualities, Versions } from './wire/schema.ts';
+import { derive, type Entry, entriesOf, NO_QUALITIES, qualitiesOf, type StoredEntry, storedOf } from './model.ts';
+import type { Skip } from './receiving.ts';
+import type { Page, Versions } from './wire/schema.ts';
 
 /** An inclusive range of sequence numbers. */
 export interface Range {
   from: number;
   to: number;
+}
+
+/** A range that is not loaded. */
+export interface Gap extends Range {
+  /** If the edge has skipped entries in it: about how many messages those are. */
+  skipped?: number;
 }
 
 /** A range whose messages may have changed after the entry `since`. */
@@ -20,6 +27,10 @@ const BLOCK_ENTRIES = 300;
 /** A store keeps so many messages of a channel, and so much of what they say. */
 const KEPT_MAX = 100;
 const KEPT_BYTES_MAX = 300_000;
+/** A hot channel adds two gaps a second. Beyond this number, messages are evicted. */
+const GAPS_MAX = 40;
+/** Eviction spares this many messages on either side of the focus, and twice as many at the end. That is several screens. */
+const SPARED = 100;
 
 /** The messages of one channel. */
 export class Timeline {
@@ -27,6 +38,8 @@ export class Timeline {
   /** The oldest retained sequence number. */
   oldest = 1;
   private stretches: Stretch[] = [];
+  /** The gaps as of the last skip. */
+  private skips: Gap[] = [];
   private held = new Map<number, Entry>();
   private waiting = new Map<number, Map<number, Entry>>();
   private sorted: Entry[] = [];
@@ -38,25 +51,44 @@ export class Timeline {
   /** @internal Drops held messages that have been removed since; returns whether there were any. */
   prune(): boolean {
     const before = this.held.size;
-    for (const all of [this.held, this.waiting]) for (const seq of all.keys()) if (this.isRemoved(this.epoch, seq)) all.delete(seq);
-    this.isSorted = false;
+    this.drop((seq) => this.isRemoved(this.epoch, seq));
     return this.held.size < before;
-  }
-
-  /** @internal Applies a delivery. */
-  deliver(said: Pick<Deliver, 'epoch' | 'prev' | 'entries' | 'oldest'>): void {
-    this.enter(said.epoch);
-    const all = this.take(entriesOf(said));
-    const last = all.at(-1)?.seq ?? 0;
-    this.hold({ from: Number(said.prev) + 1, to: last, since: last });
-    this.keepFrom(Number(said.oldest));
   }
 
   /** @internal Applies consecutive entries from a subscription. */
   follow(epoch: number, prev: number, entries: Entry[]): void {
     this.enter(epoch);
     const last = this.take(entries).at(-1)?.seq ?? prev;
-    if (last > prev) this.hold({ from: prev + 1, to: last, since: last });
+    this.hold({ from: prev + 1, to: last, since: last });
+  }
+
+  /** @internal Applies a skip: messages that were current stay so, except the changed ones. */
+  skip(epoch: number, { from, to, messages, changed, revalidate }: Omit<Skip, 'reason'>): void {
+    this.enter(epoch);
+    if (!revalidate) {
+      const unchanged = [...changed, from].flatMap((next, at) => this.within((changed[at - 1] ?? 0) + 1, next - 1));
+      for (const one of unchanged.filter((one) => this.known(one) >= from - 1)) this.hold({ ...one, since: to });
+    }
+    this.skips.push({ from, to, skipped: messages });
+    this.skips = this.gaps(to);
+  }
+
+  /** @internal Bounds the memory in a hot channel: unloads the contiguous parts that are far from the message `focus` and from the end. */
+  evict(head: number, focus: number): boolean {
+    const gaps = this.gaps(head);
+    if (gaps.length <= GAPS_MAX) return false;
+    const seqs = this.messages.map((one) => one.seq);
+    const at = seqs.filter((seq) => seq < focus).length;
+    const spared = [...seqs.slice(Math.max(0, at - SPARED), at + SPARED), ...seqs.slice(-2 * SPARED)];
+    let from = 0;
+    for (const gap of gaps) {
+      if (!spared.some((seq) => from <= seq && seq < gap.from)) this.stretches = this.stretches.filter((one) => one.to < from || one.from > gap.from);
+      from = gap.to;
+    }
+    for (const seq of seqs) if (!this.isLoaded(seq)) this.skips.push({ from: seq, to: seq, skipped: 1 });
+    this.skips = this.gaps(head);
+    this.drop((seq) => !this.isLoaded(seq));
+    return true;
   }
 
   /** @internal Applies a page of history. */
@@ -67,25 +99,25 @@ export class Timeline {
     this.keepFrom(Number(said.oldest));
   }
 
-  /** @internal Applies all changes to a range after its `since`. */
+  /** @internal Applies all changes to the loaded parts of a range after its `since`. */
   changes(of: Stretch, said: Pick<Page, 'epoch' | 'entries' | 'head' | 'oldest'>): void {
     if (said.epoch !== this.epoch) return;
-    this.take(entriesOf(said));
-    this.hold({ ...of, since: Number(said.head) });
+    this.take(entriesOf(said).filter((one) => this.isLoaded(one.seq)));
+    for (const part of this.within(of.from, of.to)) this.hold({ ...part, since: Number(said.head) });
     this.keepFrom(Number(said.oldest));
   }
 
   /** @internal Applies block versions, which show where a range has changed after its `since`. */
   versions(of: Stretch, said: Versions): void {
     if (said.epoch !== this.epoch) return;
-    const changed = new Map(said.blocks.map((block, place) => [Number(block), Number(said.versions[place])]));
     const to = Math.min(of.to, Number(said.through));
     for (let from = of.from; from <= to; ) {
       const block = Math.floor((from - 1) / BLOCK_ENTRIES);
       const end = Math.min(to, (block + 1) * BLOCK_ENTRIES);
-      for (const part of this.within({ from, to: end })) {
+      const version = said.versions[said.blocks.indexOf(BigInt(block))] ?? 0;
+      for (const part of this.within(from, end)) {
         const known = this.known(part);
-        if (known >= of.since && (changed.get(block) ?? 0) <= known) this.hold({ ...part, since: Math.max(known, Number(said.head)) });
+        if (known >= of.since && version <= known) this.hold({ ...part, since: Math.max(known, Number(said.head)) });
       }
       from = end + 1;
     }
@@ -122,14 +154,23 @@ export class Timeline {
   }
 
   /** The unloaded ranges of a log that ends at `head`. */
-  gaps(head: number): Range[] {
-    const gaps: Range[] = [];
+  gaps(head: number): Gap[] {
+    const gaps: Gap[] = [];
+    const add = (from: number, to: number): void => {
+      if (from > to) return;
+      const gap: Gap = { from, to };
+      for (const one of this.skips) {
+        const share = (Math.min(to, one.to) - Math.max(from, one.from) + 1) / (one.to - one.from + 1);
+        if (share > 0 && one.skipped !== undefined) gap.skipped = (gap.skipped ?? 0) + Math.round(one.skipped * share);
+      }
+      gaps.push(gap);
+    };
     let from = this.oldest;
     for (const one of this.stretches) {
-      if (one.from > from) gaps.push({ from, to: one.from - 1 });
+      add(from, one.from - 1);
       from = one.to + 1;
     }
-    if (from <= head) gaps.push({ from, to: head });
+    add(from, head);
     return gaps;
   }
 
@@ -141,7 +182,7 @@ export class Timeline {
       if (since >= head) continue;
       const last = stale.at(-1);
       if (last && last.to + 1 === one.from && last.since === since) last.to = one.to;
-      else stale.push({ from: one.from, to: one.to, since });
+      else stale.push({ ...one, since });
     }
     return stale;
   }
@@ -151,16 +192,11 @@ export class Timeline {
     const last = this.stretches.at(-1);
     if (!last || last.to < head || this.known(last) < head) return undefined;
     const all = this.messages.filter((one) => one.seq >= last.from);
-    let [from, size] = [all.length, 0];
-    while (from > 0 && all.length - from < KEPT_MAX) {
-      size += (all[from - 1] as Entry).body.length;
-      if (size > KEPT_BYTES_MAX) break;
-      from -= 1;
-    }
-    const messages = all.slice(from);
+    const messages = all.slice(-KEPT_MAX);
+    while (messages.reduce((size, one) => size + one.body.length, 0) > KEPT_BYTES_MAX) messages.shift();
     const [first] = messages;
     if (!first || messages.some((one) => this.waiting.get(one.seq)?.size)) return undefined;
-    return { epoch: this.epoch, oldest: this.oldest, from: from === 0 ? last.from : first.seq, to: last.to, messages: messages.map(storedOf) };
+    return { epoch: this.epoch, oldest: this.oldest, from: first === all[0] ? last.from : first.seq, to: last.to, messages: messages.map(storedOf) };
   }
 
   /** @internal Restores persisted messages. */
@@ -175,9 +211,8 @@ export class Timeline {
   keepFrom(oldest: number): void {
     if (oldest <= this.oldest) return;
     this.oldest = oldest;
-    this.stretches = this.stretches.filter((one) => one.to >= oldest).map((one) => ({ ...one, from: Math.max(one.from, oldest) }));
-    for (const all of [this.held, this.waiting]) for (const seq of all.keys()) if (seq < oldest) all.delete(seq);
-    this.isSorted = false;
+    this.stretches = this.within(oldest);
+    this.drop((seq) => seq < oldest);
   }
 
   private enter(epoch: number): void {
@@ -185,8 +220,12 @@ export class Timeline {
     this.epoch = epoch;
     this.oldest = 1;
     this.stretches = [];
-    this.held.clear();
-    this.waiting.clear();
+    this.skips = [];
+    this.drop(() => true);
+  }
+
+  private drop(isDropped: (seq: number) => boolean): void {
+    for (const all of [this.held, this.waiting]) for (const seq of all.keys()) if (isDropped(seq)) all.delete(seq);
     this.isSorted = false;
   }
 
@@ -197,30 +236,30 @@ export class Timeline {
     return known;
   }
 
-  private within(range: Range): Stretch[] {
-    const parts = this.stretches.filter((one) => one.to >= range.from && one.from <= range.to);
-    return parts.map((one) => ({ from: Math.max(one.from, range.from), to: Math.min(one.to, range.to), since: one.since }));
+  /** Copies of the stretches, cut to a range. */
+  private within(from: number, to = Number.POSITIVE_INFINITY): Stretch[] {
+    return this.stretches.map((one) => ({ ...one, from: Math.max(one.from, from), to: Math.min(one.to, to) })).filter((one) => one.from <= one.to);
   }
 
   /** Holds a stretch. Where it lies over others, the later `since` counts. */
-  private hold(added: Stretch): void {
-    if (added.from > added.to) return;
-    const edges = new Set([added.from, added.to + 1]);
-    for (const one of this.stretches) edges.add(one.from).add(one.to + 1);
-    const sorted = [...edges].sort((one, other) => one - other);
-    const all = [...this.stretches, added];
+  private hold({ from, to, since }: Stretch): void {
+    if (from > to) return;
     const parts: Stretch[] = [];
-    sorted.slice(0, -1).forEach((from, place) => {
-      const to = (sorted[place + 1] as number) - 1;
-      const over = all.filter((one) => one.from <= from && to <= one.to);
-      if (over.length === 0) return;
-      const since = Math.max(...over.map((one) => one.since));
+    const add = (one: Stretch): void => {
       const last = parts.at(-1);
+      const known = Math.max(one.since, one.to);
       // The changes that the earlier one lacks are those that the later one holds.
-      const isOne = last !== undefined && last.to + 1 === from && Math.max(since, to) === Math.max(to, last.since);
-      if (isOne) Object.assign(last, { to, since: Math.max(since, to) });
-      else parts.push({ from, to, since });
-    });
+      if (last && last.to + 1 === one.from && known === Math.max(one.to, last.since)) Object.assign(last, { to: one.to, since: known });
+      else parts.push(one);
+    };
+    for (const one of this.within(0, from - 1)) add(one);
+    for (const one of this.within(from, to)) {
+      if (from < one.from) add({ from, to: one.from - 1, since });
+      add({ ...one, since: Math.max(one.since, since) });
+      from = one.to + 1;
+    }
+    if (from <= to) add({ from, to, since });
+    for (const one of this.within(to + 1)) add(one);
     this.stretches = parts;
   }
 
@@ -248,8 +287,7 @@ export class Timeline {
     let held = this.held.get(target);
     const waiting = this.waiting.get(target);
     if (!held || !waiting) return;
-    for (const seq of [...waiting.keys()].sort((one, other) => one - other)) {
-      const change = waiting.get(seq) as Entry;
+    for (const [seq, change] of [...waiting].sort(([one], [other]) => one - other)) {
       if (held.version < change.version) return;
       waiting.delete(seq);
       if (held.version < seq) {
@@ -270,32 +308,16 @@ function changed(message: StoredEntry, change: Entry): StoredEntry {
     held.body = new Uint8Array();
     held.expansion.clear();
     held.expansionElsewhere = false;
-    held.qualities = only(held.qualities, (name) => name === 'uncounted' || name === 'targets');
+    const { uncounted, targets } = held.qualities ?? NO_QUALITIES;
+    held.qualities = qualitiesOf({ uncounted, targets });
   }
   if (held.hole !== 'none') return held;
   if (change.kind === 'modification') {
     held.body = change.body;
-    const mentions = only(change.qualities, (name) => name.startsWith('mention'));
-    held.qualities = joined(
-      only(held.qualities, (name) => !name.startsWith('mention')),
-      mentions,
-    );
+    const { mention_all, mentioned_roles, mentioned_user_groups, mentioned_users } = change.qualities ?? NO_QUALITIES;
+    held.qualities = qualitiesOf({ ...held.qualities, mention_all, mentioned_roles, mentioned_user_groups, mentioned_users });
   }
   for (const [key, value] of change.expansion) held.expansion.set(key, value);
   for (const key of change.removed) held.expansion.delete(key);
   return held;
-}
-
-/** Some qualities; `null` where these say nothing. */
-function only(said: Qualities | null, wanted: (name: string) => boolean): Qualities | null {
-  const isSaid = (value: unknown): boolean => (Array.isArray(value) ? value.length > 0 : Boolean(value));
-  const left = Object.entries(said ?? {}).filter(([name, value]) => wanted(name) && isSaid(value));
-  return left.length > 0 ? { ...NO_QUALITIES, ...Object.fromEntries(left) } : null;
-}
-
-/** Both, of which each says something else. */
-function joined(one: Qualities | null, mentions: Qualities | null): Qualities | null {
-  if (!one || !mentions) return one ?? mentions;
-  const { mention_all, mentioned_roles, mentioned_user_groups, mentioned_users } = mentions;
-  return { ...one, mention_all, mentioned_roles, mentioned_user_groups, mentioned_users };
 }

@@ -2,7 +2,7 @@
 import type { CallOptions } from './abort.ts';
 import { arrayOf, ensure, isRecord } from './arguments.ts';
 import type { Client } from './client.ts';
-import { type Body, bodyOf, keyOf, type Mentions, NO_QUALITIES, type Place, type Position } from './model.ts';
+import { type Body, bodyOf, keyOf, type Mentions, NO_QUALITIES, type Place, type Position, qualitiesOf } from './model.ts';
 import type { Outgoing } from './store.ts';
 import type { Change, Fields, Qualities, Send } from './wire/schema.ts';
 
@@ -46,7 +46,10 @@ export interface Sent {
 }
 
 /** The kinds of a `Change`. */
-export const [MODIFY, RECALL, DELETE, EXPAND] = [2, 3, 4, 5];
+const MODIFY = 2;
+export const RECALL = 3;
+export const DELETE = 4;
+const EXPAND = 5;
 
 export const randomId = (): bigint => crypto.getRandomValues(new BigUint64Array(1))[0] as bigint;
 
@@ -105,7 +108,7 @@ export function sendFields(message: Outgoing): Fields<Send> {
     client_message_id: message.id ?? message.key,
     first_attempt_ms: Math.round(message.firstAttemptMs),
     body,
-    qualities: Object.values(qualities).some((value) => (Array.isArray(value) ? value.length > 0 : value)) ? qualities : null,
+    qualities: qualitiesOf(qualities),
     keys: Object.keys(expansion),
     values: Object.values(expansion),
     push_text: message.pushText,

@@ -56,6 +56,7 @@ const RULES: Rules = {
   KeepChannel: ({ change }) => change < 1 || change > 4,
   ReadMembers: ({ limit }) => limit > 100,
   FindMembers: ({ users }) => users.length > 100,
+  ReadOnline: ({ users }) => users.length < 1 || users.length > 100,
   ReadProfiles: ({ users }) => users.length < 1 || users.length > 64,
   SetProfile: ({ fields, display_name, avatar_url }) =>
     fields > 7 || !isLine(display_name + avatar_url) || !/^(https?:\/\/\P{White_Space}+)?$/u.test(avatar_url),

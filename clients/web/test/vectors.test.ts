@@ -13,7 +13,7 @@ import { type Push, parsePush, withdraws } from '../src/push/index.ts';
 import { Receiver, type Told } from '../src/receiving.ts';
 import { Timeline } from '../src/timeline.ts';
 import { names } from '../src/wire/flat.ts';
-import { encodeFrame, FrameReader, type Message, Refused } from '../src/wire/frames.ts';
+import { decodeFrame, encodeFrame, FrameReader, type Message, Refused } from '../src/wire/frames.ts';
 import type { ChannelName, List, Notifications } from '../src/wire/schema.ts';
 import { decodeAny } from './requests.ts';
 
@@ -63,7 +63,9 @@ judged('malformed', (vector) => {
     if (message) outcome = ['taken', message.name];
   } catch (error) {
     assert(error instanceof Refused, String(error));
-    outcome = [error.code, String(error.request)];
+    // The SDK closes the session, so only this test needs the request of an invalid message.
+    const invalid = /^(invalid_field|message_too_large)$/.test(error.code) ? decodeFrame(unhex(vector.hex), () => undefined)?.fields : undefined;
+    outcome = [error.code, String(invalid && 'request' in invalid ? invalid.request : 0)];
   }
   assert.deepEqual(outcome, [vector.error, vector.request]);
 });
@@ -72,12 +74,13 @@ const place = (at: { epoch: number; seq: number } | undefined): Json => (at ? { 
 
 function shown(told: Told): Json {
   if ('entries' in told) return { entries: told.entries.map((one) => String(one.seq)) };
+  if ('skip' in told) return { skipped: { to: String(told.skip.to), changed: told.skip.changed.map(String), revalidate: told.skip.revalidate } };
   if ('reset' in told) return { reset: place(told.reset) };
   return 'gone' in told ? { gone: String(told.gone) } : { ended: told.ended };
 }
 
-judged('receiving', ({ holds, steps }) => {
-  const receiver = new Receiver(holds ? { epoch: holds.epoch, seq: Number(holds.seq) } : undefined);
+judged('receiving', ({ holds, steps, allow_skip }) => {
+  const receiver = new Receiver(holds ? { epoch: holds.epoch, seq: Number(holds.seq) } : undefined, allow_skip);
   let now = 0;
   steps.forEach((step: Json, number: number) => {
     receiver.told = [];
@@ -86,7 +89,7 @@ judged('receiving', ({ holds, steps }) => {
       const { name, fields } = frame(unhex(step.hex)) as Message;
       if (name === 'Subscribed') receiver.subscribed(fields, now);
       else if (name === 'Page') receiver.page(fields, now);
-      else if (name === 'Deliver') receiver.deliver(fields, now);
+      else if (name === 'Deliver' || name === 'Skipped') receiver.deliver(fields, now);
       else if (name === 'Ended' && fields.request === 1n) receiver.ended(fields, now);
     }
     const found = { sync: place(receiver.sync(now)), told: receiver.told.map(shown), position: place(receiver.position) };
@@ -100,12 +103,16 @@ judged('timelines', ({ steps }) => {
   steps.forEach((step: Json, number: number) => {
     const { name, fields } = frame(unhex(step.hex)) as Message;
     const of = step.of && { from: Number(step.of.from), to: Number(step.of.to), since: Number(step.of.since) };
-    if (name === 'Deliver') timeline.deliver(fields);
+    if (name === 'Deliver') {
+      timeline.follow(fields.epoch, Number(fields.prev), entriesOf(fields));
+      timeline.keepFrom(Number(fields.oldest));
+    } else if (name === 'Skipped')
+      timeline.skip(fields.epoch, { ...fields, from: Number(fields.prev) + 1, to: Number(fields.seq), changed: fields.changed.map(Number) });
     else if (name === 'Page') of ? timeline.changes(of, fields) : timeline.page(fields);
     else if (name === 'Versions') timeline.versions(of, fields);
     // biome-ignore lint/suspicious/noExplicitAny: one of two fields is there
     const at = fields as any;
-    head = Math.max(head, Number(name === 'Deliver' ? at.entries.at(-1).seq : at.head));
+    head = Math.max(head, Number(name === 'Deliver' ? at.entries.at(-1).seq : (at.head ?? at.seq)));
     const range = (one: { from: number; to: number }): Json => ({ from: String(one.from), to: String(one.to) });
     const holes = ['none', 'recalled', 'deleted', 'retention', 'no_permission', 'targeted'];
     const known = {

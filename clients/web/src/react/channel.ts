@@ -1,5 +1,5 @@
 // The store of an open channel, which reopens it when the user gains access.
-import type { Channel, Client, Entry, Outgoing, Range, ThrongError } from '../index.ts';
+import type { Channel, ChatOptions, Client, Entry, Gap, Outgoing, ThrongError } from '../index.ts';
 import { onAccess, type Store, stopAll } from './store.ts';
 
 /** A snapshot of an open channel. Each array keeps its identity until it changes. */
@@ -11,18 +11,18 @@ export interface ChatSnapshot {
   /** The messages that are waiting to be stored, or were refused. */
   outgoing: readonly Outgoing[];
   /** The unloaded ranges, oldest first. */
-  gaps: readonly Range[];
+  gaps: readonly Gap[];
   /** The reason why the channel cannot be read, if any. The channel reopens when the user gains access. */
   error: ThrongError | undefined;
 }
 
 /** Keeps a channel open and reports its changes, until the returned function is called. */
-export function watch(client: Client, channel: Channel, changed: () => void): () => void {
-  let chat = client.chat(channel.group, channel.name);
+export function watch(client: Client, channel: Channel, changed: () => void, options?: ChatOptions): () => void {
+  let chat = client.chat(channel.group, channel.name, options);
   const reopen = (): void => {
     if (!channel.error) return;
     const refused = chat;
-    chat = client.chat(channel.group, channel.name);
+    chat = client.chat(channel.group, channel.name, options);
     refused.close();
   };
   const checks = new AbortController();
@@ -42,7 +42,7 @@ export function watch(client: Client, channel: Channel, changed: () => void): ()
   );
 }
 
-export function chatStore(client: Client, channel: Channel): Store<ChatSnapshot> {
+export function chatStore(client: Client, channel: Channel, options?: ChatOptions): Store<ChatSnapshot> {
   let snapshot: ChatSnapshot | undefined;
   return {
     get() {
@@ -55,7 +55,7 @@ export function chatStore(client: Client, channel: Channel): Store<ChatSnapshot>
         snapshot = undefined;
         changed();
       };
-      const stop = watch(client, channel, renew);
+      const stop = watch(client, channel, renew, options);
       // Changes between the render and this effect were missed.
       renew();
       return stop;

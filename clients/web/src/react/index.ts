@@ -3,7 +3,7 @@
  * @module @throng/client/react
  */
 export type { ChatSnapshot } from './channel.ts';
-export { useChat, useTyping } from './chat.ts';
+export { useAudience, useChat, useTyping } from './chat.ts';
 export {
   ThrongProvider,
   type ThrongProviderProps,

@@ -86,8 +86,9 @@ function expansion({ keys = [], values = [] }: Fields): Wrong {
 
 function qualities(said: Fields | null | undefined): Wrong {
   if (!said) return undefined;
-  const wide = said['mention_all'] || said['mentioned_roles'].length + said['mentioned_user_groups'].length > 0;
-  const mentions = said['mentioned_roles'].length + said['mentioned_user_groups'].length + said['mentioned_users'].length;
+  const groups = said['mentioned_roles'].length + said['mentioned_user_groups'].length;
+  const wide = said['mention_all'] || groups > 0;
+  const mentions = groups + said['mentioned_users'].length;
   const { targets, priority, quote } = said;
   if (mentions > 100 || targets.length > 300 || (targets.length > 0 && wide) || priority > 1) return invalid('qualities');
   if (quote && (quote.epoch === 0 || quote.seq === 0n || (quote.channel !== '' && !isName(quote.channel)))) return invalid('quote');
@@ -126,6 +127,9 @@ const EDGE_RULES: Rules = {
   GroupProfile: ({ channels }) => channels.length > 100,
   ProfilesChanged: ({ users, groups }) => users.length > 100 || !areNames(groups, 100),
   Deliver: ({ entries, prev }) => entries.length === 0 || !ascends(column<bigint>(entries, 'seq')) || entries[0].seq <= prev,
+  Skipped: ({ prev, seq, changed }) => seq <= prev || changed.length > 64 || !ascends([0n, ...changed, prev + 1n]),
+  Audience: ({ typists }) => typists.length > 3,
+  Online: ({ states }) => states.length > 100,
   Page: ({ entries }) => !ascends(column<bigint>(entries, 'seq')),
 };
 

@@ -1,8 +1,8 @@
 // Primitives of the wire formats: UTF-8, byte strings and the failure of a decoder.
 
-const encoder = new TextEncoder();
-const lenient = new TextDecoder();
-const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const encoder = /* @__PURE__ */ new TextEncoder();
+const lenient = /* @__PURE__ */ new TextDecoder();
+const strict = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Encodes a text as UTF-8. */
 export const bytes = (text: string): Uint8Array => encoder.encode(text);

@@ -12,7 +12,7 @@ const SCALAR_SIZES: Record<string, number> = { b: 1, y: 1, h: 2, i: 4, l: 8, '#'
 
 /** The size of a value within its table or vector. Any other than a scalar is an offset there. */
 const sizeOf = (type: string): number => SCALAR_SIZES[type[0] as string] ?? 4;
-const rowsOf = (text: string): [name: string, ...fields: string[]][] => text.split('\n').map((line) => line.split(',') as [string]);
+const rowsOf = (text: string): [name: string, ...fields: string[]][] => text.split(';').map((line) => line.split(',') as [string]);
 
 const tables = new Map([FRAMES, NESTED].flatMap(rowsOf).map(([name, ...fields]) => [name, fields.map((field) => field.split(':') as Field)]));
 /** The names of the frame types, by number; empty for one that is not assigned. */

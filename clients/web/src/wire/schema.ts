@@ -116,6 +116,8 @@ export interface Subscribe {
   epoch: number;
   seq: bigint;
   ts: bigint;
+  allow_skip: boolean;
+  audience: boolean;
 }
 
 export interface Subscribed {
@@ -235,6 +237,8 @@ export interface Place {
 export interface Resume {
   request: bigint;
   places: Place[];
+  allow_skip: boolean;
+  audience: boolean;
 }
 
 export interface Kick {
@@ -796,6 +800,41 @@ export interface SetActivity {
   active: boolean;
 }
 
+export interface Skipped {
+  channel: bigint;
+  epoch: number;
+  prev: bigint;
+  seq: bigint;
+  reason: number;
+  messages: number;
+  changed: bigint[];
+  revalidate: boolean;
+}
+
+export interface Typist {
+  user: string;
+  user_number: bigint;
+  sent_ms: bigint;
+}
+
+export interface Audience {
+  channel: bigint;
+  typists: Typist[];
+  typing: number;
+  viewers: number;
+}
+
+export interface ReadOnline {
+  request: bigint;
+  group: string;
+  users: string[];
+}
+
+export interface Online {
+  request: bigint;
+  states: Uint8Array;
+}
+
 /** All messages, by the names of their frame types. */
 export interface Messages {
   Hello: Hello;
@@ -883,6 +922,10 @@ export interface Messages {
   Devices: Devices;
   RemoveDevice: RemoveDevice;
   SetActivity: SetActivity;
+  Skipped: Skipped;
+  Audience: Audience;
+  ReadOnline: ReadOnline;
+  Online: Online;
 }
 
 /** The requests that have one response, with its type. */
@@ -931,6 +974,7 @@ export interface Responses {
   ReadDevices: Devices;
   RemoveDevice: Done;
   SetActivity: Done;
+  ReadOnline: Online;
 }
 
 /** The fields of a message to send. An absent one has its default, and a number may stand for a bigint. */
@@ -941,109 +985,115 @@ type Input<Value> = Value extends bigint ? bigint | number : Value extends (infe
 export const ENUMS: Record<string, string[]> = {"Start":["Resumed","Head","FullEpoch","FullAhead","FullFence","FullRetention"],"Direction":["After","Before"],"ErrorClass":["Retryable","Redirect","Fatal"]};
 
 /** The table of each frame type, on the line with its number: the name, and the fields with their types. A field without a type is a ulong. */
-export const FRAMES = `
-Hello,versions:[h,client:s
-HelloOk,version:h,edge:s,server_time_ms
-Authenticate,token:s,device:s,opens:[@Intent,capabilities:b
-Welcome,session,user:s,user_number,server_time_ms,token_expires_ms,idempotency_window_ms,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i
-CreateGroup,request,group:s
-CreateChannel,request,group:s,channel:s
-Join,request,group:s
-Leave,request,group:s
-Done,request
-Send,request,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b
-Ack,request,channel,epoch:i,seq,ts,repeat:b,before
-Subscribe,request,group:s,channel:s,epoch:i,seq,ts
-Subscribed,request,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts
-Unsubscribe,request,channel
-Deliver,channel,epoch:i,prev,entries:[@Entry,oldest
-ClientAck,channel,epoch:i,seq
-Sync,request,group:s,channel:s,epoch:i,seq,limit:i,ts
-History,request,group:s,channel:s,anchor,direction:#Direction,limit:i,ts
-Page,request,channel,epoch:i,prev,head,entries:[@Entry,oldest
-Ping,nonce
-Pong,nonce,time_ms
-Drain,deadline_ms:i,reason:s,edges:[s
-Error,request,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i
-Resume,request,places:[@Place
-Kick,request,group:s,user:s
-Mute,request,group:s,user:s,until_ms
-Fenced,request,version,pending:[s,more:i
-Ended,request,channel,epoch:i,seq,code:h,message:s
-Change,request,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities
-Changes,request,group:s,channel:s,epoch:i,from,to,since
-ReadExpansion,request,group:s,channel:s,epoch:i,seq,after:s
-Expansion,request,channel,epoch:i,seq,version,keys:[s,values:[s,more:b
-ReadMessages,request,group:s,channel:s,epoch:i,seqs:[l
-QuerySend,request,group:s,channel:s,client_message_id
-
-Signal,request,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y
-Signalled,group:s,channel:s,sender:s,sender_number,sent_ms,content_type:s,body:[y
-ReadMentions,request,group:s,since:s,newer:b,limit:i
-Mentioned,request,mentions:[@Mention,next:s,more:b,missing:i
-Hide,request,group:s,channel:s,epoch:i,seqs:[l
-ReadHidden,request,group:s,channel:s,after
-Hidden,request,channel,epoch:i,seqs:[l,more:b
-ReadVersions,request,group:s,channel:s,epoch:i,from,to,since
-Versions,request,channel,epoch:i,head,oldest,through,blocks:[l,versions:[l
-ReadChannels,request,group:s,after_name:s
-Channels,request,channels:[@ListedChannel,default_channel:s,more:b
-Service,serves:b,reason:s,edges:[s
-ReadRights,request,group:s
-Rights,request,permissions:[s,roles:[s,muted_until_ms
-ReadGroups,request,after_name:s
-Groups,request,groups:[s,more:b
-MarkRead,request,group:s,channel:s,epoch:i,seq,generation:i,back:b
-ReadUpTo,request,epoch:i,seq,generation:i
-ReadUnread,request,group:s,after_name:s
-Unread,request,channels:[@UnreadChannel,more:b
-ReadTotals,request,after_name:s
-Totals,request,groups:[@GroupTotal,more:b
-ReadList,request,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName
-List,request,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b
-KeepChannel,request,group:s,channel:s,change:y,epoch:i,seq,draft:[y
-ReadDraft,request,group:s,channel:s
-KeptDraft,request,draft:[y
-MarkAllRead,request,version:[y,news:[@NewsIndex
-ListChanged,channels:[@ChannelName
-ListNews,group:s,now_s,shard:i,index,rows:[y,personal:b
-ListRead,group:s,channel:s,epoch:i,seq,generation:i,stored:b
-Capabilities,requests:[h
-ReadMembers,request,group:s,channel:s,cursor:s,limit:i
-Members,request,members:[@Member,next:s,count
-FindMembers,request,group:s,users:[s
-ReadProfiles,request,users:[s,watch:b
-Profiles,request,profiles:[@Profile
-SetProfile,request,fields:y,display_name:s,avatar_url:s,data:s
-ReadGroupProfile,request,group:s,channels:[s,watch:b
-GroupProfile,request,title:s,topic:s,channels:[@ChannelProfile
-SetGroupProfile,request,group:s,channel:s,fields:y,title:s,topic:s
-ProfilesChanged,users:[s,groups:[s,all:b
-ReadNotifications,request,group:s,channel:s
-Notifications,request,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms
-SetNotifications,request,group:s,channel:s,level:y,until_ms,as_default:b
-SetQuietHours,request,hours:@QuietHours
-RegisterDevice,request,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b
-ReadDevices,request
-Devices,request,devices:[@ListedDevice
-RemoveDevice,request,name:s
-SetActivity,request,active:b`;
+export const FRAMES = `;\
+Hello,versions:[h,client:s;\
+HelloOk,version:h,edge:s,server_time_ms;\
+Authenticate,token:s,device:s,opens:[@Intent,capabilities:b;\
+Welcome,session,user:s,user_number,server_time_ms,token_expires_ms,idempotency_window_ms,ping_interval_ms:i,body_bytes_max:i,requests_in_flight_max:i,subscriptions_max:i;\
+CreateGroup,request,group:s;\
+CreateChannel,request,group:s,channel:s;\
+Join,request,group:s;\
+Leave,request,group:s;\
+Done,request;\
+Send,request,group:s,channel:s,client_message_id,first_attempt_ms,body:[y,qualities:@Qualities,keys:[s,values:[s,push_text:s,silent:b;\
+Ack,request,channel,epoch:i,seq,ts,repeat:b,before;\
+Subscribe,request,group:s,channel:s,epoch:i,seq,ts,allow_skip:b,audience:b;\
+Subscribed,request,group:s,channel_name:s,channel,epoch:i,seq,head,start:#Start,ts;\
+Unsubscribe,request,channel;\
+Deliver,channel,epoch:i,prev,entries:[@Entry,oldest;\
+ClientAck,channel,epoch:i,seq;\
+Sync,request,group:s,channel:s,epoch:i,seq,limit:i,ts;\
+History,request,group:s,channel:s,anchor,direction:#Direction,limit:i,ts;\
+Page,request,channel,epoch:i,prev,head,entries:[@Entry,oldest;\
+Ping,nonce;\
+Pong,nonce,time_ms;\
+Drain,deadline_ms:i,reason:s,edges:[s;\
+Error,request,code:h,class:#ErrorClass,message:s,retry_after_ms:i,scope:s,kind:s,limited_for_ms:i;\
+Resume,request,places:[@Place,allow_skip:b,audience:b;\
+Kick,request,group:s,user:s;\
+Mute,request,group:s,user:s,until_ms;\
+Fenced,request,version,pending:[s,more:i;\
+Ended,request,channel,epoch:i,seq,code:h,message:s;\
+Change,request,group:s,channel:s,client_message_id,first_attempt_ms,epoch:i,target,kind:y,body:[y,keys:[s,values:[s,removed:[s,qualities:@Qualities;\
+Changes,request,group:s,channel:s,epoch:i,from,to,since;\
+ReadExpansion,request,group:s,channel:s,epoch:i,seq,after:s;\
+Expansion,request,channel,epoch:i,seq,version,keys:[s,values:[s,more:b;\
+ReadMessages,request,group:s,channel:s,epoch:i,seqs:[l;\
+QuerySend,request,group:s,channel:s,client_message_id;\
+;\
+Signal,request,group:s,channel:s,users:[s,content_type:s,priority:y,body:[y;\
+Signalled,group:s,channel:s,sender:s,sender_number,sent_ms,content_type:s,body:[y;\
+ReadMentions,request,group:s,since:s,newer:b,limit:i;\
+Mentioned,request,mentions:[@Mention,next:s,more:b,missing:i;\
+Hide,request,group:s,channel:s,epoch:i,seqs:[l;\
+ReadHidden,request,group:s,channel:s,after;\
+Hidden,request,channel,epoch:i,seqs:[l,more:b;\
+ReadVersions,request,group:s,channel:s,epoch:i,from,to,since;\
+Versions,request,channel,epoch:i,head,oldest,through,blocks:[l,versions:[l;\
+ReadChannels,request,group:s,after_name:s;\
+Channels,request,channels:[@ListedChannel,default_channel:s,more:b;\
+Service,serves:b,reason:s,edges:[s;\
+ReadRights,request,group:s;\
+Rights,request,permissions:[s,roles:[s,muted_until_ms;\
+ReadGroups,request,after_name:s;\
+Groups,request,groups:[s,more:b;\
+MarkRead,request,group:s,channel:s,epoch:i,seq,generation:i,back:b;\
+ReadUpTo,request,epoch:i,seq,generation:i;\
+ReadUnread,request,group:s,after_name:s;\
+Unread,request,channels:[@UnreadChannel,more:b;\
+ReadTotals,request,after_name:s;\
+Totals,request,groups:[@GroupTotal,more:b;\
+ReadList,request,version:[y,live:b,titles:b,levels:b,personal:b,only:[@ChannelName;\
+List,request,version:[y,now_s,others:b,all:[s,groups:[@ListGroup,more:b,truncated:b;\
+KeepChannel,request,group:s,channel:s,change:y,epoch:i,seq,draft:[y;\
+ReadDraft,request,group:s,channel:s;\
+KeptDraft,request,draft:[y;\
+MarkAllRead,request,version:[y,news:[@NewsIndex;\
+ListChanged,channels:[@ChannelName;\
+ListNews,group:s,now_s,shard:i,index,rows:[y,personal:b;\
+ListRead,group:s,channel:s,epoch:i,seq,generation:i,stored:b;\
+Capabilities,requests:[h;\
+ReadMembers,request,group:s,channel:s,cursor:s,limit:i;\
+Members,request,members:[@Member,next:s,count;\
+FindMembers,request,group:s,users:[s;\
+ReadProfiles,request,users:[s,watch:b;\
+Profiles,request,profiles:[@Profile;\
+SetProfile,request,fields:y,display_name:s,avatar_url:s,data:s;\
+ReadGroupProfile,request,group:s,channels:[s,watch:b;\
+GroupProfile,request,title:s,topic:s,channels:[@ChannelProfile;\
+SetGroupProfile,request,group:s,channel:s,fields:y,title:s,topic:s;\
+ProfilesChanged,users:[s,groups:[s,all:b;\
+ReadNotifications,request,group:s,channel:s;\
+Notifications,request,channel_level:y,channel_until_ms,group_level:y,group_until_ms,channel_default:y,group_default:y,app_default:y,large_group:b,global_level:y,global_until_ms,quiet_hours:@QuietHours,level:y,rule:y,until_ms;\
+SetNotifications,request,group:s,channel:s,level:y,until_ms,as_default:b;\
+SetQuietHours,request,hours:@QuietHours;\
+RegisterDevice,request,name:s,provider:s,token:s,p256dh:[y,auth:[y,language:s,hide_previews:b;\
+ReadDevices,request;\
+Devices,request,devices:[@ListedDevice;\
+RemoveDevice,request,name:s;\
+SetActivity,request,active:b;\
+Skipped,channel,epoch:i,prev,seq,reason:y,messages:i,changed:[l,revalidate:b;\
+Audience,channel,typists:[@Typist,typing:i,viewers:i;\
+ReadOnline,request,group:s,users:[s;\
+;\
+Online,request,states:[y`;
 
 /** The tables that occur only within others. */
-export const NESTED = `Intent,group:s,channel:s
-Quote,channel:s,number,epoch:i,seq
-Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y
-Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities
-Place,group:s,channel:s,epoch:i,seq,ts
-Mention,channel:s,number,epoch:i,seq,ts,sender:s,sender_number,all:b,role:b,user_group:b,user:b
-ListedChannel,channel:s,number,private:b,archived:b
-UnreadChannel,channel:s,number,epoch:i,head,oldest,unread,read_epoch:i,read_seq,generation:i,mentions
-GroupTotal,group:s,unread,mentions
-ChannelName,group:s,channel:s
-ListGroup,group:s,whole:b,rows:[y,title:s,level:y,rule:y,until_ms
-NewsIndex,shard:i,index
-Member,user:s,number,roles:[s
-Profile,user:s,display_name:s,avatar_url:s,data:s
-ChannelProfile,channel:s,title:s,topic:s
-QuietHours,days:y,start:h,end:h,zone:s,level:y
-ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms`;
+export const NESTED = `Intent,group:s,channel:s;\
+Quote,channel:s,number,epoch:i,seq;\
+Qualities,content_type:s,quote:@Quote,mention_all:b,mentioned_roles:[s,mentioned_user_groups:[s,mentioned_users:[s,uncounted:b,targets:[s,priority:y;\
+Entry,seq,ts,kind:y,sender:s,sender_number,client_message_id,body:[y,target,version,hole:y,keys:[s,values:[s,removed:[s,keys_elsewhere:b,counted,qualities:@Qualities;\
+Place,group:s,channel:s,epoch:i,seq,ts;\
+Mention,channel:s,number,epoch:i,seq,ts,sender:s,sender_number,all:b,role:b,user_group:b,user:b;\
+ListedChannel,channel:s,number,private:b,archived:b;\
+UnreadChannel,channel:s,number,epoch:i,head,oldest,unread,read_epoch:i,read_seq,generation:i,mentions;\
+GroupTotal,group:s,unread,mentions;\
+ChannelName,group:s,channel:s;\
+ListGroup,group:s,whole:b,rows:[y,title:s,level:y,rule:y,until_ms;\
+NewsIndex,shard:i,index;\
+Member,user:s,number,roles:[s;\
+Profile,user:s,display_name:s,avatar_url:s,data:s;\
+ChannelProfile,channel:s,title:s,topic:s;\
+QuietHours,days:y,start:h,end:h,zone:s,level:y;\
+ListedDevice,name:s,provider:s,token_hint:s,language:s,hide_previews:b,seen_ms;\
+Typist,user:s,user_number,sent_ms`;

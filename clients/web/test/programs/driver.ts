@@ -74,6 +74,7 @@ interface Request {
   auth?: number[];
   name: string;
   active: boolean;
+  allow_skip?: boolean;
   shown: string[];
 }
 
@@ -195,18 +196,31 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   versions: async (r) => (await client.versions(r.group, r.channel, r.from as Position, r.to, r.since)).blocks,
   async subscribe(r) {
     const { group, channel, from } = r;
-    const events = await client.subscribe(group, channel, { from: typeof from === 'object' && 'ms' in from ? new Date(from.ms) : from });
+    const events = await client.subscribe(group, channel, {
+      from: typeof from === 'object' && 'ms' in from ? new Date(from.ms) : from,
+      allowSkip: r.allow_skip,
+    });
     subscriptions.set(keyOf(r), events);
     void forward(events, (event) => {
       if (event.type === 'entry') return { event: 'entry', group, channel, entry: entryOf(event.entry) };
-      return event.type === 'ended' ? { event: 'ended', group, channel, code: event.code } : undefined;
+      if (event.type === 'ended') return { event: 'ended', group, channel, code: event.code };
+      if (event.reason !== 'skipped') return undefined;
+      const { from: first, to, reason, messages } = event.skip;
+      return { event: 'skipped', group, channel, after: first - 1, up_to: to, reason, messages };
     });
   },
   unsubscribe: (r) => subscriptions.get(keyOf(r))?.close(),
   chat(r) {
-    const chat = client.chat(r.group, r.channel);
+    const chat = client.chat(r.group, r.channel, { allowSkip: r.allow_skip });
     chats.set(keyOf(r), chat);
-    chat.on(() => print({ event: 'chat', group: r.group, channel: r.channel, messages: chat.messages.map(entryOf) }));
+    const skipped = (): number => chat.gaps.reduce((sum, gap) => sum + (gap.skipped ?? 0), 0);
+    chat.on(() => print({ event: 'chat', group: r.group, channel: r.channel, messages: chat.messages.map(entryOf), skipped: skipped() }));
+  },
+  audience(r) {
+    const chat = chats.get(keyOf(r)) as Chat;
+    const report = (): void => print({ event: 'audience', group: r.group, channel: r.channel, ...chat.audience, viewers: chat.audience.viewers ?? null });
+    chat.on(report);
+    report();
   },
   load_older: (r) => chats.get(keyOf(r))?.loadOlder(),
   load_newer: (r) => chats.get(keyOf(r))?.loadNewer(),
@@ -236,6 +250,7 @@ const OPERATIONS: Record<string, (r: Request) => unknown> = {
   },
   member_count: (r) => client.memberCount(r.group),
   find_members: async (r) => (await client.findMembers(r.group, r.users)).map(memberOf),
+  online: (r) => client.online(r.group, r.users),
   profile: (r) => client.profile(r.user).then((profile) => profile && profileOf(profile)),
   profiles: async (r) => Object.fromEntries([...(await client.profiles(r.users))].map(([user, profile]) => [user, profileOf(profile)])),
   set_profile: (r) => client.setProfile({ displayName: r.display_name, avatarUrl: r.avatar_url, data: r.data }),
