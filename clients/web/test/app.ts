@@ -26,6 +26,8 @@ export class Group {
     await Promise.all([
       users.length > 0 && group.api('POST', 'members', { users }),
       group.api('PUT', 'roles/everyone', { permissions: ['send', 'expand', 'create_channels', 'list_members'] }),
+      // Tests fill channels faster than the default rate, and expect every message.
+      group.api('PUT', 'delivery', { mode: 'complete' }),
       ...channels.map((channel) => group.api('PUT', `channels/${channel}`)),
     ]);
     return group;

@@ -1,11 +1,12 @@
 // An open channel: header, log, composer and the side panel.
 import type { Position, ThrongError } from '@throng/client';
-import { useChannelList, useChat, useClient, useTyping } from '@throng/client/react';
+import { useAudience, useChannelList, useChat, useClient } from '@throng/client/react';
 import { AppWindow, UserPlus } from 'lucide-react';
-import { type DragEvent, Fragment, type ReactElement, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
+import { type DragEvent, type ReactElement, type ReactNode, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'react';
 import { attach } from '../composer/Attachments.tsx';
 import { Composer } from '../composer/Composer.tsx';
 import { describe, explain, LOST_ACCESS } from '../errors.ts';
+import { plural } from '../format.ts';
 import { AddMembers, MemberPanel } from '../people/MemberPanel.tsx';
 import { Name } from '../people/Name.tsx';
 import { usePerson } from '../people/person.ts';
@@ -78,7 +79,7 @@ export function Conversation({ group, channel, message }: Place & { message: Pos
           />
         )}
         <Composer place={place} access={access} label={label} box={box} onSent={() => reader.showEnd()} />
-        <Typing place={place} />
+        <Audience place={place} showsViewers={!other} />
       </main>
       {panel === 'Members' && <MemberPanel scope={scope} isPrivate={row?.private ?? false} onClose={closePanel} />}
       {panel === 'Search' && <SearchPanel place={place} onClose={closePanel} />}
@@ -147,18 +148,20 @@ function Closed({ scope, error, wasListed }: { scope: MessageScope; error: Thron
   );
 }
 
-function Typing({ place }: { place: Place }): ReactElement {
-  const users = useTyping(place.group, place.channel);
-  const names = users.map((user, index) => (
-    <Fragment key={user}>
-      {index > 0 && (index === users.length - 1 ? ' and ' : ', ')}
-      <Name user={user} />
-    </Fragment>
-  ));
+/** The typists, as in "Ann, Bo and 12 others are typing", and the number of viewers. */
+function Audience({ place, showsViewers }: { place: Place; showsViewers: boolean }): ReactElement {
+  const { typists, typing, viewers = 0 } = useAudience(place.group, place.channel);
+  const named = typists.slice(0, typing > TYPISTS_SHOWN ? TYPISTS_SHOWN - 1 : TYPISTS_SHOWN);
+  const others = typing - named.length;
+  const parts: ReactNode[] = named.map((user) => <Name key={user} user={user} />);
+  if (others > 0) parts.push(named.length > 0 ? plural(others, 'other') : others > 1 ? `${others.toLocaleString()} people` : 'Someone');
   return (
-    <p className="typing">
-      {users.length > TYPISTS_SHOWN ? 'Several people' : names}
-      {users.length > 0 && (users.length === 1 ? ' is typing…' : ' are typing…')}
-    </p>
+    <div className="audience">
+      <p className="typing">
+        {parts.flatMap((part, index) => [index > 0 && (index === parts.length - 1 ? ' and ' : ', '), part])}
+        {typing > 0 && (typing === 1 ? ' is typing…' : ' are typing…')}
+      </p>
+      {showsViewers && viewers > 1 && <p className="viewers">{viewers.toLocaleString()} viewing</p>}
+    </div>
   );
 }

@@ -57,6 +57,15 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
 
   const render = (row: Row): ReactNode => {
     if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
+    if (row.kind === 'skip') {
+      return (
+        <div className="day skipped">
+          <button type="button" title="Load them" onClick={() => chat.channel.loadNewer({ gap: row.gaps[0] })}>
+            {plural(row.count, 'message')} skipped
+          </button>
+        </div>
+      );
+    }
     if (row.kind === 'pending') return <PendingMessage message={row.message} isContinued={row.isContinued} isNext={row.isNext} scope={scope} />;
     const { entry, isContinued } = row;
     return <Message entry={entry} original={chat.channel.original(entry)} isContinued={isContinued} isTarget={entry.seq === linked} scope={scope} />;
@@ -118,7 +127,7 @@ function keyboardOf({ scroller, list, rows, focused, setFocusedKey, scope, reade
     if (step === undefined) return;
     event.preventDefault();
     let index = focused < 0 ? (list.range?.endIndex ?? 0) : focused + step;
-    if (rows[index]?.kind === 'day') index += step;
+    while (rows[index]?.kind === 'day' || rows[index]?.kind === 'skip') index += step;
     if (!rows[index]) return;
     flushSync(() => setFocusedKey(rows[index]?.key));
     scroller.current?.querySelector<HTMLElement>(`[data-index="${index}"] article`)?.focus();

@@ -1,5 +1,5 @@
 // Turns the loaded messages into the rows of the log.
-import type { Entry, Outgoing, Range } from '@throng/client';
+import type { Entry, Gap, Outgoing, Range } from '@throng/client';
 import type { ChatSnapshot } from '@throng/client/react';
 import { isSameDay } from '../format.ts';
 
@@ -7,10 +7,12 @@ import { isSameDay } from '../format.ts';
 const RUN_MS = 5 * 60_000;
 
 export type MessageRow = { kind: 'message'; key: number; entry: Entry; isContinued: boolean };
+/** The skipped messages between two shown ones. If only changes are loaded in between, those are several gaps. */
+export type SkipRow = { kind: 'skip'; key: string; gaps: Gap[]; count: number };
 export type Row =
-  MessageRow | { kind: 'day'; key: string; time: Date } | { kind: 'pending'; key: string; message: Outgoing; isContinued: boolean; isNext: boolean };
+  MessageRow | SkipRow | { kind: 'day'; key: string; time: Date } | { kind: 'pending'; key: string; message: Outgoing; isContinued: boolean; isNext: boolean };
 
-/** A contiguous part of the log. Showing one at a time means that unloaded ranges lie only at its ends. */
+/** A part of the log without other gaps than skipped ranges. Showing one at a time means that unloaded history lies only at its ends. */
 export interface Segment {
   rows: Row[];
   before: Range | undefined;
@@ -21,17 +23,22 @@ const isShown = ({ hole }: Entry): boolean => hole === 'none' || hole === 'recal
 
 /**
  * The segment that contains a sequence number.
- * `starts` collects the messages that were first in it. They keep their byline when history arrives, so that their height stays.
+ * `starts` collects the messages that were first in it or after a skip. They keep their byline when history arrives, so that their height stays.
  */
-export function segmentAt({ messages, gaps, outgoing }: ChatSnapshot, seq: number, userNumber: bigint, starts: Set<number>): Segment {
-  const before = gaps.findLast((gap) => gap.to < seq);
-  const after = gaps.find((gap) => gap.to >= seq);
+export function segmentAt({ channel, messages, gaps, outgoing }: ChatSnapshot, seq: number, userNumber: bigint, starts: Set<number>): Segment {
+  const first = messages[0]?.seq ?? 0;
+  const before = gaps.findLast((gap) => gap.to < (gap.skipped === undefined ? seq : first));
+  const after = gaps.find((gap) => gap.skipped === undefined && gap.to >= seq);
+  const skips = gaps.filter((gap) => gap.skipped !== undefined && gap.from > (before?.to ?? 0));
   const rows: Row[] = [];
   let last: Entry | undefined;
   const continues = (sender: bigint, at: number): boolean => last?.senderNumber === sender && at - last.at < RUN_MS;
   for (const entry of messages) {
     if (entry.seq <= (before?.to ?? 0) || (after && entry.seq >= after.from) || !isShown(entry)) continue;
-    if (!last) starts.add(entry.seq);
+    const passed = skips.splice(0, skips.findLastIndex((gap) => gap.to < entry.seq) + 1);
+    const count = passed.reduce((sum, gap) => sum + (gap.skipped ?? 0), 0);
+    if (count > 0) rows.push({ kind: 'skip', key: `skip ${passed[0]?.from}`, gaps: passed, count });
+    if (!last || count > 0) starts.add(entry.seq);
     // Whether the first message begins a day is unknown until its predecessor is loaded.
     const isNewDay = last ? !isSameDay(last.time, entry.time) : !before;
     if (isNewDay) rows.push({ kind: 'day', key: `day ${entry.seq}`, time: entry.time });
@@ -39,6 +46,8 @@ export function segmentAt({ messages, gaps, outgoing }: ChatSnapshot, seq: numbe
     rows.push({ kind: 'message', key: entry.seq, entry, isContinued });
     last = entry;
   }
+  // A hot channel would add two a second.
+  if (starts.size > messages.length) for (const start of starts) if (!channel.timeline.get(start)) starts.delete(start);
   const next = outgoing.find((message) => !message.refused);
   for (const [index, message] of after ? [] : outgoing.entries()) {
     rows.push({
@@ -63,4 +72,4 @@ export function indexAfter(rows: readonly Row[], seq: number, test: (entry: Entr
 }
 
 /** The height that a row is assumed to have until it is rendered. */
-export const estimateOf = (row: Row | undefined): number => (row?.kind === 'day' ? 36 : row?.isContinued ? 26 : 56);
+export const estimateOf = (row: Row | undefined): number => (row?.kind === 'day' || row?.kind === 'skip' ? 36 : row?.isContinued ? 26 : 56);

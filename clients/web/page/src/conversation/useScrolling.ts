@@ -11,6 +11,8 @@ import { isAboveReader, type List, Viewport } from './viewport.ts';
 
 /** The room above the first row, for the channel's introduction or a spinner. It is constant, so that neither moves the rows. */
 export const HEAD_PX = 190;
+/** The list remembers the height of every row that it has rendered. Beyond this many rows that no longer exist, it forgets those. */
+const STALE_SIZES_MAX = 2_000;
 /** After one of these events, a dialog or a panel may have stopped covering the log. */
 const UNCOVERING = ['focusin', 'click', 'keyup'];
 
@@ -57,6 +59,10 @@ export function useScrolling({ scroller, channel, segment, reader, focused }: Op
     paddingEnd: after ? innerHeight : 8,
   });
   list.shouldAdjustScrollPositionOnItemSizeChange = isAboveReader;
+  if (list.itemSizeCache.size > rows.length + STALE_SIZES_MAX) {
+    const keys = new Set<unknown>(rows.map(({ key }) => key));
+    for (const key of list.itemSizeCache.keys()) if (!keys.has(key)) list.itemSizeCache.delete(key);
+  }
 
   // biome-ignore lint/correctness/useExhaustiveDependencies: it runs when the content or the size changes, not on every scroll
   useLayoutEffect(() => {

@@ -11,6 +11,8 @@ import { indexAfter, type Row, type Segment } from './rows.ts';
 const AT_END_PX = 2;
 /** The next page is loaded this far from an end. */
 const LOAD_WITHIN_PX = 1_100;
+/** A channel counts as hot while one of this many last rows is a skip. That spans several notices. */
+const HOT_ROWS = 100;
 
 export type List = Virtualizer<HTMLDivElement, HTMLDivElement>;
 
@@ -83,8 +85,14 @@ export class Viewport {
     if (after && roomBelow(element) < innerHeight + LOAD_WITHIN_PX) void channel.loadNewer({ gap: after });
     // On its way to a row, the list passes positions that the user has not chosen.
     if (this.aim.get()) return;
-    if (this.isFollowing.get()) reader.remember(undefined);
-    else if (first) reader.remember({ epoch: target.epoch, seq: first.seq, offset: first.start - top });
+    if (this.isFollowing.get()) {
+      channel.focus = Number.POSITIVE_INFINITY;
+      reader.remember(undefined);
+    } else if (first) {
+      this.fillSkips(list, rows, top, bottom);
+      channel.focus = first.seq;
+      reader.remember({ epoch: target.epoch, seq: first.seq, offset: first.start - top });
+    }
 
     // Positions from an unmeasured row on are estimates.
     const measuredTo = Math.min(bottom + AT_END_PX, visible.find(({ seq }) => !list.itemSizeCache.has(seq))?.start ?? Number.POSITIVE_INFINITY);
@@ -94,6 +102,18 @@ export class Viewport {
     this.shown = Math.max(this.shown, last);
     this.isCaughtUp ||= isAtEnd;
     reader.saw(last, !this.hasUnreadAbove.get());
+  }
+
+  /** Loads the skipped messages that the user is scrolling towards, from the near side. A skip in view waits for a click: filling it would move rows. */
+  private fillSkips(list: List, rows: Row[], top: number, bottom: number): void {
+    const skips = rows.flatMap((row, index) => {
+      const item = list.measurementsCache[index];
+      return row.kind === 'skip' && item ? { gaps: row.gaps, start: item.start, end: item.end } : [];
+    });
+    const above = skips.findLast(({ end }) => end <= top);
+    const below = skips.find(({ start }) => start >= bottom);
+    if (above && top - above.end < LOAD_WITHIN_PX) void this.channel.loadOlder({ gap: above.gaps.at(-1) });
+    if (below && below.start - bottom < LOAD_WITHIN_PX) void this.channel.loadNewer({ gap: below.gaps[0] });
   }
 
   private place(layout: Layout, to: Spot): void {
@@ -106,7 +126,7 @@ export class Viewport {
     else this.scrollToRow(layout, index, to.offset ?? 0);
   }
 
-  /** Follows new messages, but never scrolls one out of view that the user has not had on screen, and never moves a selected one. */
+  /** Follows new messages, but never moves a selected one. Unless the user is watching a hot channel, it never scrolls an unseen one out of view. */
   private follow(layout: Layout): void {
     const { element, list } = layout;
     const { rows, after } = layout.segment;
@@ -115,8 +135,11 @@ export class Viewport {
     const unseen = indexAfter(rows, this.shown, (entry) => isCounted(entry, this.client));
     if (unseen >= 0 && roomBelow(element) > AT_END_PX && hasSelection(element)) this.isFollowing.set(false);
     const isOverflowing = unseen >= 0 && (list.measurementsCache[unseen]?.start ?? 0) - CONTEXT_PX < list.getTotalSize() - element.clientHeight;
-    if (this.isFollowing.get() && (isOverflowing || after)) {
+    const isLive = rows.slice(-HOT_ROWS).some(({ kind }) => kind === 'skip') && isWatched(element);
+    if (this.isFollowing.get() && ((isOverflowing && !isLive) || after)) {
       this.isFollowing.set(false);
+      // A hidden page is not sampled.
+      this.channel.focus = this.shown;
       if (unseen >= 0) this.scrollToRow(layout, unseen, CONTEXT_PX);
     }
     if (this.isFollowing.get()) list.scrollToEnd();

@@ -13,14 +13,17 @@ import { openOverlay } from '../ui/Overlay.tsx';
 import { Panel } from '../ui/Panel.tsx';
 import { showError } from '../ui/Toasts.tsx';
 import { useLoad } from '../ui/useLoad.ts';
+import { useThrottled } from '../ui/useThrottled.ts';
 import { recentSenders } from './directory.ts';
-import { memberChanges, noteMemberChange, useMemberCount } from './members.ts';
+import { memberChanges, noteMemberChange, useMemberCount, useOnline } from './members.ts';
 import { Avatar, Name } from './Name.tsx';
 import { PeopleField, resolveNames } from './PeopleField.tsx';
 import { openPerson, type Scope } from './PersonCard.tsx';
 
 const ROW_PX = 44;
 const RECENT_MAX = 20;
+/** In a hot channel the recent senders change all the time, and each change costs a request. */
+const RECENT_EVERY_MS = 5_000;
 /** The members at the top of the list, who are also found by their display names. */
 const PROFILES_MAX = 200;
 /** Up to this size, the list reloads when the number of members changes. A longer one would lose its pages. */
@@ -39,7 +42,7 @@ function useFoundMembers({ group, channel }: Place, isPrivate: boolean, wanted: 
   }, [isStale, reload]);
 
   // In a large group the pages never reach the people of interest. Recent senders and the typed name are looked up, and listed first.
-  const senders = recentSenders(useChat(group, channel).messages, RECENT_MAX);
+  const senders = recentSenders(useThrottled(useChat(group, channel).messages, RECENT_EVERY_MS), RECENT_MAX);
   const candidates = [client.user, ...senders, wanted].filter((user) => user && byteLength(user) <= NAME_BYTES_MAX);
   const lookup = isPrivate || count === undefined ? '' : [...new Set(candidates)].sort().join('\n');
   // biome-ignore lint/correctness/useExhaustiveDependencies: a change of `count` signals a kick
@@ -60,6 +63,10 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
   const { users, title, members, hasMore, error, loadMore } = useFoundMembers(scope.place, isPrivate, wanted);
   const scroller = useRef<HTMLDivElement>(null);
   const list = useVirtualizer({ count: users.length, getScrollElement: () => scroller.current, estimateSize: () => ROW_PX, overscan: 5 });
+  const online = useOnline(
+    scope.place.group,
+    list.getVirtualItems().map(({ index }) => users[index] as string),
+  );
   const isNearEnd = (list.range?.endIndex ?? 0) > users.length - 20;
   useEffect(() => {
     if (isNearEnd && !wanted && members.length > 0) loadMore();
@@ -92,6 +99,7 @@ export function MemberPanel({ scope, isPrivate, onClose }: { scope: Scope; isPri
                   <Avatar user={user} />
                   <Name user={user} />
                   {user === client.user && <small>you</small>}
+                  {online.has(user) && <span className="online" role="img" aria-label="online" />}
                 </button>
               </li>
             );

@@ -1,12 +1,17 @@
-// The size of a group. The cluster announces no changes of membership.
+// The size of a group, and its online members. The cluster announces changes of neither.
+import type { ThrongError } from '@throng/client';
 import { useClient } from '@throng/client/react';
 import { useEffect, useState } from 'react';
 import { Store, useStore } from '../state/store.ts';
+import { useThrottled } from '../ui/useThrottled.ts';
 
 const RECOUNT_MS = 5_000;
 /** Every viewer polls, so a group with more members than this is counted less often. */
 const SMALL_GROUP_MAX = 1_000;
 const RECOUNT_LARGE_MS = 30_000;
+const ONLINE_EVERY_MS = 30_000;
+/** Scrolling changes the users on screen with every frame. */
+const ONLINE_SCROLL_MS = 1_000;
 
 /** Counts the user's own changes to memberships. Member lists and counts reload on this signal. */
 export const memberChanges = new Store(0);
@@ -33,4 +38,32 @@ export function useMemberCount(group: string, isEnabled: boolean): number | unde
     };
   }, [client, group, isEnabled, changes, interval]);
   return isEnabled ? count : undefined;
+}
+
+/** The online ones among some members, polled while the page is visible. It stays empty in a group that does not show presence. */
+export function useOnline(group: string, users: string[]): ReadonlySet<string> {
+  const client = useClient();
+  const wanted = useThrottled(users.join('\n'), ONLINE_SCROLL_MS);
+  const [online, setOnline] = useState<ReadonlySet<string>>(new Set());
+  const [isRefused, setRefused] = useState(false);
+  useEffect(() => {
+    if (!wanted || isRefused) return setOnline(new Set());
+    const names = wanted.split('\n');
+    const abort = new AbortController();
+    const poll = (): void => {
+      if (document.hidden) return;
+      client.online(group, names, abort).then(
+        (states) => setOnline(new Set(names.filter((_, at) => states[at] === 'online'))),
+        ({ code }: ThrongError) => setRefused(code === 'forbidden' || code === 'not_supported'),
+      );
+    };
+    const timer = setInterval(() => client.state.is === 'open' && poll(), ONLINE_EVERY_MS);
+    document.addEventListener('visibilitychange', poll, { signal: abort.signal });
+    poll();
+    return () => {
+      clearInterval(timer);
+      abort.abort();
+    };
+  }, [client, group, wanted, isRefused]);
+  return online;
 }
