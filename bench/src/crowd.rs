@@ -51,6 +51,12 @@ impl Program {
     }
 }
 
+/// One thread is the cheapest load generator, and dropping its runtime ends all clients.
+pub fn on_own_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.context("starting a runtime")?.block_on(work)
+}
+
 /// Members that connect before some of the others ping.
 const CHUNK: usize = 200;
 /// Members that connect between two words about it.

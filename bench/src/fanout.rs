@@ -2,7 +2,7 @@
 //!
 //! Servers and load are processes of their own on processors of their own. Messages are due by the
 //! clock, whatever became of those before them. Ours runs as it ships: tokens, acks of clients, three
-//! replicas that sync to disk, no coalescing. A run in which a delivery is missing fails; one in which
+//! replicas that sync to disk. Subscribers do not allow skipping. A run in which a delivery is missing fails; one in which
 //! others took the machine is done again.
 
 pub mod bare;
@@ -13,6 +13,7 @@ mod plot;
 pub mod report;
 pub mod scenario;
 pub mod systems;
+pub mod verdict;
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -20,6 +21,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
+use serde::de::DeserializeOwned;
 
 use self::load::Order;
 use self::machine::{Halves, Totals};
@@ -187,9 +189,12 @@ pub fn measure(
     let cores = server.cores()?;
     let cores_before = machine::cpu_s(&cores)?;
     let before = Meters::read(&pids, load.pid())?;
-    let seen = load.go().with_context(|| format!("with {system}"))?;
+    let mut seen: Seen = load.command("go").with_context(|| format!("with {system}"))?;
     let spent = before.until_now(&pids, load.pid())?;
     let cores_s = machine::cpu_s(&cores)? - cores_before;
+    if system == Kind::Throng && scenario.coalesces() {
+        seen.held_after_quiet_ms = Some(load.command("probe")?);
+    }
     drop(load);
     let deliveries = seen.delivered.max(1) as f64;
     let connections = (scenario.subscribers + scenario.publishers) as f64;
@@ -281,10 +286,10 @@ impl Load {
         self.child.id()
     }
 
-    /// Lets it run; gives what arrived.
-    fn go(&mut self) -> Result<Seen> {
+    /// Runs a step of the load, and returns its result.
+    fn command<T: DeserializeOwned>(&mut self, command: &str) -> Result<T> {
         let stdin = self.child.stdin.as_mut().context("the load's input")?;
-        stdin.write_all(b"go\n")?;
+        writeln!(stdin, "{command}")?;
         stdin.flush()?;
         let line = self.line()?;
         serde_json::from_str(&line).with_context(|| format!("the load says `{line}`"))
@@ -340,6 +345,9 @@ fn print(report: &Report, json: bool) -> Result<()> {
             row.delivered,
             row.expected,
         )?;
+    }
+    if let Some(batching) = &report.batching {
+        writeln!(out, "{batching}")?;
     }
     for (system, ratio) in &report.ratios {
         writeln!(out, "our processor time is {ratio:.2} of that of {system}")?;

@@ -23,7 +23,7 @@ use self::cluster::Cluster;
 use self::report::{Baseline, Report, SceneReport};
 use self::scenes::Scene;
 use self::stage::Stage;
-use crate::crowd::Program;
+use crate::crowd::{Program, on_own_runtime};
 
 /// The last release whose clients send a list request for most events.
 const BASELINE: &str = "524a827";
@@ -142,12 +142,6 @@ async fn measure(args: &ListsArgs, stage: &Stage, scene: Scene) -> Result<SceneR
         behind,
         unequal,
     })
-}
-
-/// One thread is the cheapest load generator, and dropping its runtime ends all clients.
-fn on_own_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("starting a runtime")?.block_on(work)
 }
 
 impl ListsArgs {

@@ -11,6 +11,7 @@ mod crowd;
 mod fanout;
 mod growth;
 mod history;
+mod hot;
 mod kernels;
 mod limits;
 mod list;
@@ -52,6 +53,8 @@ enum Command {
     Commit(commit::CommitArgs),
     /// Processor time, memory and lateness of a message to many, beside peers
     Fanout(fanout::FanoutArgs),
+    /// Bytes per subscriber and the age of the newest message on screens that allow skipping, at rising message rates
+    Firehose(hot::firehose::FirehoseArgs),
     /// How the cost of a delivery grows with audience, groups and rate, and what follows for ten million
     Growth(growth::GrowthArgs),
     /// What it costs the core that many people read history at one edge
@@ -72,6 +75,8 @@ enum Command {
     Idle(crowd::idle::IdleArgs),
     /// Very many live connections, each with a message a minute
     Hold(crowd::hold::HoldArgs),
+    /// The frames that viewers receive, and the accuracy of their counts, while many users type
+    Typing(hot::typing::TypingArgs),
     /// What counting the unread messages of a long channel costs, beside a short one
     Unread(unread::UnreadArgs),
     /// A hot kernel, some rounds of it (started by whoever counts its instructions)
@@ -99,6 +104,8 @@ fn main() -> ExitCode {
         Command::Idle(args) => on_tokio(crowd::idle::run(args)).map(|()| true),
         Command::Hold(args) => on_tokio(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),
+        Command::Firehose(args) => hot::firehose::run(&args),
+        Command::Typing(args) => hot::typing::run(&args),
         Command::Growth(args) => growth::run(&args),
         Command::Unread(args) => on_tokio(unread::run(args)),
         Command::Kernel(args) => kernels::run(&args).map(|()| true),

@@ -1,5 +1,6 @@
 //! What the nodes of a cluster count about themselves.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -47,6 +48,17 @@ pub fn count(figures: &str, name: &str) -> Result<u64> {
         .with_context(|| format!("the node does not count {name}"))?
         .parse()
         .context("a count")
+}
+
+/// The index of the last applied Raft entry of each shard on a core node.
+pub async fn applied_indexes(core: SocketAddr) -> Result<BTreeMap<u32, u64>> {
+    let of_shard = |line: &str| {
+        let (shard, index) = line
+            .strip_prefix("throng_core_applied_index{shard=\"")?
+            .split_once("\"} ")?;
+        Some((shard.parse().ok()?, index.parse().ok()?))
+    };
+    Ok(figures(core).await?.lines().filter_map(of_shard).collect())
 }
 
 /// Whether a node serves.

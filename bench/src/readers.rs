@@ -176,14 +176,7 @@ async fn write(writer: &Client, place: &Place, rate: u32, messages: u32) -> Resu
 
 /// How many commands each session shard has carried out.
 async fn commands(core: SocketAddr) -> Result<BTreeMap<u32, u64>> {
-    let figures = observed::figures(core).await?;
-    let of_shard = |line: &str| {
-        let (shard, index) = line
-            .strip_prefix("throng_core_applied_index{shard=\"")?
-            .split_once("\"} ")?;
-        Some((shard.parse().ok()?, index.parse().ok()?))
-    };
-    let shards = figures.lines().filter_map(of_shard);
+    let shards = observed::applied_indexes(core).await?.into_iter();
     Ok(shards.filter(|(shard, _)| *shard > SESSION_SHARDS).collect())
 }
 

@@ -1,7 +1,7 @@
 //! The load: all publishers and subscribers of a run, in a process of its own.
 //!
 //! It connects, sends for a second what does not count, says `ready`, waits for `go`, sends every
-//! message when it is due, and says what arrived. The clients of peers are written here, down to what a
+//! message when it is due, and reports the deliveries. On `probe` it sends one more message after a quiet second. The clients of peers are written here, down to what a
 //! subscriber needs: a library for each would bring its own buffering and its own cost to the side that
 //! must not be what is measured.
 
@@ -32,6 +32,9 @@ const GRACE: Duration = Duration::from_secs(15);
 /// How long everybody may take to connect and to get the first messages: very many handshakes take
 /// their time.
 const READY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The silence before the probe.
+const QUIET: Duration = Duration::from_secs(1);
 
 /// Handshakes at a time: as many as a server answers without a Retry.
 pub const CONNECTING_MAX: usize = 32;
@@ -84,7 +87,7 @@ impl Publisher {
     }
 
     /// Fails if something that was published was not taken.
-    async fn finish(self) -> Result<()> {
+    async fn finish(&mut self) -> Result<()> {
         match self {
             Self::Throng(publisher) => publisher.finish().await,
             Self::Quinn(_) | Self::Mqtt(_) | Self::Nats(_) | Self::Centrifugo(_) => Ok(()),
@@ -103,16 +106,41 @@ pub fn run(args: &LoadArgs) -> Result<()> {
         let connected = tokio::time::timeout(READY_TIMEOUT, ready(&order, &meter)).await;
         let mut publishers = connected.context("not everybody got the first messages in time")??;
         say("ready")?;
-        // Nothing else goes on meanwhile.
-        let mut line = String::new();
-        std::io::stdin().lock().read_line(&mut line)?;
-        ensure!(line.trim() == "go", "whoever started this load is gone");
-        let seen = measure(&order.scenario, &meter, &mut publishers).await?;
-        for publisher in publishers {
+        await_command("go")?;
+        let sent_s = offer(&order.scenario, &meter, &mut publishers).await?;
+        // The report counts the deliveries that are missing after this.
+        let _ = tokio::time::timeout(GRACE, meter.complete()).await;
+        for publisher in &mut publishers {
             publisher.finish().await?;
         }
-        say(&serde_json::to_string(&seen)?)
+        say(&serde_json::to_string(&Seen {
+            sent_s,
+            ..meter.seen()
+        })?)?;
+        await_command("probe")?;
+        let publisher = publishers.first_mut().context("there is no publisher")?;
+        say(&serde_json::to_string(&probe(&meter, publisher).await?)?)
     })
+}
+
+/// Blocks the runtime, which is idle between the steps of a run.
+fn await_command(command: &str) -> Result<()> {
+    let mut line = String::new();
+    std::io::stdin().lock().read_line(&mut line)?;
+    ensure!(
+        line.trim() == command,
+        "the process that started this load is gone"
+    );
+    Ok(())
+}
+
+/// Milliseconds for which the edge holds a message that follows a quiet second.
+async fn probe(meter: &Meter, publisher: &mut Publisher) -> Result<f64> {
+    tokio::time::sleep(QUIET).await;
+    publisher.publish(0, meter.probe()).await?;
+    publisher.finish().await?;
+    let held = tokio::time::timeout(GRACE, meter.probe_held_ms()).await;
+    held.context("the message after a quiet second was not delivered")
 }
 
 fn say(line: &str) -> Result<()> {
@@ -162,7 +190,8 @@ async fn ready(order: &Order, meter: &Arc<Meter>) -> Result<Vec<Publisher>> {
     Ok(publishers)
 }
 
-async fn measure(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher]) -> Result<Seen> {
+/// Publishes every message when it is due, and returns the seconds that this took.
+async fn offer(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher]) -> Result<f64> {
     let began = meter.begin();
     for message in 0..scenario.messages() {
         tokio::time::sleep_until((began + scenario.due(message)).into()).await;
@@ -170,9 +199,7 @@ async fn measure(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher
         let group = scenario.group_of(message as usize);
         publishers[turn].publish(group, meter.body(message)).await?;
     }
-    // What is missing then is missing; the figures say so.
-    let _ = tokio::time::timeout(GRACE, meter.complete()).await;
-    Ok(meter.seen())
+    Ok(began.elapsed().as_secs_f64())
 }
 
 /// Connects many, some at a time; what is made is in the order of the numbers.

@@ -8,12 +8,17 @@ use bytes::Bytes;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use throng_protocol::message::Message;
 use tokio::sync::Notify;
 
+use super::load::wire::Sink;
 use super::scenario::{STAMP_BYTES, Scenario};
 
 /// Messages before the ones that count are numbered from here.
 const WARM_UP: u32 = 1 << 31;
+
+/// The number of the message after a quiet second.
+const PROBE: u32 = u32::MAX;
 
 /// What a load saw.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -28,6 +33,32 @@ pub struct Seen {
     pub max_ms: f64,
     /// Milliseconds until the last subscriber had a message, the median of the messages.
     pub last_ms: f64,
+    /// Seconds until the last message was published.
+    pub sent_s: f64,
+    /// `Deliver` frames. This and the following are measured for throng only.
+    pub frames: u64,
+    /// Their bytes.
+    pub frame_bytes: u64,
+    /// The longest time from a message's ack to its first delivery, in milliseconds.
+    pub held_max_ms: f64,
+    /// That time for a message after a quiet second, if the channel coalesced before it.
+    pub held_after_quiet_ms: Option<f64>,
+}
+
+/// The deliveries of one message.
+#[derive(Debug, Clone, Copy, Default)]
+struct Deliveries {
+    count: u64,
+    latency_max_us: u64,
+    acked: Option<Instant>,
+    first: Option<Instant>,
+}
+
+impl Deliveries {
+    /// From the ack to the first delivery. It excludes the commit and the fan-out, and leaves the wait for a tick.
+    fn held_ms(&self) -> Option<f64> {
+        Some(self.first?.saturating_duration_since(self.acked?).as_secs_f64() * 1e3)
+    }
 }
 
 #[derive(Debug)]
@@ -36,8 +67,26 @@ struct Counts {
     delivered: u64,
     warm: u64,
     latency_us: Histogram<u64>,
-    /// By message: deliveries, and the latest of them in microseconds.
-    messages: Vec<(u64, u64)>,
+    messages: Vec<Deliveries>,
+    probe: Deliveries,
+    frames: u64,
+    frame_bytes: u64,
+}
+
+impl Counts {
+    fn of(&mut self, message: u32) -> Option<&mut Deliveries> {
+        match message {
+            PROBE => Some(&mut self.probe),
+            _ => self.messages.get_mut(message as usize),
+        }
+    }
+}
+
+/// The due time and the number in a body.
+fn stamp(body: &[u8]) -> Option<(Duration, u32)> {
+    let (due, rest) = body.split_first_chunk()?;
+    let due = Duration::from_nanos(u64::from_be_bytes(*due));
+    Some((due, u32::from_be_bytes(*rest.first_chunk()?)))
 }
 
 /// Shared by all clients of a load.
@@ -60,7 +109,10 @@ impl Meter {
             delivered: 0,
             warm: 0,
             latency_us: Histogram::new_with_bounds(1, 600_000_000, 3)?,
-            messages: vec![(0, 0); scenario.messages() as usize],
+            messages: vec![Deliveries::default(); scenario.messages() as usize],
+            probe: Deliveries::default(),
+            frames: 0,
+            frame_bytes: 0,
         };
         Ok(Arc::new(Self {
             scenario,
@@ -72,7 +124,8 @@ impl Meter {
     /// From here on messages are due.
     pub fn begin(&self) -> Instant {
         let now = Instant::now();
-        self.counts.lock().began = now;
+        let mut counts = self.counts.lock();
+        (counts.began, counts.frames, counts.frame_bytes) = (now, 0, 0);
         now
     }
 
@@ -86,6 +139,11 @@ impl Meter {
         self.stamped(WARM_UP + message, Duration::ZERO)
     }
 
+    /// The body of the message after a quiet second.
+    pub fn probe(&self) -> Bytes {
+        self.stamped(PROBE, Duration::ZERO)
+    }
+
     fn stamped(&self, message: u32, due: Duration) -> Bytes {
         let mut body = vec![b'x'; self.scenario.size];
         let due = u64::try_from(due.as_nanos()).unwrap_or(u64::MAX);
@@ -94,26 +152,32 @@ impl Meter {
         body.into()
     }
 
+    /// The publisher of a body has its ack.
+    pub fn acked(&self, body: &[u8]) {
+        let mut counts = self.counts.lock();
+        if let Some(deliveries) = stamp(body).and_then(|(_, message)| counts.of(message)) {
+            deliveries.acked = Some(Instant::now());
+        }
+    }
+
     /// A body has reached a subscriber.
     pub fn received(&self, body: &[u8]) {
-        let (Some(due), Some(message)) = (body.first_chunk::<8>(), body.get(8..STAMP_BYTES)) else {
+        let Some((due, message)) = stamp(body) else {
             return;
         };
-        let (due, message) = (
-            u64::from_be_bytes(*due),
-            message.try_into().map_or(0, u32::from_be_bytes),
-        );
-        let mut counts = self.counts.lock();
+        let (now, mut counts) = (Instant::now(), self.counts.lock());
+        let late = (now - counts.began).saturating_sub(due);
+        let late = u64::try_from(late.as_micros()).unwrap_or(u64::MAX).max(1);
         if message >= WARM_UP {
             counts.warm += 1;
         } else {
-            let late = counts.began.elapsed().saturating_sub(Duration::from_nanos(due));
-            let late = u64::try_from(late.as_micros()).unwrap_or(u64::MAX).max(1);
             counts.delivered += 1;
             counts.latency_us.saturating_record(late);
-            if let Some((seen, latest)) = counts.messages.get_mut(message as usize) {
-                (*seen, *latest) = (*seen + 1, late.max(*latest));
-            }
+        }
+        if let Some(deliveries) = counts.of(message) {
+            deliveries.count += 1;
+            deliveries.latency_max_us = late.max(deliveries.latency_max_us);
+            deliveries.first.get_or_insert(now);
         }
         let whole = self.scenario.audience() as u64;
         if counts.delivered.is_multiple_of(whole) && counts.warm.is_multiple_of(whole) {
@@ -134,6 +198,13 @@ impl Meter {
         self.reached(|counts| counts.delivered >= owed).await;
     }
 
+    /// Waits until the acked probe has reached everybody, and returns the milliseconds from its ack to its first delivery.
+    pub async fn probe_held_ms(&self) -> f64 {
+        let owed = self.scenario.audience() as u64;
+        self.reached(|counts| counts.probe.count >= owed).await;
+        self.counts.lock().probe.held_ms().unwrap_or_default()
+    }
+
     async fn reached(&self, is: impl Fn(&Counts) -> bool) {
         loop {
             let changed = self.changed.notified();
@@ -151,10 +222,10 @@ impl Meter {
         let counts = self.counts.lock();
         let mut last = Histogram::<u64>::new_with_bounds(1, 600_000_000, 3);
         let mut uneven = 0;
-        for (seen, latest) in &counts.messages {
-            uneven += u64::from(*seen != self.scenario.audience() as u64);
+        for message in &counts.messages {
+            uneven += u64::from(message.count != self.scenario.audience() as u64);
             if let Ok(last) = &mut last {
-                last.saturating_record((*latest).max(1));
+                last.saturating_record(message.latency_max_us.max(1));
             }
         }
         let ms = |us: u64| us as f64 / 1_000.0;
@@ -166,6 +237,30 @@ impl Meter {
             p99_ms: ms(counts.latency_us.value_at_quantile(0.99)),
             max_ms: ms(counts.latency_us.max()),
             last_ms: last.map_or(0.0, |last| ms(last.value_at_quantile(0.5))),
+            frames: counts.frames,
+            frame_bytes: counts.frame_bytes,
+            held_max_ms: counts
+                .messages
+                .iter()
+                .filter_map(Deliveries::held_ms)
+                .fold(0.0, f64::max),
+            ..Seen::default()
+        }
+    }
+}
+
+impl Sink for Meter {
+    fn frame(&self, message: &Message, bytes: usize) {
+        let Message::Deliver(deliver) = message else {
+            return;
+        };
+        {
+            let mut counts = self.counts.lock();
+            counts.frames += 1;
+            counts.frame_bytes += bytes as u64;
+        }
+        for entry in &deliver.entries {
+            self.received(&entry.body);
         }
     }
 }
@@ -208,6 +303,31 @@ mod tests {
         }
         let seen = meter.seen();
         assert_eq!((seen.delivered, seen.uneven), (4, 2));
+    }
+
+    #[test]
+    fn a_message_is_held_from_its_ack_to_its_first_delivery() {
+        let (early, late) = (Instant::now(), Instant::now() + Duration::from_secs(1));
+        let held = |acked, first| {
+            Deliveries {
+                acked,
+                first,
+                ..Deliveries::default()
+            }
+            .held_ms()
+        };
+        assert!(held(Some(early), Some(late)).unwrap() >= 1_000.0);
+        assert_eq!(held(Some(late), Some(early)), Some(0.0));
+        assert_eq!(held(None, Some(late)), None);
+    }
+
+    #[tokio::test]
+    async fn the_probe_is_not_counted_as_a_delivery() {
+        let meter = Meter::new(SMALL).unwrap();
+        meter.received(&meter.probe());
+        meter.received(&meter.probe());
+        meter.acked(&meter.probe());
+        assert_eq!((meter.probe_held_ms().await, meter.seen().delivered), (0.0, 0));
     }
 
     #[test]

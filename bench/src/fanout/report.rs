@@ -1,13 +1,13 @@
 //! What came of all runs: medians by system, ratios, and what does not hold.
 
+use std::fmt::{self, Display};
+
 use serde::{Deserialize, Serialize};
 
 use super::meter::Seen;
 use super::scenario::Scenario;
 use super::systems::Kind;
-
-/// A delivery's p99 may be so many times a peer's.
-pub const P99_RATIO_MAX: f64 = 1.5;
+use super::verdict;
 
 /// One run of one system.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -59,6 +59,47 @@ pub struct Row {
     pub delivered: u64,
 }
 
+/// How throng's deliveries were batched; medians of the runs.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Batching {
+    pub entries_per_frame: f64,
+    /// Bytes of `Deliver` frames, including the bodies.
+    pub bytes_per_entry: f64,
+    /// The longest time of a run from a message's ack to its first delivery.
+    pub held_max_ms: f64,
+    /// That time for a message after a quiet second; measured only if the channel coalesces.
+    pub held_after_quiet_ms: Option<f64>,
+}
+
+impl Batching {
+    fn of(samples: &[Sample]) -> Option<Self> {
+        let median = |of: fn(&Seen) -> Option<f64>| {
+            let ours = samples.iter().filter(|sample| sample.system == Kind::Throng);
+            spread(ours.filter_map(|sample| of(&sample.seen)).collect()).map(|(_, median, _)| median)
+        };
+        Some(Self {
+            entries_per_frame: median(|seen| Some(seen.delivered as f64 / seen.frames.max(1) as f64))?,
+            bytes_per_entry: median(|seen| Some(seen.frame_bytes as f64 / seen.delivered.max(1) as f64))?,
+            held_max_ms: median(|seen| Some(seen.held_max_ms))?,
+            held_after_quiet_ms: median(|seen| seen.held_after_quiet_ms),
+        })
+    }
+}
+
+impl Display for Batching {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:.1} entries per frame, {:.0} bytes per entry, held for at most {:.0} ms",
+            self.entries_per_frame, self.bytes_per_entry, self.held_max_ms
+        )?;
+        match self.held_after_quiet_ms {
+            Some(ms) => write!(f, ", and {ms:.0} ms after a quiet second"),
+            None => Ok(()),
+        }
+    }
+}
+
 /// A peer that could not run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Skipped<S = Kind> {
@@ -74,6 +115,7 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// Our processor time over theirs, by system.
     pub ratios: std::collections::BTreeMap<String, f64>,
+    pub batching: Option<Batching>,
     pub skipped: Vec<Skipped>,
     /// Runs that were done again because others used the machine.
     pub void_runs: usize,
@@ -86,48 +128,28 @@ impl Report {
     pub fn new(scenario: &Scenario, systems: &[Kind], samples: &[Sample]) -> Self {
         let rows: Vec<Row> = systems.iter().filter_map(|kind| row(*kind, samples)).collect();
         let ours = rows.iter().find(|row| row.system == Kind::Throng);
-        let peers = || rows.iter().filter(|row| row.system != Kind::Throng);
-        let mut failures: Vec<String> = samples.iter().filter_map(missing).collect();
+        let peers: Vec<&Row> = rows.iter().filter(|row| row.system != Kind::Throng).collect();
+        let batching = Batching::of(samples);
+        let incomplete = |sample: &Sample| verdict::of_run(scenario, sample);
+        let mut failures: Vec<String> = samples.iter().filter_map(incomplete).collect();
         let mut ratios = std::collections::BTreeMap::new();
-        for (ours, peer) in peers().filter_map(|peer| Some((ours?, peer))) {
-            ratios.insert(
-                peer.system.to_string(),
-                ours.cpu_us_per_delivery / peer.cpu_us_per_delivery,
-            );
-            let (our_p99, their_p99) = (ours.delivery_ms.p99, peer.delivery_ms.p99);
-            if our_p99 > P99_RATIO_MAX * their_p99 {
-                failures.push(format!(
-                    "the p99 of a delivery is {our_p99:.1} ms, over {P99_RATIO_MAX} times the {their_p99:.1} ms of {}",
-                    peer.system
-                ));
-            }
+        if let Some((ours, batching)) = ours.zip(batching) {
+            failures.extend(verdict::of_medians(scenario, ours, &batching, &peers));
+            let ratio = |peer: &Row| ours.cpu_us_per_delivery / peer.cpu_us_per_delivery;
+            ratios.extend(peers.iter().map(|peer| (peer.system.to_string(), ratio(peer))));
         }
         Self {
             scenario: scenario.name(),
             seconds: scenario.seconds,
             rows,
             ratios,
+            batching,
             skipped: Vec::new(),
             void_runs: 0,
             failures,
             wall_s: 0.0,
         }
     }
-}
-
-fn missing(sample: &Sample) -> Option<String> {
-    let Seen {
-        expected,
-        delivered,
-        uneven,
-        ..
-    } = sample.seen;
-    (delivered != expected || uneven > 0).then(|| {
-        format!(
-            "{}, round {}: {delivered} of {expected} deliveries, {uneven} messages not once for everybody",
-            sample.system, sample.round
-        )
-    })
 }
 
 fn row(system: Kind, samples: &[Sample]) -> Option<Row> {
@@ -224,5 +246,76 @@ mod tests {
         (short.seen.delivered, short.seen.uneven) = (10, 2);
         let report = Report::new(&SCENARIO, &[Kind::Throng], &[short]);
         assert!(report.failures[0].contains("2 messages"), "{:?}", report.failures);
+    }
+
+    /// The failures of one run of throng, changed by `adjust`, against Mosquitto (20 µs, 30 ms) and NATS (40 µs, 500 ms).
+    fn failures(subscribers: usize, rate: u32, cpu: f64, p99_ms: f64, adjust: fn(&mut Seen)) -> String {
+        let scenario = Scenario {
+            subscribers,
+            rate,
+            size: 256,
+            ..SCENARIO
+        };
+        let mut ours = sample(Kind::Throng, cpu, p99_ms);
+        adjust(&mut ours.seen);
+        let samples = [
+            ours,
+            sample(Kind::Nats, 40.0, 500.0),
+            sample(Kind::MosquittoQos0, 20.0, 30.0),
+        ];
+        let systems = samples.each_ref().map(|sample| sample.system);
+        Report::new(&scenario, &systems, &samples).failures.join("\n")
+    }
+
+    #[test]
+    fn a_coalescing_channel_is_compared_with_the_cheapest_peer() {
+        assert_eq!(failures(1_000, 50, 12.0, 180.0, |_| ()), "");
+        assert!(failures(1_000, 50, 12.1, 180.0, |_| ()).contains("0.6 times that of mosquitto-qos0"));
+        assert!(failures(1_000, 50, 12.0, 181.0, |_| ()).contains("150 ms above"));
+        for (subscribers, rate) in [(100, 50), (1_000, 30)] {
+            assert_eq!(failures(subscribers, rate, 30.0, 45.0, |_| ()), "");
+            assert!(failures(subscribers, rate, 1.0, 46.0, |_| ()).contains("1.5 times"));
+        }
+        let hot = Scenario {
+            subscribers: 101,
+            rate: 31,
+            ..SCENARIO
+        };
+        let alone = Report::new(&hot, &[Kind::Throng], &[sample(Kind::Throng, 1.0, 1.0)]);
+        assert!(alone.failures[0].contains("no peer"), "{:?}", alone.failures);
+    }
+
+    #[test]
+    fn a_message_waits_for_at_most_one_tick_and_for_none_after_a_quiet_second() {
+        let hot = |adjust| failures(1_000, 50, 1.0, 1.0, adjust);
+        assert_eq!(
+            hot(|seen| (seen.held_max_ms, seen.held_after_quiet_ms) = (110.0, Some(3.0))),
+            ""
+        );
+        assert!(hot(|seen| seen.held_max_ms = 190.0).contains("one tick"));
+        assert!(hot(|seen| seen.held_after_quiet_ms = Some(60.0)).contains("quiet second"));
+    }
+
+    #[test]
+    fn at_20_messages_per_second_the_documented_ratios_must_hold() {
+        assert_eq!(failures(1_000, 20, 20.0, 30.0, |_| ()), "");
+        assert!(failures(1_000, 20, 21.0, 30.0, |_| ()).contains("documented 0.85"));
+        assert_eq!(failures(500, 20, 21.0, 30.0, |_| ()), "");
+    }
+
+    #[test]
+    fn a_run_that_falls_behind_its_rate_fails() {
+        assert!(failures(10, 1, 1.0, 1.0, |seen| seen.sent_s = 1.1).contains("to publish"));
+    }
+
+    #[test]
+    fn bytes_and_frames_are_reported_per_entry() {
+        let mut ours = sample(Kind::Throng, 1.0, 1.0);
+        (ours.seen.frames, ours.seen.frame_bytes) = (2, 3_000);
+        let batching = Batching::of(&[ours, sample(Kind::Quinn, 1.0, 1.0)]).unwrap();
+        assert_eq!(
+            (batching.entries_per_frame, batching.bytes_per_entry),
+            (5.0, 300.0)
+        );
     }
 }

@@ -48,6 +48,11 @@ impl Scenario {
         self.subscribers / self.groups.max(1)
     }
 
+    /// Whether an edge coalesces a channel: over 30 entries/s and 100 subscribers.
+    pub fn coalesces(&self) -> bool {
+        self.rate as usize > 30 * self.groups && self.audience() > 100
+    }
+
     /// Deliveries that are owed.
     pub fn expected(&self) -> u64 {
         self.audience() as u64 * u64::from(self.messages())

@@ -10,9 +10,10 @@ use bytes::Bytes;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde::{Deserialize, Serialize};
 use throng_client::{ChannelId, Client, ClientConfig, ClientEndpoint, DeviceId, GroupId, StaticToken, Trust};
+use throng_protocol::message::SubscribeOptions;
 use tokio::task::JoinSet;
 
-use super::wire::{self, Subscriber};
+use super::wire::{self, Place, Sink};
 use super::{TOPIC, Target, in_turns};
 use crate::fanout::meter::Meter;
 use crate::fanout::scenario::Scenario;
@@ -56,6 +57,7 @@ pub struct Publisher {
     groups: Arc<[GroupId]>,
     channel: ChannelId,
     sends: JoinSet<Result<()>>,
+    meter: Arc<Meter>,
 }
 
 impl Publisher {
@@ -64,16 +66,20 @@ impl Publisher {
             acked??;
         }
         let group = self.groups.get(group).context("there is no such group")?.clone();
-        let (client, channel) = (self.client.clone(), self.channel.clone());
+        let (client, channel, meter) = (self.client.clone(), self.channel.clone(), self.meter.clone());
         self.sends.spawn(async move {
-            client.send(&group, &channel, body).await.context("sending")?;
+            client
+                .send(&group, &channel, body.clone())
+                .await
+                .context("sending")?;
+            meter.acked(&body);
             Ok(())
         });
         Ok(())
     }
 
     /// Waits for every ack.
-    pub async fn finish(mut self) -> Result<()> {
+    pub async fn finish(&mut self) -> Result<()> {
         while let Some(acked) = self.sends.join_next().await {
             acked??;
         }
@@ -92,23 +98,23 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
         owner.create_group(group).await?;
         owner.create_channel(group, &channel).await?;
     }
-    let subscribers = in_turns(scenario.subscribers, |number| {
-        let (factory, channel, meter) = (factory.clone(), channel.clone(), meter.clone());
-        let group = groups[scenario.group_of(number)].clone();
+    in_turns(scenario.subscribers, |number| {
+        let (factory, meter) = (factory.clone(), meter.clone());
+        let place = Place {
+            group: groups[scenario.group_of(number)].clone(),
+            channel: channel.clone(),
+        };
         async move {
-            let token = factory.token(&format!("subscriber-{number}"))?;
-            let endpoint = factory.endpoint(number);
-            Subscriber::connect(endpoint, factory.edge()?, token, &group, &channel, meter).await
+            let options = Some(SubscribeOptions::default());
+            factory
+                .wire_client("subscriber", number, place, options, meter)
+                .await
         }
     })
     .await?;
-    tokio::spawn(async move {
-        if let Err(error) = wire::ack(subscribers).await {
-            eprintln!("a subscriber cannot ack: {error:#}");
-        }
-    });
     in_turns(scenario.publishers, |number| {
         let (factory, groups, channel) = (factory.clone(), groups.clone(), channel.clone());
+        let meter = meter.clone();
         async move {
             let client = factory.client(&format!("publisher-{number}")).await?;
             for group in groups.iter() {
@@ -119,6 +125,7 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
                 groups,
                 channel,
                 sends: JoinSet::new(),
+                meter,
             })
         }
     })
@@ -174,6 +181,21 @@ impl Factory {
     pub fn edge(&self) -> Result<&str> {
         let edge = self.file.edges.first().context("the cluster has no edges")?;
         Ok(edge)
+    }
+
+    /// A wire-level client of the user `ROLE-NUMBER`. Consecutive numbers take turns among the edges.
+    pub async fn wire_client(
+        &self,
+        role: &str,
+        number: usize,
+        place: Place,
+        options: Option<SubscribeOptions>,
+        sink: Arc<dyn Sink>,
+    ) -> Result<wire::Client> {
+        let edge = self.edges().get(number % self.edges().len().max(1));
+        let edge = edge.context("the cluster has no edges")?;
+        let token = self.token(&format!("{role}-{number}"))?;
+        wire::Client::connect(self.endpoint(number), edge, token, place, options, sink).await
     }
 
     /// A client of the SDK.

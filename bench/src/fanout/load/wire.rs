@@ -1,101 +1,199 @@
-//! Subscribers that speak the protocol without the SDK: as light as those of the peers, so that what is
-//! late is late at the server. They authenticate, read their lanes and ack as the specification asks;
-//! they hold nothing, order nothing and come back from nothing, which other tests are for.
+//! Clients that speak the protocol without the SDK. They are as light as those of the peers, so measured latency is the server's.
+//!
+//! They authenticate, read their lanes, ack and ping as the specification requires, and pull the newest page after a `Skipped` for
+//! slowness. They do not cache, reorder or reconnect.
 
 use std::fmt::{self, Display};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail};
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use parking_lot::Mutex;
 use throng_protocol::code::Class;
 use throng_protocol::frame;
-use throng_protocol::ids::{ChannelId, ChannelNumber, DeviceId, GroupId, Position, SessionId, Ts};
-use throng_protocol::message::{self, Authenticate, ClientAck, Deliver, Hello, Join, Message, Subscribe};
+use throng_protocol::ids::{
+    ChannelId, ChannelNumber, ClientMessageId, DeviceId, GroupId, Position, Seq, SessionId, Ts,
+};
+use throng_protocol::limits::PING_INTERVAL_MS;
+use throng_protocol::message::{
+    self, Authenticate, ClientAck, Direction, Hello, History, Join, Message, Ping, Signal, SkipReason,
+    Subscribe, SubscribeOptions,
+};
 use throng_protocol::session::client::AckPace;
 use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, RecvHalf};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep_until};
 
-use crate::fanout::meter::Meter;
-
-/// Between two looks at who has to ack.
-const ACK_LOOK: Duration = Duration::from_millis(50);
 /// Bytes read at once.
 const READ_BYTES: usize = 64 * 1024;
 
-/// What a subscriber has not acked.
-#[derive(Debug, Default)]
-struct Unacked {
-    since: Option<Instant>,
-    entries: u32,
-    position: Position,
+/// Requests that wait to be written. A client that is further behind cannot offer its load.
+const OUTBOX_MAX: usize = 1_024;
+
+/// Entries of the page that a client pulls: a screenful.
+const SCREEN_ENTRIES: u32 = 50;
+
+const PING_INTERVAL: Duration = Duration::from_millis(PING_INTERVAL_MS as u64);
+
+/// The receiver of a client's frames after its setup.
+pub trait Sink: Send + Sync + 'static {
+    /// A frame has arrived on any stream or in a datagram; `bytes` includes its header.
+    fn frame(&self, message: &Message, bytes: usize);
 }
 
-/// A subscriber whose deliveries are read by a task.
+/// A channel of a group.
+#[derive(Debug, Clone)]
+pub struct Place {
+    pub group: GroupId,
+    pub channel: ChannelId,
+}
+
+/// A request to the client's channel.
 #[derive(Debug)]
-pub struct Subscriber {
-    channel: ChannelNumber,
-    control: FrameWriter,
-    unacked: Arc<Mutex<Unacked>>,
-    pace: AckPace,
-    _link: Arc<dyn Link>,
+pub enum Request {
+    Send(Bytes),
+    Typing,
+    /// The page that ends with this entry.
+    Pull(Seq),
 }
 
-impl Subscriber {
-    /// Connects, joins and subscribes at the head.
+/// A member of a group. Its tasks run until the connection or the runtime ends.
+#[derive(Debug)]
+pub struct Client {
+    outbox: mpsc::Sender<Request>,
+}
+
+/// The state that a client's lanes share with its control stream.
+struct Shared {
+    sink: Arc<dyn Sink>,
+    pace: AckPace,
+    /// The position, and the entries since the last ack.
+    progress: Mutex<(Position, u32)>,
+    ack_due: Notify,
+    outbox: mpsc::Sender<Request>,
+}
+
+impl Client {
+    /// Connects and joins. With options it also subscribes at the head.
     pub async fn connect(
         endpoint: &ClientEndpoint,
         edge: &str,
         token: String,
-        group: &GroupId,
-        channel: &ChannelId,
-        meter: Arc<Meter>,
+        place: Place,
+        options: Option<SubscribeOptions>,
+        sink: Arc<dyn Sink>,
     ) -> Result<Self> {
         let (link, mut control) = Control::open(endpoint, edge, token).await?;
-        let pace = AckPace::of(control.session);
-        let subscribed = control.enter(group, channel).await?;
-        let unacked = Arc::new(Mutex::new(Unacked {
-            position: subscribed.1,
-            ..Unacked::default()
-        }));
-        tokio::spawn(read(Arc::clone(&link), Arc::clone(&unacked), meter));
-        Ok(Self {
-            channel: subscribed.0,
-            control: control.writer,
-            unacked,
-            pace,
-            _link: link,
-        })
+        control.join(&place.group).await?;
+        let (channel, position) = match options {
+            Some(options) => control.subscribe(&place.group, &place.channel, options).await?,
+            None => (control.open_channel(&place).await?, Position::default()),
+        };
+        let (outbox, requests) = mpsc::channel(OUTBOX_MAX);
+        let shared = Arc::new(Shared {
+            sink,
+            pace: AckPace::of(control.session),
+            progress: Mutex::new((position, 0)),
+            ack_due: Notify::new(),
+            outbox: outbox.clone(),
+        });
+        tokio::spawn(read(Arc::clone(&link), Arc::clone(&shared)));
+        tokio::spawn(read_datagrams(link, Arc::clone(&shared)));
+        tokio::spawn(async move {
+            if let Err(error) = control.serve(&place, channel, &shared, requests).await {
+                eprintln!("a client has lost its session: {error:#}");
+            }
+        });
+        Ok(Self { outbox })
     }
 
-    /// Acks if it is time to.
-    async fn ack(&mut self) -> Result<()> {
-        let due = {
-            let mut unacked = self.unacked.lock();
-            let late = Duration::from_millis(self.pace.delay_ms) - ACK_LOOK;
-            let late = unacked.since.is_some_and(|since| since.elapsed() >= late);
-            if !late && unacked.entries < self.pace.entries {
-                return Ok(());
-            }
-            (unacked.since, unacked.entries) = (None, 0);
-            unacked.position
-        };
-        let ack = ClientAck {
-            channel: self.channel,
-            position: due,
-        };
-        let ack = Message::from(ack).encode();
-        self.control.write_one(ack).await.context("acking")
+    /// Queues a request. Its response goes to the sink.
+    pub fn request(&self, request: Request) -> Result<()> {
+        let queued = self.outbox.try_send(request);
+        queued.context("a client cannot send")
     }
 }
 
-/// Acks for all of them until one cannot.
-pub async fn ack(mut subscribers: Vec<Subscriber>) -> Result<()> {
-    let mut looks = tokio::time::interval(ACK_LOOK);
-    loop {
-        looks.tick().await;
-        for subscriber in &mut subscribers {
-            subscriber.ack().await?;
+impl Shared {
+    /// Handles all complete frames of a buffer.
+    fn drain(&self, buffer: &mut BytesMut) {
+        let mut left = buffer.len();
+        while let Ok(Some(frame)) = frame::decode(buffer) {
+            if let Ok(Some(message)) = Message::decode(&frame) {
+                self.received(&message, left - buffer.len());
+            }
+            left = buffer.len();
+        }
+    }
+
+    fn received(&self, message: &Message, bytes: usize) {
+        self.sink.frame(message, bytes);
+        let (epoch, seq, entries) = match message {
+            Message::Deliver(deliver) => {
+                let seq = deliver.entries.last().map_or(deliver.prev, |entry| entry.seq);
+                (deliver.epoch, seq, deliver.entries.len() as u32)
+            }
+            Message::Skipped(skipped) => {
+                if skipped.reason == SkipReason::Slow {
+                    // If the pull is dropped, the screen stays old and is reported as such.
+                    let _ = self.outbox.try_send(Request::Pull(skipped.seq));
+                }
+                (skipped.epoch, skipped.seq, 1)
+            }
+            _ => return,
+        };
+        let mut progress = self.progress.lock();
+        let seq = seq.max(progress.0.seq);
+        *progress = (Position { epoch, seq }, progress.1 + entries);
+        if progress.1 >= self.pace.entries {
+            self.ack_due.notify_one();
+        }
+    }
+
+    /// The ack for the entries since the last one, if there are any.
+    fn take_ack(&self, channel: ChannelNumber) -> Option<Message> {
+        let mut progress = self.progress.lock();
+        let position = progress.0;
+        (std::mem::take(&mut progress.1) > 0).then(|| ClientAck { channel, position }.into())
+    }
+}
+
+impl Place {
+    fn frame(&self, request: u64, kind: Request) -> Message {
+        let (group, channel) = (self.group.clone(), self.channel.clone());
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        match kind {
+            Request::Send(body) => Message::from(message::Send {
+                request,
+                group,
+                channel,
+                client_message_id: ClientMessageId(request),
+                first_attempt_ms: now.as_millis() as u64,
+                body,
+                qualities: None,
+                expansion: Vec::new(),
+                push_text: String::new(),
+                silent: false,
+            }),
+            Request::Typing => Message::from(Signal {
+                request,
+                group,
+                channel: Some(channel),
+                users: Vec::new(),
+                content_type: "typing".to_owned(),
+                low: false,
+                body: Bytes::new(),
+            }),
+            Request::Pull(last) => Message::from(History {
+                request,
+                group,
+                channel,
+                anchor: Seq(last.0 + 1),
+                direction: Direction::Before,
+                limit: SCREEN_ENTRIES,
+                ts: Ts(0),
+            }),
         }
     }
 }
@@ -168,28 +266,84 @@ impl Control {
 
     /// Joins a group and subscribes to a channel of it.
     pub async fn enter(&mut self, group: &GroupId, channel: &ChannelId) -> Result<(ChannelNumber, Position)> {
-        let (group, channel, request) = (group.clone(), channel.clone(), self.next());
-        let join = Join {
-            request,
-            group: group.clone(),
-        };
-        self.say(join).await?;
+        self.join(group).await?;
+        self.subscribe(group, channel, SubscribeOptions::default()).await
+    }
+
+    async fn join(&mut self, group: &GroupId) -> Result<()> {
+        let (request, group) = (self.next(), group.clone());
+        self.say(Join { request, group }).await?;
         match self.hear().await? {
-            Message::Done(_) => {}
+            Message::Done(_) => Ok(()),
             other => bail!("not a member: {other:?}"),
         }
+    }
+
+    async fn subscribe(
+        &mut self,
+        group: &GroupId,
+        channel: &ChannelId,
+        options: SubscribeOptions,
+    ) -> Result<(ChannelNumber, Position)> {
         let subscribe = Subscribe {
             request: self.next(),
-            group,
-            channel,
+            group: group.clone(),
+            channel: channel.clone(),
             position: Position::default(),
             ts: Ts(0),
-            options: Default::default(),
+            options,
         };
         self.say(subscribe).await?;
         match self.hear().await? {
             Message::Subscribed(subscribed) => Ok((subscribed.channel, subscribed.position)),
             other => bail!("not subscribed: {other:?}"),
+        }
+    }
+
+    /// Reads a page, so that the edge holds the grant and the channel before the first measured request.
+    async fn open_channel(&mut self, place: &Place) -> Result<ChannelNumber> {
+        let pull = place.frame(self.next(), Request::Pull(Seq(0)));
+        self.say(pull).await?;
+        match self.hear().await? {
+            Message::Page(page) => Ok(page.channel),
+            other => bail!("cannot read the channel: {other:?}"),
+        }
+    }
+
+    /// Writes requests, acks and pings, and reads the responses.
+    async fn serve(
+        &mut self,
+        place: &Place,
+        channel: ChannelNumber,
+        shared: &Shared,
+        mut requests: mpsc::Receiver<Request>,
+    ) -> Result<()> {
+        let delay = Duration::from_millis(shared.pace.delay_ms);
+        let (mut written, mut ack_at) = (Instant::now(), Instant::now() + delay);
+        loop {
+            let message = tokio::select! {
+                frame = self.reader.next() => {
+                    let frame = frame?.context("the edge has closed the control stream")?;
+                    if let Some(message) = Message::decode(&frame)? {
+                        shared.received(&message, frame::HEADER_BYTES_MAX + frame.payload.len());
+                    }
+                    None
+                }
+                Some(request) = requests.recv() => Some(place.frame(self.next(), request)),
+                () = shared.ack_due.notified() => {
+                    ack_at = Instant::now() + delay;
+                    shared.take_ack(channel)
+                }
+                () = sleep_until(ack_at) => {
+                    ack_at = Instant::now() + delay;
+                    let ping = (written.elapsed() >= PING_INTERVAL).then(|| Ping { nonce: 1 }.into());
+                    shared.take_ack(channel).or(ping)
+                }
+            };
+            if let Some(message) = message {
+                self.say(message).await?;
+                written = Instant::now();
+            }
         }
     }
 
@@ -209,38 +363,27 @@ impl Control {
     }
 }
 
-/// Reads lanes as long as there are any: the deliveries of one channel come on one of them.
-async fn read(link: Arc<dyn Link>, unacked: Arc<Mutex<Unacked>>, meter: Arc<Meter>) {
+/// Reads every stream that the edge opens.
+async fn read(link: Arc<dyn Link>, shared: Arc<Shared>) {
     while let Ok(lane) = link.accept_uni().await {
-        tokio::spawn(read_lane(lane, Arc::clone(&unacked), Arc::clone(&meter)));
+        tokio::spawn(read_lane(lane, Arc::clone(&shared)));
     }
 }
 
-async fn read_lane(mut lane: Box<dyn RecvHalf>, unacked: Arc<Mutex<Unacked>>, meter: Arc<Meter>) {
+async fn read_lane(mut lane: Box<dyn RecvHalf>, shared: Arc<Shared>) {
     let (mut buffer, mut begun) = (BytesMut::new(), false);
     while let Ok(true) = lane.read(&mut buffer, READ_BYTES).await {
         if !begun && !buffer.is_empty() {
-            // What the stream is for.
+            // The stream type.
             buffer.advance(1);
             begun = true;
         }
-        while let Ok(Some(frame)) = frame::decode(&mut buffer) {
-            if let Ok(Some(Message::Deliver(deliver))) = Message::decode(&frame) {
-                received(&deliver, &unacked, &meter);
-            }
-        }
+        shared.drain(&mut buffer);
     }
 }
 
-fn received(deliver: &Deliver, unacked: &Mutex<Unacked>, meter: &Meter) {
-    for entry in &deliver.entries {
-        meter.received(&entry.body);
-        let mut unacked = unacked.lock();
-        unacked.since.get_or_insert_with(Instant::now);
-        unacked.entries += 1;
-        unacked.position = Position {
-            epoch: deliver.epoch,
-            seq: entry.seq,
-        };
+async fn read_datagrams(link: Arc<dyn Link>, shared: Arc<Shared>) {
+    while let Ok(datagram) = link.recv_datagram().await {
+        shared.drain(&mut BytesMut::from(&datagram[..]));
     }
 }

@@ -1,0 +1,109 @@
+//! Benchmarks of one hot channel: a firehose of messages, and mass typing.
+//!
+//! The load shares all cores with the servers, so its clients are those of [`wire`] on one thread. They record the frames that arrive,
+//! and pure functions judge the records afterwards.
+
+pub mod firehose;
+pub mod typing;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::io::Write as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use serde::Serialize;
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupId};
+use throng_protocol::message::SubscribeOptions;
+
+use crate::fanout::load::in_turns;
+use crate::fanout::load::throng::Factory;
+use crate::fanout::load::wire::{self, Place, Sink};
+use crate::fanout::systems::Server;
+
+/// Between two checks of a condition on all clients.
+const POLL: Duration = Duration::from_millis(50);
+
+/// The channel, and the source of its clients.
+struct Stage {
+    factory: Arc<Factory>,
+    place: Place,
+}
+
+/// Refused requests by the name of their error code.
+type Refusals = BTreeMap<&'static str, u64>;
+
+/// The result of a benchmark with one phase for each load.
+#[derive(Debug, Serialize)]
+struct Report<P> {
+    phases: Vec<P>,
+    /// The thresholds that were missed.
+    failures: Vec<String>,
+}
+
+impl Stage {
+    /// Creates the group and its channel, for this number of clients.
+    async fn set(server: &Server, clients: usize) -> Result<Self> {
+        let factory = Arc::new(Factory::of(server.target(), clients)?);
+        let (group, channel) = (GroupId::new("hot")?, ChannelId::new("general")?);
+        let owner = factory.client("owner").await?;
+        owner.create_group(&group).await?;
+        owner.create_channel(&group, &channel).await?;
+        owner.close().await;
+        let place = Place { group, channel };
+        Ok(Self { factory, place })
+    }
+
+    /// Connects a client for each sink. Those with options subscribe.
+    async fn connect<S: Sink>(
+        &self,
+        role: &'static str,
+        sinks: &[Arc<S>],
+        options: Option<SubscribeOptions>,
+    ) -> Result<Vec<wire::Client>> {
+        eprintln!("connecting {} x {role}", sinks.len());
+        in_turns(sinks.len(), |number| {
+            let (factory, place) = (Arc::clone(&self.factory), self.place.clone());
+            let sink = Arc::clone(&sinks[number]);
+            async move { factory.wire_client(role, number, place, options, sink).await }
+        })
+        .await
+    }
+}
+
+impl<P: Serialize + Display> Report<P> {
+    /// Prints the report; `false` if a threshold was missed.
+    fn print(&self, json: bool) -> Result<bool> {
+        let mut out = std::io::stdout().lock();
+        if json {
+            writeln!(out, "{}", serde_json::to_string(self)?)?;
+        } else {
+            for phase in &self.phases {
+                writeln!(out, "{phase}")?;
+            }
+            for failure in &self.failures {
+                writeln!(out, "FAILED: {failure}")?;
+            }
+        }
+        Ok(self.failures.is_empty())
+    }
+}
+
+fn count_refusal(refusals: &mut Refusals, code: u16) {
+    let name = Code::from_number(code).map_or("unknown", Code::name);
+    *refusals.entry(name).or_default() += 1;
+}
+
+/// Waits for a condition; `false` after the timeout.
+async fn wait_until(timeout: Duration, holds: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + timeout;
+    while !holds() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    true
+}
