@@ -14,6 +14,7 @@ use crate::ids::{ChannelId, ChannelNumber, Epoch, Seq};
 use crate::limits::PAGE_ENTRIES_MAX;
 use crate::message::Entry;
 use crate::model::EntryKind;
+use crate::timeline::Skip;
 
 /// Holes that stand for what a reader may not read: nothing is told of its changes.
 const WITHHELD: [u8; 2] = [4, 5];
@@ -52,13 +53,15 @@ struct HeldOriginal {
     version: Seq,
     /// What that was when it was read last and told no version: what its reader may not read has none.
     unseen: Seq,
+    /// A notice of a change may have been skipped since the last fetch.
+    is_stale: bool,
 }
 
 impl HeldOriginal {
     fn is_wanted(&self) -> bool {
         match &self.original {
             Original::NotRead => true,
-            Original::Message(entry) => entry.version.max(self.unseen) < self.version,
+            Original::Message(entry) => self.is_stale || entry.version.max(self.unseen) < self.version,
             Original::Gone => false,
         }
     }
@@ -89,10 +92,19 @@ impl Originals {
                 original: Original::NotRead,
                 version: Seq(0),
                 unseen: Seq(0),
+                is_stale: false,
             });
             if entry.kind == EntryKind::Quoted.number() {
                 held.version = held.version.max(entry.version);
             }
+        }
+    }
+
+    /// Processes a skip of a quoting channel. With `revalidate` it may have contained change notices, so all
+    /// originals are wanted again. If a fetch is in flight, call this after its [`Self::read`].
+    pub fn skip(&mut self, skip: &Skip) {
+        for held in self.0.values_mut() {
+            held.is_stale |= skip.revalidate;
         }
     }
 
@@ -129,6 +141,7 @@ impl Originals {
             let Some(held) = self.0.get_mut(&(wanted.number, wanted.epoch, *seq)) else {
                 continue;
             };
+            held.is_stale = false;
             let found = entries.iter().find(|entry| entry.seq == *seq);
             let older = |entry: &Entry| match &held.original {
                 Original::Message(held) => entry.version < held.version,
@@ -201,6 +214,32 @@ mod tests {
             version: Seq(version),
             ..quoting(seq, OTHER, original)
         }
+    }
+
+    #[test]
+    fn a_skip_that_revalidates_makes_the_originals_wanted_once_more() {
+        let mut originals = Originals::default();
+        originals.follow(OWN, &[quoting(1, OTHER, 5)]);
+        let fetch = |originals: &mut Originals| {
+            let wanted = originals.wanted();
+            originals.read(&wanted[0], &[message(5, 0)]);
+            assert_eq!(originals.wanted(), []);
+        };
+        fetch(&mut originals);
+        let mut skip = Skip {
+            from: Position::default(),
+            to: Position::default(),
+            reason: crate::message::SkipReason::Busy,
+            messages: 0,
+            changed: Vec::new(),
+            revalidate: false,
+        };
+        originals.skip(&skip);
+        assert_eq!(originals.wanted(), []);
+        skip.revalidate = true;
+        originals.skip(&skip);
+        assert_eq!(seqs(&originals), [5]);
+        fetch(&mut originals);
     }
 
     fn seqs(originals: &Originals) -> Vec<u64> {

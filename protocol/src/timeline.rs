@@ -22,11 +22,12 @@
 //!
 //! Messages that the user has hidden ([`Timeline::hide`]) are kept current too, but never shown.
 //!
-//! The timeline is independent of clocks, connections and users, and evicts nothing by itself: it even keeps
-//! changes to messages that are not loaded. A long-running application should evict old entries with
-//! [`Timeline::forget_before`].
+//! The timeline is independent of clocks, connections and users, and evicts only between skipped ranges
+//! ([`Timeline::skip`]): it even keeps changes to messages that are not loaded. A long-running application
+//! should evict old entries with [`Timeline::forget_before`].
 
 mod absence;
+mod skips;
 mod stretches;
 mod versions;
 
@@ -36,9 +37,11 @@ use crate::ids::{Epoch, Seq};
 use crate::message::Entry;
 use crate::model::{EntryKind, Hole};
 
+use skips::SkippedRange;
 use stretches::Stretch;
 
 pub use absence::{NotLoaded, Row, begins_at_head};
+pub use skips::Skip;
 pub use stretches::{Held, Stretches};
 
 /// The cached state of one position in the log.
@@ -81,6 +84,10 @@ pub struct Timeline {
     oldest: Seq,
     /// What the user has hidden, held or not.
     hidden: BTreeSet<Seq>,
+    /// Ascending; at most `SKIPPED_RANGES_MAX`.
+    skipped: Vec<SkippedRange>,
+    /// Spans the entries that were evicted between skipped ranges, with the highest version among them.
+    evicted: Option<Held>,
 }
 
 impl Timeline {
@@ -110,7 +117,9 @@ impl Timeline {
     pub fn page(&mut self, epoch: Epoch, prev: Seq, head: Seq, entries: &[Entry]) {
         self.enter(epoch);
         let Some(last) = entries.last() else { return };
-        self.take(prev, last.seq, head, entries);
+        if !self.predates_eviction(prev.next(), last.seq, head) {
+            self.take(prev, last.seq, head, entries);
+        }
     }
 
     /// Applies the complete set of changed messages in a stale range, read when the log ended at `head`.
@@ -118,8 +127,14 @@ impl Timeline {
         if epoch != self.epoch {
             return;
         }
-        entries.iter().for_each(|entry| self.put(entry));
-        self.note(stale.from, stale.to, head);
+        // Parts of the range may have been evicted since the request, and loaded again from an older copy.
+        for held in self.stretches.within(stale.from, stale.to) {
+            let inside = |entry: &&Entry| (held.from..=held.to).contains(&entry.seq);
+            entries.iter().filter(inside).for_each(|entry| self.put(entry));
+            if self.stretches.known(held.since) >= stale.since {
+                self.note(held.from, held.to, head);
+            }
+        }
     }
 
     /// Applies messages fetched by position, such as quoted ones, when the log ended at `head`. Each is
@@ -131,8 +146,10 @@ impl Timeline {
         }
         let readable = |entry: &&Entry| entry.hole != Hole::NoPermission.number();
         for entry in entries.iter().filter(readable) {
-            self.put(entry);
-            self.note(entry.seq, entry.seq, head);
+            if !self.predates_eviction(entry.seq, entry.seq, head) {
+                self.put(entry);
+                self.note(entry.seq, entry.seq, head);
+            }
         }
     }
 
@@ -290,21 +307,10 @@ impl Timeline {
         let of = |(&from, stretch): (&Seq, &Stretch)| Stale {
             from,
             to: stretch.to,
-            since: self.known(stretch.since),
+            since: self.stretches.known(stretch.since),
         };
         let stretches = self.stretches.0.iter().map(of);
         stretches.filter(|stale| stale.since < head).collect()
-    }
-
-    /// How far the log is held without a gap after `since`: the changes in it are known as well.
-    fn known(&self, since: Seq) -> Seq {
-        let mut known = since;
-        for (&first, stretch) in &self.stretches.0 {
-            if first <= known.next() {
-                known = known.max(stretch.to);
-            }
-        }
-        known
     }
 }
 

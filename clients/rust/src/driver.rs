@@ -430,6 +430,7 @@ impl Driver {
             match event {
                 // It was asked for when the link came up, or before.
                 ClientEvent::TokenNeeded { .. } => {}
+                ClientEvent::Skipped { .. } | ClientEvent::Audience { .. } => {}
                 ClientEvent::Welcomed(welcome) => self.handle_welcomed(welcome),
                 ClientEvent::Attempted { op, first_attempt_ms } => self.save_attempt(op, first_attempt_ms),
                 ClientEvent::Answered { op, outcome } => self.answered(op, outcome),

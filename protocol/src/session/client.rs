@@ -19,6 +19,7 @@
 
 mod absence;
 mod activity;
+mod audience;
 mod calls;
 mod checks;
 mod delivery;
@@ -31,12 +32,14 @@ mod line;
 mod moving;
 mod opens;
 mod operations;
+mod orphans;
 mod pace;
 mod rate_limits;
 mod resume;
 mod retention;
 mod service;
 mod signal;
+mod skips;
 mod subscriptions;
 
 #[cfg(test)]
@@ -55,7 +58,7 @@ use crate::message::{
 
 pub use crate::message::SyncFrom;
 use activity::Activity;
-use delivery::Orphans;
+pub use audience::Audience;
 pub use draft::Draft;
 pub use event::{
     Answer, ClientEvent, CommandError, DisconnectReason, Entries, OpId, Reason, RequestError, SubscribeFrom,
@@ -64,6 +67,7 @@ pub use event::{
 use jitter::Jitter;
 use keepalive::KeepAlive;
 use operations::Operations;
+use orphans::{Live, Orphans};
 pub use rate_limits::{LIMITED_WAIT_MS_MAX, LimitedWait};
 pub use signal::{SIGNAL_DEADLINE_MS, Signal};
 use subscriptions::Subscriptions;
@@ -357,7 +361,9 @@ impl ClientMachine {
         self.note_pace(now_ms, &message);
         match message {
             Message::Subscribed(subscribed) => self.handle_subscribed(now_ms, subscribed),
-            Message::Deliver(deliver) => self.handle_deliver(now_ms, deliver),
+            Message::Deliver(deliver) => self.handle_live(now_ms, Live::Deliver(deliver)),
+            Message::Skipped(skipped) => self.handle_live(now_ms, Live::Skipped(skipped)),
+            Message::Audience(audience) => self.handle_live(now_ms, Live::Audience(audience)),
             Message::Ended(ended) => self.handle_ended(now_ms, ended),
             Message::Signalled(signal) => self.events.push_back(ClientEvent::Signalled(signal)),
             Message::ListChanged(changed) => self.events.push_back(match changed.channels.is_empty() {

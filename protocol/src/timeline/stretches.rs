@@ -76,6 +76,65 @@ impl Stretches {
         self.merge();
     }
 
+    /// The loaded parts of `from..=to`, ascending.
+    pub fn within(&self, from: Seq, to: Seq) -> Vec<Held> {
+        let mut parts = Vec::new();
+        for held in self.iter() {
+            let (from, to) = (held.from.max(from), held.to.min(to));
+            if from <= to {
+                parts.push(Held { from, to, ..held });
+            }
+        }
+        parts
+    }
+
+    /// How far the log is loaded without a gap after `since`: the changes in it are known as well.
+    pub(super) fn known(&self, since: Seq) -> Seq {
+        let mut known = since;
+        while let Some((_, stretch)) = self.0.range(..=known.next()).next_back()
+            && stretch.to > known
+        {
+            known = stretch.to;
+        }
+        known
+    }
+
+    /// Records that the entries after `prev` up to `seq` change no message up to `prev` but the `changed` ones.
+    pub(super) fn advance(&mut self, prev: Seq, seq: Seq, changed: &[Seq]) {
+        for seq in changed {
+            self.split_before(*seq);
+            self.split_before(seq.next());
+        }
+        self.split_before(prev.next());
+        // Only `since` changes, on which `known` does not depend.
+        for Held { from, to, since } in self.within(Seq(0), prev) {
+            if since < seq && self.known(since) >= prev && !changed.contains(&from) {
+                self.0.insert(from, Stretch { to, since: seq });
+            }
+        }
+        self.merge();
+    }
+
+    /// Evicts `from..=to`.
+    pub(super) fn remove(&mut self, from: Seq, to: Seq) {
+        self.split_before(from);
+        self.split_before(to.next());
+        for held in self.within(from, to) {
+            self.0.remove(&held.from);
+        }
+    }
+
+    fn split_before(&mut self, seq: Seq) {
+        if let Some((&first, &stretch)) = self.0.range(..=seq).next_back()
+            && first < seq
+            && seq <= stretch.to
+        {
+            let to = Seq(seq.0 - 1);
+            self.0.insert(first, Stretch { to, ..stretch });
+            self.0.insert(seq, stretch);
+        }
+    }
+
     /// Puts neighbours together that know the same changes.
     fn merge(&mut self) {
         let mut merged: Vec<(Seq, Stretch)> = Vec::with_capacity(self.0.len());

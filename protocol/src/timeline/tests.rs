@@ -1,4 +1,5 @@
 mod absence;
+mod skips;
 mod versions;
 
 use bytes::Bytes;

@@ -5,7 +5,9 @@
 use serde_json::{Map, Value, json};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, Position, Seq};
-use throng_protocol::message::{Deliver, Ended, Message, Page, RequestId, Start};
+use throng_protocol::message::{
+    Deliver, Ended, Message, Page, RequestId, SkipReason, Skipped, Start, SubscribeOptions,
+};
 use throng_protocol::session::client::{ClientEvent, GAP_WAIT_MS, SubscribeFrom};
 
 use crate::json::{fields, hex, long};
@@ -23,6 +25,7 @@ pub enum Step {
 pub struct Sample {
     name: &'static str,
     holds: Option<Position>,
+    allow_skip: bool,
     steps: Vec<Step>,
 }
 
@@ -67,7 +70,12 @@ fn ended(request: RequestId, seq: u64) -> Step {
 }
 
 fn sample(name: &'static str, holds: Option<Position>, steps: Vec<Step>) -> Sample {
-    Sample { name, holds, steps }
+    Sample {
+        name,
+        holds,
+        allow_skip: false,
+        steps,
+    }
 }
 
 /// What comes in another order, twice, or not.
@@ -254,6 +262,104 @@ pub fn ends() -> Vec<Sample> {
     ]
 }
 
+/// A `Skipped` for a busy channel.
+pub fn skipped(epoch: u32, prev: u64, seq: u64, changed: &[u64]) -> Skipped {
+    Skipped {
+        channel: NUMBER,
+        epoch: Epoch(epoch),
+        prev: Seq(prev),
+        seq: Seq(seq),
+        reason: SkipReason::Busy,
+        messages: u32::try_from(seq - prev).expect("small") / 2,
+        changed: changed.iter().copied().map(Seq).collect(),
+        revalidate: false,
+    }
+}
+
+fn skip(epoch: u32, prev: u64, seq: u64) -> Step {
+    Step::Frame(skipped(epoch, prev, seq, &[3, 7]).into())
+}
+
+fn skipping(name: &'static str, steps: &[Step]) -> Sample {
+    Sample {
+        allow_skip: true,
+        ..sample(name, None, [&[begun(at(1, 10), Start::Head)], steps].concat())
+    }
+}
+
+/// Skipped ranges, and the frames that they overtake (SPEC.md §6.8).
+pub fn skips() -> Vec<Sample> {
+    let wait = || Step::Wait(GAP_WAIT_MS);
+    let slow = Skipped {
+        reason: SkipReason::Slow,
+        revalidate: true,
+        ..skipped(1, 10, 900, &[])
+    };
+    let mut early = skipping("a_skip_overtakes_its_subscribed", &[came(1, 16, &[17])]);
+    early.steps.splice(..0, [skip(1, 10, 15), came(1, 15, &[16])]);
+    let unasked = [skip(1, 10, 12), wait(), page(FIRST, (1, 1), 10, &[11, 12])];
+    vec![
+        skipping(
+            "a_skip_is_no_gap",
+            &[skip(1, 10, 15), came(1, 15, &[16]), skip(1, 10, 15), wait()],
+        ),
+        skipping(
+            "a_slow_client_goes_on_at_the_head",
+            &[Step::Frame(slow.into()), wait(), came(1, 900, &[901])],
+        ),
+        early,
+        skipping(
+            "a_skip_overtakes_entries",
+            &[skip(1, 12, 15), came(1, 10, &[11, 12]), wait()],
+        ),
+        skipping(
+            "a_skip_begins_before_the_position",
+            &[came(1, 10, &[11, 12]), skip(1, 10, 15)],
+        ),
+        skipping(
+            "a_skip_overtakes_the_page_for_a_gap",
+            &[
+                came(1, 12, &[13]),
+                came(1, 15, &[16]),
+                wait(),
+                skip(1, 13, 15),
+                page(FIRST, (1, 1), 10, &[11, 12]),
+                wait(),
+            ],
+        ),
+        Sample {
+            allow_skip: false,
+            ..skipping("a_skip_without_consent_is_a_gap", &unasked)
+        },
+    ]
+}
+
+/// Skipped ranges around a new epoch, retention and a kick.
+pub fn skip_faults() -> Vec<Sample> {
+    let kept_from_18 = Deliver {
+        oldest: Seq(18),
+        ..deliver(1, 15, &[18])
+    };
+    vec![
+        skipping(
+            "a_skip_is_of_a_rebuilt_log",
+            &[skip(2, 8, 15), skip(1, 10, 20), came(2, 15, &[16])],
+        ),
+        skipping(
+            "retention_passes_a_skipped_range",
+            &[skip(1, 10, 15), Step::Frame(kept_from_18.into())],
+        ),
+        skipping(
+            "a_kick_follows_a_skip",
+            &[skip(1, 10, 15), ended(BEGUN, 16), came(1, 15, &[16])],
+        ),
+        skipping(
+            "a_skip_does_not_pass_the_end",
+            &[ended(BEGUN, 12), skip(1, 10, 15)],
+        ),
+    ]
+}
+
 /// A client that has just asked for its channel.
 struct Receiver {
     client: Client,
@@ -263,11 +369,16 @@ struct Receiver {
 }
 
 impl Receiver {
-    fn new(holds: Option<Position>) -> Self {
+    fn new(holds: Option<Position>, allow_skip: bool) -> Self {
+        let options = SubscribeOptions {
+            allow_skip,
+            audience: false,
+        };
         let mut client = Client::open(0, welcome());
-        let subscribing = client
-            .machine
-            .subscribe(0, group(), channel(), SubscribeFrom::Head);
+        let subscribing =
+            client
+                .machine
+                .subscribe_with(0, group(), channel(), SubscribeFrom::Head, options, false);
         subscribing.expect("taken");
         let mut request = request_of(&client.said()[0]);
         if let Some(position) = holds {
@@ -357,6 +468,10 @@ impl Receiver {
                 }
                 ClientEvent::Reset { to, .. } => json!({"reset": place(to)}),
                 ClientEvent::Gone { to, .. } => json!({"gone": long(to.seq.0)}),
+                ClientEvent::Skipped { skip, .. } => {
+                    let changed: Vec<_> = skip.changed.iter().map(|seq| long(seq.0)).collect();
+                    json!({"skipped": {"to": long(skip.to.seq.0), "changed": changed, "revalidate": skip.revalidate}})
+                }
                 ClientEvent::SubscriptionEnded { error, .. } => json!({"ended": error.code}),
                 _ => continue,
             };
@@ -372,7 +487,7 @@ fn place(position: Position) -> Value {
 
 /// The vector of a sample.
 pub fn vector(sample: &Sample) -> Value {
-    let mut receiver = Receiver::new(sample.holds);
+    let mut receiver = Receiver::new(sample.holds, sample.allow_skip);
     let steps = sample.steps.iter().map(|step| {
         let mut made = receiver.take(step);
         match step {
@@ -387,7 +502,11 @@ pub fn vector(sample: &Sample) -> Value {
         Value::Object(made)
     });
     let steps: Vec<Value> = steps.collect();
-    json!({"name": sample.name, "holds": sample.holds.map(place), "steps": steps})
+    let mut vector = json!({"name": sample.name, "holds": sample.holds.map(place), "steps": steps});
+    if sample.allow_skip {
+        vector["allow_skip"] = true.into();
+    }
+    vector
 }
 
 /// Holds our client machine to a stored vector, of whose frames `decode` makes messages.
@@ -397,7 +516,7 @@ pub fn replay(vector: &Value, decode: impl Fn(&Value) -> Message) {
         epoch: Epoch(u32::try_from(held["epoch"].as_u64().expect("a number")).expect("small")),
         seq: Seq(number(&held["seq"])),
     });
-    let mut receiver = Receiver::new(holds);
+    let mut receiver = Receiver::new(holds, vector["allow_skip"] == true);
     for (count, step) in vector["steps"].as_array().expect("steps").iter().enumerate() {
         let came = match step["wait_ms"].as_u64() {
             Some(wait_ms) => Step::Wait(wait_ms),

@@ -5,11 +5,12 @@ use throng_protocol::block::{Block, BlockVersions, ChangedBlock};
 use throng_protocol::cluster::Hole;
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId};
 use throng_protocol::message::{
-    Deliver, Entry, Mentions, Message, Page, Qualities, Start, Subscribed, Versions,
+    Deliver, Entry, Mentions, Message, Page, Qualities, Skipped, Start, Subscribed, Versions,
 };
-use throng_protocol::timeline::{Shown, Stale, Timeline, begins_at_head};
+use throng_protocol::timeline::{Shown, Skip, Stale, Timeline, begins_at_head};
 
 use crate::json::{fields, hex, keys, long, qualities, values};
+use crate::receiving::skipped;
 use crate::samples::{channel, entry, group};
 
 const CHANNEL: ChannelNumber = ChannelNumber(7);
@@ -370,6 +371,73 @@ pub fn changes() -> Vec<Sample> {
     ]
 }
 
+fn skip(prev: u64, seq: u64, changed: &[u64]) -> Step {
+    Step(skipped(1, prev, seq, changed).into(), None)
+}
+
+/// Skipped ranges, and the messages that they make stale (SPEC.md §6.8).
+pub fn skips() -> Vec<Sample> {
+    let four = || deliver(0, entries(1..=4));
+    let revalidate = Skipped {
+        revalidate: true,
+        ..skipped(1, 4, 9, &[])
+    };
+    let recalled = ended(Hole::Recalled, at_version(6, entry(2, b"")));
+    vec![
+        (
+            "a_skipped_range_is_not_loaded_and_scrolling_fills_it",
+            vec![
+                four(),
+                skip(4, 9, &[]),
+                deliver(9, entries(10..=10)),
+                skip(10, 14, &[]),
+                deliver(14, entries(15..=15)),
+                page(4, 15, entries(5..=9)),
+                page(10, 15, entries(11..=14)),
+            ],
+        ),
+        (
+            "a_changed_message_stays_stale_until_it_is_fetched",
+            vec![
+                four(),
+                skip(4, 9, &[2]),
+                deliver(9, entries(10..=10)),
+                skip(10, 14, &[7]),
+                Step(page(1, 14, vec![recalled]).0, stale(2, 2, 4)),
+            ],
+        ),
+        (
+            "with_revalidate_all_messages_are_stale",
+            vec![
+                four(),
+                Step(revalidate.into(), None),
+                deliver(9, entries(10..=10)),
+                skip(10, 14, &[]),
+            ],
+        ),
+        (
+            "a_page_that_a_skip_has_overtaken_is_stale",
+            vec![
+                deliver(2, entries(3..=4)),
+                skip(4, 9, &[1]),
+                page(0, 4, entries(1..=2)),
+            ],
+        ),
+        (
+            "a_page_that_reaches_into_a_skipped_range_is_stale_there",
+            vec![page(0, 6, entries(1..=6)), skip(4, 9, &[])],
+        ),
+        (
+            "retention_removes_a_skipped_range",
+            vec![four(), skip(4, 9, &[2]), kept_from(8, page(7, 9, entries(8..=9)))],
+        ),
+        (
+            "a_skip_of_another_epoch_voids_all",
+            vec![four(), Step(skipped(2, 4, 9, &[]).into(), None)],
+        ),
+    ]
+}
+
 /// Takes what came, as a client does.
 fn take(timeline: &mut Timeline, message: &Message, of: Option<Stale>) {
     match (message, of) {
@@ -386,6 +454,7 @@ fn take(timeline: &mut Timeline, message: &Message, of: Option<Stale>) {
             timeline.kept_from(came.epoch, came.oldest);
         }
         (Message::Versions(came), Some(of)) => timeline.versions(of, &came.found),
+        (Message::Skipped(came), _) => timeline.skip(&Skip::from(came)),
         // It brings nothing by itself.
         (Message::Subscribed(_), _) => {}
         (other, _) => panic!("no timeline takes {other:?}"),
@@ -399,6 +468,7 @@ fn head(message: &Message) -> Seq {
         Message::Page(came) => came.head,
         Message::Versions(came) => came.found.head,
         Message::Subscribed(came) => came.head,
+        Message::Skipped(came) => came.seq,
         other => panic!("no timeline takes {other:?}"),
     }
 }

@@ -109,6 +109,7 @@ fn files() -> BTreeMap<String, Value> {
         ("stretches", timelines::stretches()),
         ("changes", timelines::changes()),
         ("absence", timelines::absence()),
+        ("skips", timelines::skips()),
     ] {
         let vectors = samples.iter().map(timelines::vector).collect();
         files.insert(format!("timelines/{name}.json"), vectors);
@@ -118,6 +119,13 @@ fn files() -> BTreeMap<String, Value> {
         ("gaps", receiving::gaps()),
         ("breaks", receiving::breaks()),
         ("ends", receiving::ends()),
+        (
+            "skips",
+            receiving::skips()
+                .into_iter()
+                .chain(receiving::skip_faults())
+                .collect(),
+        ),
     ] {
         let vectors = samples.iter().map(receiving::vector).collect();
         files.insert(format!("receiving/{name}.json"), vectors);

@@ -3,10 +3,11 @@
 //! The size of the backlog is known only from the edge's response. If it is too large, the client subscribes
 //! again at the head and reports the new position; the application loads older entries on demand.
 
+use super::orphans::Live;
 use super::subscriptions::Subscription;
 use super::{ClientMachine, CommandError, Key, OpId, SubscribeFrom};
 use crate::ids::{ChannelId, ChannelNumber, GroupId, Seq};
-use crate::message::{Deliver, Subscribed};
+use crate::message::{SubscribeOptions, Subscribed};
 use crate::timeline::begins_at_head;
 
 /// What a subscription does about entries that came while its client was away.
@@ -46,9 +47,8 @@ impl Subscription {
     }
 
     /// Whether a delivery is of what is left out: it was on its way when the head was asked for.
-    pub(super) fn leaves_out(&self, deliver: &Deliver) -> bool {
-        let last = deliver.entries.last().map_or(Seq(0), |entry| entry.seq);
-        matches!(self.absence, Absence::ToHead(head) if last <= head)
+    pub(super) fn leaves_out(&self, live: &Live) -> bool {
+        matches!((self.absence, live.last()), (Absence::ToHead(head), Some(last)) if last <= head)
     }
 }
 
@@ -64,7 +64,7 @@ impl ClientMachine {
         channel: ChannelId,
         from: SubscribeFrom,
     ) -> Result<OpId, CommandError> {
-        self.subscribe_as(now_ms, (group, channel), from, Absence::NewestFirst)
+        self.subscribe_with(now_ms, group, channel, from, SubscribeOptions::default(), true)
     }
 
     /// Begins a subscription anew that the edge has begun too far from the head.

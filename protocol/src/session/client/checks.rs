@@ -3,7 +3,8 @@
 use super::CommandError;
 use crate::limits::{
     BODY_BYTES_MAX, CHANNEL_PROFILES_MAX, CONTENT_TYPE_BYTES_MAX, FRAME_BYTES_MAX, MEMBERS_CURSOR_BYTES_MAX,
-    MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, PROFILES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX,
+    MEMBERS_MAX, MENTIONS_CURSOR_BYTES_MAX, ONLINE_USERS_MAX, PROFILES_MAX, SIGNAL_BODY_BYTES_MAX,
+    TARGETS_MAX,
 };
 use crate::message::{Request, Send, SetNotifications, SetQuietHours, Signal};
 use crate::model::{Qualities, check_expansion};
@@ -26,6 +27,10 @@ pub(super) fn checked(mut request: Request) -> Result<Request, CommandError> {
         }
         Request::ReadMembers(read) => at_most("limit", read.limit as usize, MEMBERS_MAX)?,
         Request::FindMembers(find) => at_most("users", find.users.len(), MEMBERS_MAX)?,
+        Request::ReadOnline(read) if read.users.is_empty() => {
+            return Err(invalid("users", "must not be empty"));
+        }
+        Request::ReadOnline(read) => at_most("users", read.users.len(), ONLINE_USERS_MAX)?,
         Request::ReadProfiles(read) => at_most("users", read.users.len(), PROFILES_MAX)?,
         Request::ReadGroupProfile(read) => at_most("channels", read.channels.len(), CHANNEL_PROFILES_MAX)?,
         Request::SetProfile(set) => set.check().map_err(CommandError::Profile)?,

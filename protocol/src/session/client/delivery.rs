@@ -4,10 +4,11 @@
 //! pages that fill a gap. All three race. An entry is emitted after its predecessor and buffered until then;
 //! entries that exceed the buffer are fetched again. A gap is fetched after [`GAP_WAIT_MS`] without progress.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use throng_planted::planted;
 
+use super::orphans::Live;
 use super::rate_limits::Refusal;
 use super::retention::{self, Part};
 use super::subscriptions::{GapSync, Subscription, Wire};
@@ -15,76 +16,18 @@ use super::{
     AckPace, ClientEvent, ClientMachine, Entries, GAP_WAIT_MS, Key, LAST_ENTRIES_WAIT_MS, Phase, Timer,
 };
 use crate::code::{Class, Code};
-use crate::ids::{ChannelNumber, Position, Seq, SessionId};
-use crate::limits::{REORDER_ENTRIES_MAX, SUBSCRIPTIONS_MAX};
-use crate::message::{self, ClientAck, Deliver, Ended, Entry};
-
-/// Deliveries of channels whose `Subscribed` is still on its way on another stream.
-#[derive(Debug, Default)]
-pub(super) struct Orphans {
-    waiting: VecDeque<Deliver>,
-    entries: usize,
-    /// What did not fit: the highest position of each channel.
-    lost: BTreeMap<ChannelNumber, Seq>,
-    /// Ends of subscriptions that have not begun here yet.
-    ended: BTreeMap<ChannelNumber, Ended>,
-}
-
-impl Orphans {
-    fn push(&mut self, deliver: Deliver) {
-        let Some(last) = deliver.entries.last().map(|entry| entry.seq) else {
-            return;
-        };
-        if self.entries + deliver.entries.len() <= REORDER_ENTRIES_MAX {
-            self.entries += deliver.entries.len();
-            self.waiting.push_back(deliver);
-        } else if self.lost.len() < SUBSCRIPTIONS_MAX || self.lost.contains_key(&deliver.channel) {
-            let lost = self.lost.entry(deliver.channel).or_default();
-            *lost = last.max(*lost);
-        }
-    }
-
-    /// Takes a channel's deliveries, and the position up to which others were dropped.
-    pub(super) fn take(&mut self, channel: ChannelNumber) -> (Vec<Deliver>, Seq) {
-        let mut taken = Vec::new();
-        let mut rest = VecDeque::with_capacity(self.waiting.len());
-        for deliver in self.waiting.drain(..) {
-            if deliver.channel == channel {
-                self.entries -= deliver.entries.len();
-                taken.push(deliver);
-            } else {
-                rest.push_back(deliver);
-            }
-        }
-        self.waiting = rest;
-        (taken, self.lost.remove(&channel).unwrap_or_default())
-    }
-
-    /// One for each channel, and no more channels than a session may have subscribed to.
-    pub(super) fn push_end(&mut self, ended: Ended) {
-        if self.ended.len() < SUBSCRIPTIONS_MAX || self.ended.contains_key(&ended.channel) {
-            self.ended.insert(ended.channel, ended);
-        }
-    }
-
-    pub(super) fn take_end(&mut self, channel: ChannelNumber) -> Option<Ended> {
-        self.ended.remove(&channel)
-    }
-
-    pub(super) fn clear(&mut self) {
-        *self = Self::default();
-    }
-}
+use crate::ids::{ChannelNumber, Epoch, Position, Seq, SessionId};
+use crate::limits::REORDER_ENTRIES_MAX;
+use crate::message::{self, ClientAck, Deliver, Entry};
 
 impl Subscription {
     /// Takes entries of the held epoch in, gives those out that come next. An entry comes next when
     /// the one before it is at or below the position: for this subscriber nothing lies between.
-    fn extend(&mut self, mut prev: Seq, entries: Vec<Entry>) -> Vec<Entry> {
+    pub(super) fn extend(&mut self, mut prev: Seq, entries: Vec<Entry>) -> Vec<Entry> {
+        let last = self.last_allowed();
         let Some(position) = self.position.as_mut() else {
             return Vec::new();
         };
-        // Nothing after the end is this subscriber's, on whatever stream it came.
-        let last = self.end.as_ref().map_or(Seq(u64::MAX), |end| end.position.seq);
         let mut out = Vec::new();
         for entry in entries.into_iter().take_while(|entry| entry.seq <= last) {
             let seq = entry.seq;
@@ -111,6 +54,11 @@ impl Subscription {
         out
     }
 
+    /// Nothing after the end is this subscriber's, on whatever stream it came.
+    pub(super) fn last_allowed(&self) -> Seq {
+        self.end.as_ref().map_or(Seq(u64::MAX), |end| end.position.seq)
+    }
+
     fn has_gap(&self) -> bool {
         let seq = self.position.unwrap_or_default().seq;
         !self.held.is_empty() || self.must_reach > seq
@@ -128,11 +76,11 @@ fn hold(held: &mut BTreeMap<Seq, (Seq, Entry)>, must_reach: &mut Seq, prev: Seq,
 }
 
 impl ClientMachine {
-    pub(super) fn handle_deliver(&mut self, now_ms: u64, deliver: Deliver) {
-        let known = self.subscriptions.by_number.get(&deliver.channel).cloned();
+    pub(super) fn handle_live(&mut self, now_ms: u64, live: Live) {
+        let known = self.subscriptions.by_number.get(&live.channel()).cloned();
         let Some(key) = known else {
             if self.subscriptions.asking() {
-                self.orphans.push(deliver);
+                self.orphans.push(live);
             }
             return;
         };
@@ -140,16 +88,24 @@ impl ClientMachine {
             return;
         };
         match subscription.wire {
-            Wire::Active if subscription.wanted => {
-                self.take_entries(now_ms, &key, &deliver);
-            }
-            Wire::Asked if !subscription.leaves_out(&deliver) => self.orphans.push(deliver),
+            Wire::Active if subscription.wanted => self.take_live(now_ms, &key, live),
+            Wire::Asked if !subscription.leaves_out(&live) => self.orphans.push(live),
             _ => {}
         }
     }
 
+    fn take_live(&mut self, now_ms: u64, key: &Key, live: Live) {
+        match live {
+            Live::Deliver(deliver) => {
+                self.take_entries(now_ms, key, &deliver);
+            }
+            Live::Skipped(skipped) => self.take_skipped(now_ms, key, &skipped),
+            Live::Audience(audience) => self.take_audience(key, audience),
+        }
+    }
+
     pub(super) fn deliver_orphans(&mut self, now_ms: u64, key: &Key, number: ChannelNumber) {
-        let (delivers, lost) = self.orphans.take(number);
+        let (frames, lost) = self.orphans.take(number);
         let ended = self.orphans.take_end(number);
         if let Some(subscription) = self.subscriptions.all.get_mut(key) {
             subscription.must_reach = subscription.must_reach.max(lost);
@@ -158,8 +114,8 @@ impl ClientMachine {
         if let Some(ended) = ended {
             self.take_end(now_ms, key, ended);
         }
-        for deliver in delivers {
-            self.take_entries(now_ms, key, &deliver);
+        for live in frames {
+            self.take_live(now_ms, key, live);
         }
         if !self.subscriptions.asking() {
             self.orphans.clear();
@@ -167,17 +123,21 @@ impl ClientMachine {
         self.watch_gap(now_ms, key, false);
     }
 
-    /// Entries came, by delivery or page. Tells whether the position moved.
-    fn take_entries(&mut self, now_ms: u64, key: &Key, deliver: &Deliver) -> bool {
+    /// Whether a frame that follows `prev` in `epoch` applies. A higher epoch resets the position.
+    pub(super) fn enter_epoch(&mut self, key: &Key, epoch: Epoch, prev: Seq) -> bool {
         let Some(held) = self.subscriptions.all.get(key).and_then(|s| s.position) else {
             return false;
         };
-        if deliver.epoch < held.epoch {
-            return false;
+        if epoch > held.epoch {
+            self.reset(key, Position { epoch, seq: prev });
         }
-        if deliver.epoch > held.epoch {
-            let (epoch, seq) = (deliver.epoch, deliver.prev);
-            self.reset(key, Position { epoch, seq });
+        epoch >= held.epoch
+    }
+
+    /// Entries came, by delivery or page. Tells whether the position moved.
+    fn take_entries(&mut self, now_ms: u64, key: &Key, deliver: &Deliver) -> bool {
+        if !self.enter_epoch(key, deliver.epoch, deliver.prev) {
+            return false;
         }
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return false;
@@ -201,8 +161,7 @@ impl ClientMachine {
         prev: Seq,
         entries: Vec<Entry>,
     ) {
-        let session = self.welcome.as_ref().map(|(welcome, _)| welcome.session);
-        let pace = AckPace::of(session.unwrap_or(SessionId(0)));
+        let pace = self.ack_pace();
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
@@ -214,9 +173,9 @@ impl ClientMachine {
             .saturating_add(u32::try_from(entries.len()).unwrap_or(u32::MAX));
         let ack_now = subscription.unacked >= pace.entries;
         let epoch = subscription.position.unwrap_or_default().epoch;
+        let audience = subscription.audience.hide_senders(key, &entries);
         let parts = retention::parts(prev, subscription.oldest, entries);
-        self.subscriptions.dirty.insert(key.clone());
-        self.ack_at_ms.get_or_insert(now_ms + pace.delay_ms);
+        self.plan_ack(now_ms, key);
         let (group, channel) = key;
         for part in parts {
             self.events.push_back(match part {
@@ -231,9 +190,22 @@ impl ClientMachine {
                 }),
             });
         }
+        self.events.extend(audience);
         if ack_now {
             self.ack(key);
         }
+    }
+
+    fn ack_pace(&self) -> AckPace {
+        let session = self.welcome.as_ref().map(|(welcome, _)| welcome.session);
+        AckPace::of(session.unwrap_or(SessionId(0)))
+    }
+
+    /// The position has moved, and is to be acked after the session's delay at the latest.
+    pub(super) fn plan_ack(&mut self, now_ms: u64, key: &Key) {
+        let delay_ms = self.ack_pace().delay_ms;
+        self.subscriptions.dirty.insert(key.clone());
+        self.ack_at_ms.get_or_insert(now_ms + delay_ms);
     }
 
     pub(super) fn reset(&mut self, key: &Key, to: Position) {

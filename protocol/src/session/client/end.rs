@@ -57,6 +57,7 @@ impl ClientMachine {
             return;
         };
         subscription.wire = Wire::Idle;
+        self.events.extend(subscription.audience.clear(key));
         subscription.must_reach = Seq(0);
         subscription.gap_at_ms = None;
         subscription.refused = None;

@@ -1,5 +1,6 @@
 //! Events and command errors of the client state machine.
 
+use super::Audience;
 use crate::code::Code;
 use crate::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, Ts};
 use crate::message::{
@@ -8,6 +9,7 @@ use crate::message::{
 };
 use crate::model::{ChangeError, QualityError};
 use crate::profile::FieldError;
+use crate::timeline::Skip;
 
 /// A command given to the machine; answered by exactly one [`ClientEvent::Answered`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,6 +62,24 @@ pub enum ClientEvent {
         from: Position,
         /// up to this one.
         to: Position,
+    },
+    /// The edge has skipped entries, which the subscription allows. Entries continue after them.
+    Skipped {
+        /// The group.
+        group: GroupId,
+        /// The channel.
+        channel: ChannelId,
+        /// The range, from the position held until now.
+        skip: Skip,
+    },
+    /// The typists and viewers of a channel, which hold until the next such event.
+    Audience {
+        /// The group.
+        group: GroupId,
+        /// The channel.
+        channel: ChannelId,
+        /// The default once the subscription or the connection has ended.
+        audience: Audience,
     },
     /// A subscription is over: the membership has ended, or the channel is gone. Every entry it was
     /// entitled to has been told, unless one had to be dropped for want of room.

@@ -6,13 +6,13 @@ use super::subscriptions::Wire;
 use super::{ClientMachine, Key, Phase, Purpose, Timer};
 use crate::code::Code;
 use crate::ids::Ts;
-use crate::message::{self, Place, RequestId, Resume};
+use crate::message::{self, Place, RequestId, Resume, SubscribeOptions};
 
 /// Milliseconds without progress after which a resume is taken apart into single subscribes.
 const RESUME_STALL_MS: u64 = 10_000;
 
 impl ClientMachine {
-    pub(super) fn start_resume(&mut self, now_ms: u64, keys: Vec<Key>) {
+    pub(super) fn start_resume(&mut self, now_ms: u64, options: SubscribeOptions, keys: Vec<Key>) {
         let mut places = Vec::with_capacity(keys.len());
         let mut left = BTreeSet::new();
         for key in keys {
@@ -40,7 +40,7 @@ impl ClientMachine {
             Resume {
                 request,
                 places,
-                options: Default::default(),
+                options,
             }
             .into()
         });

@@ -27,7 +27,7 @@ pub struct Signal {
 }
 
 /// The content type of a typing indicator.
-const TYPING: &str = "typing";
+pub(super) const TYPING: &str = "typing";
 
 impl Signalled {
     /// Whether this is a typing indicator. Show it for 5 s, or until the sender's next message.

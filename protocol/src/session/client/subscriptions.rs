@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use throng_planted::planted;
 
 use super::absence::Absence;
+use super::audience::AudienceState;
 use super::operations::Task;
 use super::rate_limits::Refusal;
 use super::{
@@ -19,7 +20,7 @@ use crate::code::Class;
 use crate::ids::{ChannelId, ChannelNumber, Epoch, GroupId, Position, Seq, Ts};
 use crate::limits::RESUME_POSITIONS_MAX;
 use crate::message::{
-    self, Direction, Entry, History, Place, RequestId, Start, Subscribe, Sync, Unsubscribe,
+    self, Direction, Entry, History, Place, RequestId, Start, Subscribe, SubscribeOptions, Sync, Unsubscribe,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,18 +42,21 @@ pub(super) enum GapSync {
     InFlight,
 }
 
-/// A subscription that begins once another of the same channel has ended.
+/// A subscription that has not begun. It waits while another of the same channel is ending.
 #[derive(Debug)]
-struct Successor {
+struct Intent {
     op: OpId,
     from: SubscribeFrom,
     absence: Absence,
+    options: SubscribeOptions,
 }
 
 #[derive(Debug)]
 pub(super) struct Subscription {
     pub(super) from: SubscribeFrom,
     pub(super) absence: Absence,
+    pub(super) options: SubscribeOptions,
+    pub(super) audience: AudienceState,
     pub(super) number: Option<ChannelNumber>,
     /// The request that began it on this connection.
     pub(super) begun_by: RequestId,
@@ -66,7 +70,7 @@ pub(super) struct Subscription {
     /// False once given up; the edge may not know yet.
     pub(super) wanted: bool,
     close_op: Option<OpId>,
-    successor: Option<Successor>,
+    successor: Option<Intent>,
     /// Entries after a gap, with the entry before each.
     pub(super) held: BTreeMap<Seq, (Seq, Entry)>,
     /// Entries up to here came and could not be held.
@@ -84,16 +88,18 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    fn new(op: OpId, from: SubscribeFrom, absence: Absence) -> Self {
+    fn new(intent: &Intent) -> Self {
         Self {
-            from,
-            absence,
+            from: intent.from,
+            absence: intent.absence,
+            options: intent.options,
+            audience: AudienceState::default(),
             number: None,
             begun_by: 0,
             end: None,
             position: None,
             wire: Wire::Idle,
-            op: Some(op),
+            op: Some(intent.op),
             wanted: true,
             close_op: None,
             successor: None,
@@ -107,6 +113,10 @@ impl Subscription {
             attempts: 0,
             unacked: 0,
         }
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.wire == Wire::Active
     }
 
     /// Forgets what belongs to one connection.
@@ -142,7 +152,7 @@ pub(super) struct Subscriptions {
     pub(super) all: BTreeMap<Key, Subscription>,
     pub(super) by_number: BTreeMap<ChannelNumber, Key>,
     pub(super) todo: BTreeSet<Key>,
-    resumes: VecDeque<Vec<Key>>,
+    resumes: VecDeque<(SubscribeOptions, Vec<Key>)>,
     pub(super) dirty: BTreeSet<Key>,
     /// Why those that are asked for again were refused last, and the rate limits that delay gap repairs.
     pub(super) refused: BTreeMap<Key, Refusal>,
@@ -151,15 +161,19 @@ pub(super) struct Subscriptions {
 impl Subscriptions {
     /// A new connection: what holds a position is resumed, the rest asked for one by one.
     pub(super) fn resume_all(&mut self) {
-        let mut held = Vec::new();
+        self.resumes.clear();
         for (key, subscription) in &self.all {
-            if subscription.position.is_some() {
-                held.push(key.clone());
-            } else {
+            if subscription.position.is_none() {
                 self.todo.insert(key.clone());
+                continue;
+            }
+            // The options of a `Resume` apply to all its places.
+            let mut resumes = self.resumes.iter_mut().rev();
+            match resumes.find(|(options, _)| *options == subscription.options) {
+                Some((_, keys)) if keys.len() < RESUME_POSITIONS_MAX => keys.push(key.clone()),
+                _ => self.resumes.push_back((subscription.options, vec![key.clone()])),
             }
         }
-        self.resumes = held.chunks(RESUME_POSITIONS_MAX).map(<[Key]>::to_vec).collect();
     }
 
     /// The next waits are as short as after a first refusal.
@@ -189,25 +203,40 @@ impl ClientMachine {
         channel: ChannelId,
         from: SubscribeFrom,
     ) -> Result<OpId, CommandError> {
-        self.subscribe_as(now_ms, (group, channel), from, Absence::TakesAll)
+        self.subscribe_with(now_ms, group, channel, from, SubscribeOptions::default(), false)
     }
 
-    pub(super) fn subscribe_as(
+    /// [`Self::subscribe`] with options, which every later connection repeats. For `newest_first`, see
+    /// [`Self::subscribe_newest_first`].
+    pub fn subscribe_with(
         &mut self,
         now_ms: u64,
-        key: Key,
+        group: GroupId,
+        channel: ChannelId,
         from: SubscribeFrom,
-        absence: Absence,
+        options: SubscribeOptions,
+        newest_first: bool,
     ) -> Result<OpId, CommandError> {
+        let key = (group, channel);
         let present = self.subscriptions.all.get(&key);
         if present.is_some_and(|s| s.wanted || s.successor.is_some()) {
             return Err(CommandError::AlreadySubscribed);
         }
         let op = self.command(now_ms, Task::Subscribe(key.clone()))?;
+        let absence = match newest_first {
+            true => Absence::NewestFirst,
+            false => Absence::TakesAll,
+        };
+        let intent = Intent {
+            op,
+            from,
+            absence,
+            options,
+        };
         match self.subscriptions.all.get_mut(&key) {
-            Some(closing) => closing.successor = Some(Successor { op, from, absence }),
+            Some(closing) => closing.successor = Some(intent),
             None => {
-                let subscription = Subscription::new(op, from, absence);
+                let subscription = Subscription::new(&intent);
                 self.subscriptions.all.insert(key.clone(), subscription);
                 self.subscriptions.todo.insert(key);
             }
@@ -281,6 +310,7 @@ impl ClientMachine {
             return;
         };
         subscription.wanted = false;
+        subscription.audience = AudienceState::default();
         if subscription.wire == Wire::Idle && subscription.wants_head() {
             // The edge has refused the head, and goes on with what it had begun.
             subscription.wire = Wire::Active;
@@ -309,8 +339,8 @@ impl ClientMachine {
         if let Some(op) = subscription.close_op {
             self.answer(op, Ok(Answer::Done));
         }
-        if let Some(Successor { op, from, absence }) = subscription.successor {
-            let successor = Subscription::new(op, from, absence);
+        if let Some(intent) = subscription.successor {
+            let successor = Subscription::new(&intent);
             self.subscriptions.all.insert(key.clone(), successor);
             self.subscriptions.todo.insert(key.clone());
         }
@@ -331,6 +361,7 @@ impl ClientMachine {
             };
             subscription.wire = Wire::Idle;
             subscription.forget_deliveries();
+            self.events.extend(subscription.audience.clear(&key));
             if !subscription.wanted {
                 self.forget(&key);
             }
@@ -339,8 +370,8 @@ impl ClientMachine {
 
     /// Sends the next request a subscription needs. The caller has checked for an open slot.
     pub(super) fn start_subscription(&mut self, now_ms: u64) -> bool {
-        if let Some(keys) = self.subscriptions.resumes.pop_front() {
-            self.start_resume(now_ms, keys);
+        if let Some((options, keys)) = self.subscriptions.resumes.pop_front() {
+            self.start_resume(now_ms, options, keys);
             return true;
         }
         while let Some(key) = self.subscriptions.todo.pop_first() {
@@ -350,8 +381,8 @@ impl ClientMachine {
             match (subscription.wanted, subscription.wire) {
                 (true, wire) if wire == Wire::Idle || (wire == Wire::Active && subscription.wants_head()) => {
                     subscription.wire = Wire::Asked;
-                    let ask = subscription.ask();
-                    self.start_subscribe(now_ms, key, ask);
+                    let (ask, options) = (subscription.ask(), subscription.options);
+                    self.start_subscribe(now_ms, key, ask, options);
                     return true;
                 }
                 (true, Wire::Active) if subscription.sync == GapSync::Due => {
@@ -375,7 +406,13 @@ impl ClientMachine {
         false
     }
 
-    fn start_subscribe(&mut self, now_ms: u64, key: Key, ask: Option<(Position, Ts)>) {
+    fn start_subscribe(
+        &mut self,
+        now_ms: u64,
+        key: Key,
+        ask: Option<(Position, Ts)>,
+        options: SubscribeOptions,
+    ) {
         let (group, channel) = key.clone();
         match ask {
             Some((position, ts)) => self.request(now_ms, Purpose::Subscribe(key), |request| {
@@ -385,7 +422,7 @@ impl ClientMachine {
                     channel,
                     position,
                     ts,
-                    options: Default::default(),
+                    options,
                 }
                 .into()
             }),
@@ -548,6 +585,7 @@ impl ClientMachine {
         let Some(subscription) = self.subscriptions.all.get_mut(key) else {
             return;
         };
+        self.events.extend(subscription.audience.clear(key));
         match subscription.op.take() {
             Some(op) => self.answer(op, Err(RequestError::Refused(error))),
             None => {

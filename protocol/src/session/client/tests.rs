@@ -5,6 +5,7 @@ mod channels;
 mod delivery;
 mod end;
 mod hidden;
+mod hot;
 mod lines;
 mod mentions;
 mod model;
