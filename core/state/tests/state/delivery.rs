@@ -2,13 +2,14 @@
 
 use throng_protocol::cluster::DeliverySettings;
 use throng_protocol::code::Code;
-use throng_protocol::ids::{GroupRef, UserNumber};
+use throng_protocol::ids::{GroupRef, ShardId, UserNumber};
 use throng_protocol::model::{AccessChange, DeliveryMode, Level};
-use throng_protocol::placement::Plane;
+use throng_protocol::placement::{META_SHARD, Plane};
 use throng_state::command::{ManagementCommand, SetDelivery};
 use throng_state::testing::MapView;
 use throng_state::{Command, Reply, query};
 
+use crate::rebuild::rebuild;
 use crate::support::*;
 
 /// A group `g` with the members 1 to 3 and the channels `a` and `b`.
@@ -151,4 +152,16 @@ fn a_shard_below_cluster_version_3_stores_neither_setting() {
     }
     assert_eq!(effective(&shard, None), Ok((DeliveryMode::Auto, 50)));
     assert_eq!(visible(&shard, 1), Err(Code::Forbidden));
+}
+
+#[test]
+fn settings_survive_disaster_recovery() {
+    let (mut meta, mut shard) = (MapView::new(Plane::Meta), town());
+    meta.run(&bootstrap(1));
+    shard.reply(&set(None, Some(DeliveryMode::Complete), None));
+    shard.reply(&set(Some("a"), None, Some(9)));
+    shard.reply(&set_presence(true));
+    rebuild(&mut [(META_SHARD, &mut meta), (ShardId(1), &mut shard)]);
+    assert_eq!(effective(&shard, Some("a")), Ok((DeliveryMode::Complete, 9)));
+    assert_eq!(visible(&shard, 2), Ok(vec![3, 0, 1]));
 }
