@@ -63,6 +63,10 @@ pub(crate) struct Counters {
     pub signals: Counter,
     /// Signals dropped because an edge's queue was full or they expired in it.
     pub signals_dropped: Counter,
+    /// Typing signals accepted by this node as the leader.
+    pub typing_signals: Counter,
+    /// Changes of a channel's typists or viewers that were published on its feeds.
+    pub audience_updates: Counter,
     /// Purge steps that removed deleted data.
     pub purges: Counter,
     /// This node's clock minus the majority's, in seconds.

@@ -41,6 +41,7 @@ mod profiles;
 pub(crate) mod push;
 mod rate_limits;
 mod signal;
+mod typing;
 mod unread;
 mod upgrade;
 mod user;
@@ -142,6 +143,7 @@ fn is_for_users(request: &Request) -> bool {
             | ShardRequest::Change(AppendChange { by, .. })
             | ShardRequest::Signal(Signal { by, .. }) => matches!(by, By::Member(_)),
             ShardRequest::Mentions { .. }
+            | ShardRequest::Typing(_)
             | ShardRequest::Memberships { .. }
             | ShardRequest::Read { .. }
             | ShardRequest::Presence { .. }
@@ -237,6 +239,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
         ShardRequest::Append(append) => message::append(ctx, shard, append).await,
         ShardRequest::Change(change) => changes::append(ctx, shard, change).await,
         ShardRequest::Signal(signal) => signal::forward(ctx, shard, signal).await,
+        ShardRequest::Typing(report) => typing::report(ctx, shard, report).await,
         ShardRequest::Groups { app, after, limit } => {
             management::groups(ctx, shard, &app, after.as_ref(), limit).await
         }

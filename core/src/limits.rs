@@ -215,6 +215,15 @@ pub const FOLLOW_LINEARIZE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Signals that wait for a lane: 1.5 MB at most. What comes on top makes the oldest go, those of low priority first.
 pub const SIGNALS_PER_LANE_MAX: usize = 1_024;
 
+/// Typists that are counted in one channel: 8 MB, and a millisecond per publication. The count saturates there.
+pub const TYPISTS_MAX: usize = 65_536;
+
+/// Least time between two publications of a channel's typists and viewers, each of which scans the typists.
+pub const AUDIENCE_PUBLISH_INTERVAL_MS: u64 = 200;
+
+/// Subscribers without `audience` get at most three typing signals in this time: the pace of `Audience` frames.
+pub const TYPING_SIGNAL_INTERVAL_MS: u64 = throng_protocol::limits::AUDIENCE_INTERVAL_MS;
+
 /// How long a signal may wait for its lane: who types has sent the message by then.
 pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 

@@ -5,6 +5,7 @@ mod feed;
 mod lane;
 mod policy;
 mod receiver;
+mod typing;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use channel::{Channel, Due, Opening, SubscribeFailure};
 pub(crate) use receiver::Receiver;
+pub(crate) use typing::Typing;
 
 use crate::clock::Clock;
 use crate::directory::Directory;
@@ -101,12 +103,13 @@ impl Channels {
         channel
     }
 
-    /// Maintains a channel's feed and its delivery policy, until the feed ends.
+    /// Maintains a channel's feed, delivery policy and audience, until the feed ends.
     async fn serve(self: Arc<Self>, channel: Arc<Channel>) {
         tokio::select! {
             biased;
             () = policy::run(Arc::clone(&self), Arc::clone(&channel)) => {}
-            () = feed::run(self, channel) => {}
+            () = feed::run(Arc::clone(&self), Arc::clone(&channel)) => {}
+            () = channel.pace_audience(&self.lanes) => {}
         }
     }
 

@@ -286,6 +286,15 @@ pub(crate) const SIGNALS_RATE: Rate = Rate {
     burst: 50,
 };
 
+/// Typing signals of a session: a bot that answers in many channels at once.
+pub(crate) const TYPING_RATE: Rate = SIGNALS_RATE;
+
+/// Least time between two typing reports for a channel: a third of the interval at which clients repeat the signal.
+pub(crate) const TYPING_REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Sessions that are woken for an `Audience` while the channel's lock is held once.
+pub(crate) const AUDIENCE_WAKES_MAX: usize = 128;
+
 /// Users that a signal names at most to count as one to users: those of a call, which are in few shards.
 pub(crate) const FEW_USERS: usize = 8;
 

@@ -1,5 +1,6 @@
 //! Prometheus metrics of an edge. Names start with `throng_gateway_`, except those common to all processes.
 
+mod audience;
 mod certificates;
 mod core_nodes;
 mod lists;
@@ -74,6 +75,7 @@ pub(crate) struct Metrics {
     deliveries: Counter,
     /// Subscriptions ended because a right has ended.
     pub ended: Counter,
+    pub audience: audience::AudienceMetrics,
     /// Signals told to clients.
     pub signals_told: Counter,
     /// Signals that a client was not told: it had heard too many, or did not take them.
@@ -356,6 +358,7 @@ impl Metrics {
         m.register_times(r);
         m.register_handshakes(r);
         m.register_signals(r);
+        m.audience.register(r);
         r.register("sessions", "Open sessions", m.sessions.clone());
         r.register(
             "subscriptions",

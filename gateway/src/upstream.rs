@@ -540,6 +540,8 @@ fn changes(request: &Request) -> bool {
         Request::Shard { request, .. } => !matches!(
             request,
             ShardRequest::Mentions { .. }
+                // A repeated report changes nothing, and its verdicts are in the reply.
+                | ShardRequest::Typing(_)
                 | ShardRequest::Memberships { .. }
                 | ShardRequest::Presence { .. }
                 | ShardRequest::Unread { .. }

@@ -10,6 +10,7 @@
 mod access;
 mod apps;
 mod arrival;
+mod audience;
 mod backup;
 mod codes;
 mod delivery;
@@ -60,6 +61,10 @@ pub use access::{
 };
 pub use apps::{APPS_PAGE_MAX, AppChange, AppOutcome, AppSummary, AppsReply, AppsRequest};
 pub use arrival::{Arrival, FoundChannel};
+pub use audience::{
+    AUDIENCE_SINCE, AudienceState, NamedTypist, ReportedTypist, TYPING_GRANTS_MAX, TYPING_REPORT_MAX,
+    TypingReport, is_notable_change,
+};
 pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
 pub use delivery::DeliverySettings;
 pub use devices::{DeviceOperation, DeviceReply, DeviceRequest};
@@ -473,6 +478,13 @@ pub enum FeedRequest {
         /// The channel.
         channel: ChannelNumber,
     },
+    /// The number of the edge's subscriptions to a followed channel. It holds until the feed ends. From [`AUDIENCE_SINCE`] on.
+    Viewers {
+        /// The channel.
+        channel: ChannelNumber,
+        /// The number.
+        count: u32,
+    },
 }
 
 /// What an upstream tells a follower.
@@ -548,6 +560,13 @@ pub enum FeedEvent {
         epoch: Epoch,
         /// The oldest entry that is kept.
         oldest: Seq,
+    },
+    /// The channel's typists and viewers. It holds until the next one. From [`AUDIENCE_SINCE`] on.
+    Audience {
+        /// The channel.
+        channel: ChannelNumber,
+        /// The newest state; earlier ones may have been left out.
+        state: AudienceState,
     },
 }
 

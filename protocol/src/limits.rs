@@ -199,6 +199,15 @@ pub const SKIPPED_CHANGES_MAX: usize = 64;
 /// Most typists that an `Audience` names: as many as fit in one line of a screen.
 pub const TYPISTS_NAMED_MAX: usize = 3;
 
+/// How long a user counts as typing after a signal: clients repeat it every 3 s.
+pub const TYPING_TTL_MS: u64 = 5_000;
+
+/// Least time between two `Audience` frames of a subscription: the time to read a line of names.
+pub const AUDIENCE_INTERVAL_MS: u64 = 2_000;
+
+/// Most bytes of an `Audience` frame: three names as long as a UUID fit.
+pub const AUDIENCE_BYTES_MAX: usize = 300;
+
 /// Most users in one presence request: a page of members.
 pub const ONLINE_USERS_MAX: usize = 100;
 

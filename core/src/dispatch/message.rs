@@ -31,6 +31,7 @@ pub(super) struct ShardChannel {
 /// Appends a message. The seal and the age of the grant are judged here, everything else when the
 /// command is applied.
 pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Future<Output = Answer> {
+    let received = tokio::time::Instant::now();
     let appending = prepare(ctx, shard, append);
     async move {
         let Appending {
@@ -57,6 +58,7 @@ pub(super) fn append(ctx: &Context, shard: ShardId, append: Append) -> impl Futu
                 repeat,
             } => {
                 if !repeat {
+                    (ctx.feeds.audiences).on_message((shard, channel), sender, received);
                     ctx.cluster.counters().appended.inc();
                     ctx.cluster.counters().appended_bytes.inc_by(bytes as u64);
                 }

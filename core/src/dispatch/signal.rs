@@ -62,6 +62,9 @@ async fn to_followers(ctx: &Context, replica: &Replica, signal: Signal) -> Answe
     } = signal;
     let shard = replica.shard();
     replica.check_lease().await?;
+    if let Some(channel) = channel.filter(|_| content.is_typing()) {
+        return super::typing::single(ctx, replica, channel, by, id);
+    }
     let now_ms = ctx.cluster.now_ms();
     let claims = writer(ctx, by, now_ms)?;
     let group = (shard, claims.app.clone(), claims.group.clone());
@@ -128,7 +131,7 @@ fn count_forwarded(ctx: &Context, dropped: u64) -> Reply {
     Reply::Done
 }
 
-fn refusal(reply: StateReply) -> Refusal {
+pub(super) fn refusal(reply: StateReply) -> Refusal {
     match reply {
         StateReply::Refused { code, text } => refused(code, text),
         StateReply::GrantStale => Refusal::GrantStale,

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use throng_planted::planted;
-use throng_protocol::cluster::{self, ChannelInfo, FeedEvent, FeedRequest, FenceTable, Refusal};
+use throng_protocol::cluster::{
+    self, AUDIENCE_SINCE, AudienceState, ChannelInfo, FeedEvent, FeedRequest, FenceTable, Refusal,
+};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
 use throng_protocol::placement::Plane;
@@ -37,6 +39,18 @@ struct Feed {
     replica: Arc<Replica>,
     info: ChannelInfo,
     position: FeedPosition,
+    /// The follower's last reported count.
+    viewers: u32,
+    /// The last state that was sent.
+    audience: Option<Arc<AudienceState>>,
+}
+
+impl Feed {
+    fn set_viewers(&mut self, registry: &FeedRegistry, count: u32) {
+        let before = std::mem::replace(&mut self.viewers, count);
+        let channel = (self.info.shard, self.info.number);
+        registry.audiences.replace_viewers(channel, before, count);
+    }
 }
 
 /// One follower's lane.
@@ -51,7 +65,8 @@ struct Lane<'a> {
 
 impl Drop for Lane<'_> {
     fn drop(&mut self) {
-        for feed in self.feeds.values() {
+        for feed in self.feeds.values_mut() {
+            feed.set_viewers(self.registry, 0);
             self.registry.unfollow(&feed.info, &self.waker);
         }
         let followed = i64::try_from(self.feeds.len()).unwrap_or(i64::MAX);
@@ -96,10 +111,12 @@ pub(crate) async fn serve(
         }
         // One channel a turn, so that requests are looked at between batches; the waker is told
         // again while channels are left.
-        if let Some(channel) = lane.waker.take()
-            && let Some(event) = lane.advance(channel)
-        {
-            lane.write(&mut writer, &event).await?;
+        if let Some(channel) = lane.waker.take() {
+            let step = lane.advance(channel);
+            let audience = lane.audience(channel, step.is_some());
+            for event in step.iter().chain(&audience) {
+                lane.write(&mut writer, event).await?;
+            }
         }
         let (signal, late) = lane.waker.take_signal(Instant::now());
         cluster.counters().signals_dropped.inc_by(late);
@@ -128,6 +145,10 @@ impl Lane<'_> {
             }
             FeedRequest::Unfollow { channel } => {
                 self.drop_feed(channel);
+                None
+            }
+            FeedRequest::Viewers { channel, count } => {
+                self.feeds.get_mut(&channel)?.set_viewers(self.registry, count);
                 None
             }
         }
@@ -162,6 +183,8 @@ impl Lane<'_> {
             replica,
             info,
             position,
+            viewers: 0,
+            audience: None,
         };
         self.feeds.insert(channel, feed);
         Ok(if reset {
@@ -330,6 +353,31 @@ impl Lane<'_> {
         })
     }
 
+    /// The channel's audience, if the follower lacks it. Like a signal, it waits for the fences that precede it.
+    fn audience(&mut self, followed: Followed, has_advanced: bool) -> Option<FeedEvent> {
+        let (_, channel) = followed;
+        let feed = self
+            .feeds
+            .get_mut(&channel)
+            .filter(|_| self.version >= AUDIENCE_SINCE)?;
+        let state = self.registry.audiences.state(followed)?;
+        if feed
+            .audience
+            .as_ref()
+            .is_some_and(|sent| Arc::ptr_eq(sent, &state))
+        {
+            return None;
+        }
+        if feed.position.fenced < state.fenced {
+            if has_advanced {
+                self.waker.mark(followed);
+            }
+            return None;
+        }
+        let state = AudienceState::clone(feed.audience.insert(state));
+        Some(FeedEvent::Audience { channel, state })
+    }
+
     /// Ends a feed and says why.
     fn refuse(&mut self, channel: ChannelNumber, refusal: Refusal) -> FeedEvent {
         self.drop_feed(channel);
@@ -337,7 +385,8 @@ impl Lane<'_> {
     }
 
     fn drop_feed(&mut self, channel: ChannelNumber) {
-        if let Some(feed) = self.feeds.remove(&channel) {
+        if let Some(mut feed) = self.feeds.remove(&channel) {
+            feed.set_viewers(self.registry, 0);
             self.registry.unfollow(&feed.info, &self.waker);
             self.cluster.counters().feed_followers.dec();
         }

@@ -9,6 +9,7 @@ use throng_protocol::ids::{AppId, ChannelNumber, GroupId, ShardId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::feed::audience::Audiences;
 use crate::feed::signal_queue::{QueuedSignal, SignalQueue};
 use crate::shard::LogListener;
 
@@ -100,6 +101,8 @@ impl LaneWaker {
 #[derive(Debug, Default)]
 pub(crate) struct FeedRegistry {
     followers: RwLock<Followers>,
+    /// Has the same channels as `followers`, whose lock is taken first.
+    pub audiences: Audiences,
 }
 
 #[derive(Debug, Default)]
@@ -199,6 +202,7 @@ impl FeedRegistry {
         }
         let of_group = followers.groups.entry(group_of(channel)).or_default();
         of_group.insert(channel.number);
+        self.audiences.open((channel.shard, channel.number));
     }
 
     /// Removes a lane from a channel's followers.
@@ -209,6 +213,7 @@ impl FeedRegistry {
             wakers.retain(|known| !Arc::ptr_eq(known, waker));
             if wakers.is_empty() {
                 followers.forget(channel);
+                self.audiences.close(followed);
             }
         }
     }

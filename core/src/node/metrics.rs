@@ -332,6 +332,16 @@ impl Metrics {
             m.counters.signals.clone(),
         );
         r.register(
+            "throng_core_typing_signals",
+            "Typing signals accepted and aggregated as leader",
+            m.counters.typing_signals.clone(),
+        );
+        r.register(
+            "throng_core_audience_updates",
+            "Changes of a channel's typists or viewers published to edges",
+            m.counters.audience_updates.clone(),
+        );
+        r.register(
             "throng_core_signals_dropped",
             "Signals dropped because an edge's queue was full or they expired in it",
             m.counters.signals_dropped.clone(),

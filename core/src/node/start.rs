@@ -38,7 +38,7 @@ use crate::dispatch::admission::Attempts;
 use crate::dispatch::erasure::coordinator;
 use crate::dispatch::list_notifier::{self, ListNotifier};
 use crate::dispatch::push::hosted::EngineSlot;
-use crate::feed::FeedRegistry;
+use crate::feed::{FeedRegistry, audience};
 use crate::presence::Presence;
 use crate::raft::leaderless_timeout;
 use crate::settings::CoreSettings;
@@ -161,6 +161,7 @@ impl CoreNode {
         self.spawn(identity::run(cluster()));
         self.spawn(placement::run(cluster()));
         self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
+        self.spawn(audience::run(cluster(), Arc::clone(&self.ctx.feeds)));
         self.spawn(levels::follow_format(cluster()));
         self.spawn(membership::watch(cluster()));
         self.spawn(membership::regain_votes(cluster()));

@@ -34,3 +34,4 @@ mod signals;
 mod stale;
 mod starting;
 mod support;
+mod typing;

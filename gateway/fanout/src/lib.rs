@@ -10,6 +10,7 @@
 //! The crate has no connections, streams, tasks or clocks. Time is an argument, and actions are returned as
 //! [`Effect`]s.
 
+mod audience;
 mod channel;
 mod copies;
 mod crew;
@@ -21,6 +22,7 @@ mod signal;
 mod subscriber;
 mod subscription;
 
+pub use audience::{AudienceFanout, ViewerReports};
 pub use channel::ChannelFanout;
 pub use copies::Copies;
 pub use crew::{Seat, WorkerNumber};

@@ -48,6 +48,8 @@ pub struct Signal {
     pub users: Vec<UserNumber>,
     /// Whether it is dropped before others.
     pub low: bool,
+    /// Whether it is the typing signal of a named typist, for subscriptions without `audience`. These have their own budget.
+    pub is_aggregated: bool,
     /// The version of the last fence of the group that its shard knew of.
     pub fenced: u64,
     /// When it came to this edge.
@@ -82,6 +84,7 @@ impl Signal {
             id,
             users: content.users,
             low: content.low,
+            is_aggregated: false,
             fenced,
             at_ms: now_ms,
             frame,
@@ -112,6 +115,7 @@ pub enum Heard {
 pub struct Hearing {
     all: Bucket,
     low: Bucket,
+    typing: Bucket,
     /// Ids, each with the time at which it may be forgotten.
     known: VecDeque<(u64, u64)>,
 }
@@ -136,8 +140,14 @@ impl Hearing {
             return Heard::Late;
         }
         let room = self.known.len() < SIGNALS_KNOWN_MAX;
-        let low = !signal.low || self.low.take(LOW_SIGNALS_HEARD_RATE, now_ms);
-        if !room || !low || !self.all.take(SIGNALS_HEARD_RATE, now_ms) {
+        let is_within_budget = match signal.is_aggregated {
+            true => self.typing.take(LOW_SIGNALS_HEARD_RATE, now_ms),
+            false => {
+                (!signal.low || self.low.take(LOW_SIGNALS_HEARD_RATE, now_ms))
+                    && self.all.take(SIGNALS_HEARD_RATE, now_ms)
+            }
+        };
+        if !room || !is_within_budget {
             return Heard::OverBudget;
         }
         self.remember(now_ms, signal.id);
@@ -167,6 +177,7 @@ mod tests {
             id,
             users: Vec::new(),
             low,
+            is_aggregated: false,
             fenced: 0,
             at_ms,
             frame: Bytes::new(),
@@ -185,6 +196,22 @@ mod tests {
             hearing.hear(SIGNAL_KNOWN_MS, &signal(7, SIGNAL_KNOWN_MS, false)),
             Heard::Yes
         );
+    }
+
+    #[test]
+    fn typing_uses_none_of_the_budget_for_receiving_other_signals() {
+        let mut hearing = Hearing::default();
+        let mut heard = |first: u64, is_aggregated| {
+            let signals = (first..first + 2_000).map(|id| Signal {
+                is_aggregated,
+                ..signal(id, 5, is_aggregated)
+            });
+            signals
+                .filter(|signal| hearing.hear(5, signal) == Heard::Yes)
+                .count()
+        };
+        assert_eq!(heard(0, true), LOW_SIGNALS_HEARD_RATE.burst as usize);
+        assert_eq!(heard(2_000, false), SIGNALS_HEARD_RATE.burst as usize);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! One followed channel: its fan-out state, the wake-up of workers, and pending work for its feed task.
 
+mod audience;
 mod signals;
 mod unwritten;
 
@@ -9,8 +10,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::{
-    Advance, Ask, ChannelFanout, Copies, Effect, Lag, RingLimits, Seat, SubscribeError, Subscription, Take,
-    WorkerNumber,
+    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Effect, Lag, RingLimits, Seat, SubscribeError,
+    Subscription, Take, ViewerReports, WorkerNumber,
 };
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
 use throng_protocol::code::Code;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Receiver;
 use super::policy::PolicyPoll;
+use super::typing::PendingReport;
 use crate::clock::Clock;
 use crate::directory::Directory;
 use crate::metrics::Metrics;
@@ -77,6 +79,8 @@ pub(super) struct Figures {
 #[derive(Debug)]
 struct Inner {
     fanout: ChannelFanout,
+    audience: AudienceFanout,
+    viewer_reports: ViewerReports,
     /// Who is told, of each worker: the sessions that are attached.
     receivers: BTreeMap<WorkerNumber, BTreeMap<SessionId, Arc<dyn Receiver>>>,
     jobs: Jobs,
@@ -92,6 +96,7 @@ struct Inner {
 impl Inner {
     /// A session is told of nothing any more.
     fn forget(&mut self, seat: Seat) {
+        self.audience.remove(seat);
         if let Some(of_worker) = self.receivers.get_mut(&seat.worker) {
             of_worker.remove(&seat.session);
         }
@@ -121,6 +126,9 @@ pub(crate) struct Channel {
     pub policy: PolicyPoll,
     /// Wakes the feed task.
     pub(super) signal: Notify,
+    /// Notified when an `Audience` or a viewer report may have become due.
+    audience_timer: Notify,
+    pub(super) typing: PendingReport,
 }
 
 impl Channel {
@@ -136,6 +144,8 @@ impl Channel {
         let fanout = ChannelFanout::new(clock.now_ms(), info.number, limits, &mut Vec::new());
         let inner = Inner {
             fanout,
+            audience: AudienceFanout::new(info.number),
+            viewer_reports: ViewerReports::default(),
             receivers: BTreeMap::new(),
             jobs: Jobs {
                 follow: Some(Position::default()),
@@ -158,6 +168,8 @@ impl Channel {
             told: watch::Sender::new(0),
             policy: PolicyPoll::default(),
             signal: Notify::new(),
+            audience_timer: Notify::new(),
+            typing: PendingReport::default(),
         }
     }
 
@@ -218,6 +230,9 @@ impl Channel {
             .subscribe_with(ask, options)
             .map_err(SubscribeFailure::Fanout)?;
         inner.forget(ask.seat);
+        if options.audience {
+            inner.audience.subscribe(ask.seat);
+        }
         Ok(begun)
     }
 
@@ -238,6 +253,8 @@ impl Channel {
         if fanout.attach(seat, effects) {
             let of_worker = receivers.entry(seat.worker).or_default();
             of_worker.insert(seat.session, receiver);
+            inner.audience.attach(seat);
+            self.audience_timer.notify_one();
             self.settle(&mut inner);
         }
     }
@@ -249,6 +266,7 @@ impl Channel {
 
     fn end(&self, inner: &mut Inner, seat: Seat) -> bool {
         inner.forget(seat);
+        self.audience_timer.notify_one();
         let was = inner.fanout.unsubscribe(self.clock.now_ms(), seat);
         if was && inner.fanout.subscribers() == 0 {
             // The task waits for the end of the linger from now on.
@@ -346,6 +364,7 @@ impl Channel {
         if inner.node != Some(node) {
             return;
         }
+        self.observe_audience(&mut inner, &event);
         let Inner {
             fanout,
             jobs,
@@ -392,7 +411,7 @@ impl Channel {
                 self.directory.forget_grant(app, group, fence.number);
             }
             // Handed over by itself, since it may be for several channels.
-            FeedEvent::Signal { .. } => {}
+            FeedEvent::Signal { .. } | FeedEvent::Audience { .. } => {}
             FeedEvent::Refused { refusal, .. } => {
                 if let Refusal::NotLeader { leader } = refusal {
                     jobs.named = leader.filter(|leader| *leader != node);

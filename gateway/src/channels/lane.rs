@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::Signal;
-use throng_protocol::cluster::{self, FEED_LANE, FedSignal, FeedEvent, FeedRequest};
+use throng_protocol::cluster::{self, AUDIENCE_SINCE, FEED_LANE, FedSignal, FeedEvent, FeedRequest};
 use throng_protocol::ids::{ChannelNumber, NodeId, Position};
 use throng_transport::cluster::{LaneReader, LaneWriter};
 use tokio::sync::mpsc;
@@ -29,6 +29,8 @@ pub(super) struct Lanes {
 #[derive(Debug)]
 struct Lane {
     node: NodeId,
+    /// Whether the node aggregates typing and viewers.
+    aggregates: bool,
     requests: mpsc::Sender<FeedRequest>,
     /// `None` once the lane has ended.
     channels: Mutex<Option<HashMap<ChannelNumber, Arc<Channel>>>>,
@@ -76,6 +78,24 @@ impl Lanes {
         let _ = lane.requests.try_send(FeedRequest::Unfollow { channel });
     }
 
+    /// Whether a node is known to aggregate typing and viewers.
+    pub fn aggregates(&self, node: NodeId) -> bool {
+        self.open.lock().get(&node).is_some_and(|lane| lane.aggregates)
+    }
+
+    /// Sends a channel's viewer count, unless the node is older. Returns whether to try again later; after a closed lane, the
+    /// next feed causes that.
+    pub fn report_viewers(&self, node: NodeId, channel: ChannelNumber, count: u32) -> bool {
+        let lane = self
+            .open
+            .lock()
+            .get(&node)
+            .filter(|lane| lane.aggregates)
+            .cloned();
+        let sent = lane.map(|lane| lane.requests.try_send(FeedRequest::Viewers { channel, count }));
+        matches!(sent, Some(Err(mpsc::error::TrySendError::Full(_))))
+    }
+
     async fn lane(&self, node: NodeId) -> Result<Arc<Lane>, String> {
         let ready = || self.open.lock().get(&node).filter(|lane| lane.is_open()).cloned();
         if let Some(lane) = ready() {
@@ -93,6 +113,7 @@ impl Lanes {
         let (requests, queued) = mpsc::channel(FEED_QUEUE_MAX);
         let lane = Arc::new(Lane {
             node,
+            aggregates: connection.version() >= AUDIENCE_SINCE,
             requests,
             channels: Mutex::new(Some(HashMap::new())),
         });
@@ -148,6 +169,7 @@ impl Lane {
             | FeedEvent::Reset { channel, .. }
             | FeedEvent::Fence { channel, .. }
             | FeedEvent::Kept { channel, .. }
+            | FeedEvent::Audience { channel, .. }
             | FeedEvent::Refused { channel, .. } => *channel,
         };
         let channel = {
@@ -181,7 +203,10 @@ impl Lane {
         // Encoded once: a signal to a group does not name the channel.
         let info = first.info();
         let channel = (!fed.to_group).then_some(&info.channel);
-        let signal = Arc::new(Signal::new(first.now_ms(), &info.group, channel, fed.clone()));
+        let signal = Arc::new(Signal {
+            is_aggregated: self.aggregates && channel.is_some() && fed.content.is_typing(),
+            ..Signal::new(first.now_ms(), &info.group, channel, fed.clone())
+        });
         for channel in &channels {
             channel.on_signal(self.node, &signal);
         }
@@ -208,6 +233,7 @@ mod tests {
         let (requests, mut queued) = mpsc::channel(1);
         let lane = Lane {
             node: NodeId(1),
+            aggregates: true,
             requests,
             channels: Mutex::new(Some(HashMap::new())),
         };

@@ -213,7 +213,9 @@ fn classify(request: &ServerRequest, limits_history: bool) -> Option<(Attempt, u
             };
             attempt(kinds, &m.group, Some(&m.channel), m.client_message_id.0)
         }
-        ServerRequest::Signal(m) => attempt(&[Kind::Signal], &m.group, m.channel.as_ref(), 0),
+        ServerRequest::Signal(m) if !m.is_typing() => {
+            attempt(&[Kind::Signal], &m.group, m.channel.as_ref(), 0)
+        }
         ServerRequest::Join(m) => join(&m.group, None),
         ServerRequest::CreateGroup(m) => join(&m.group, None),
         ServerRequest::CreateChannel(m) => join(&m.group, Some(&m.channel)),

@@ -10,7 +10,7 @@ use throng_protocol::session::server::ServerRequest;
 
 use crate::limits::{
     ATTENTION_RATE, FEW_USERS, FRAMES_RATE, GROUP_SIGNALS_RATE, PLACES_RATE, SETTING_WRITES_RATE,
-    SIGNALS_RATE,
+    SIGNALS_RATE, TYPING_RATE,
 };
 
 /// Frame types that ask for nothing but attention: ping, pong, error.
@@ -25,6 +25,7 @@ pub(super) struct Budget {
     setting_writes: Bucket,
     signals: Bucket,
     group_signals: Bucket,
+    typing: Bucket,
 }
 
 impl Budget {
@@ -70,6 +71,7 @@ impl Budget {
     pub fn signal(&mut self, now_ms: u64, signal: &Signal) -> Result<(), u32> {
         let to_few = (1..=FEW_USERS).contains(&signal.users.len());
         let (bucket, rate) = match signal.channel.is_none() && !to_few {
+            false if signal.is_typing() => (&mut self.typing, TYPING_RATE),
             false => (&mut self.signals, SIGNALS_RATE),
             true => (&mut self.group_signals, GROUP_SIGNALS_RATE),
         };
@@ -189,6 +191,28 @@ mod tests {
     }
 
     #[test]
+    fn typing_uses_none_of_the_budget_for_sending_other_signals() {
+        let mut budget = Budget::default();
+        let mut accepted = |body: &'static str| {
+            let signal = Signal {
+                request: 1,
+                group: GroupId::new("g").expect("valid"),
+                channel: Some(ChannelId::new("c").expect("valid")),
+                users: Vec::new(),
+                content_type: "typing".to_owned(),
+                low: false,
+                body: body.into(),
+            };
+            (0..1_000).filter(|_| budget.signal(0, &signal).is_ok()).count()
+        };
+        assert_eq!(accepted(""), TYPING_RATE.burst as usize);
+        assert_eq!(
+            accepted("a body makes it an ordinary signal"),
+            SIGNALS_RATE.burst as usize
+        );
+    }
+
+    #[test]
     fn signals_above_their_rate_are_told_to_wait_and_those_to_groups_have_one_of_their_own() {
         let mut budget = Budget::default();
         let signal = |channel: Option<&str>, users: usize| Signal {
@@ -196,7 +220,7 @@ mod tests {
             group: GroupId::new("g").expect("valid"),
             channel: channel.map(|name| ChannelId::new(name).expect("valid")),
             users: vec![UserId::new("bob").expect("valid"); users],
-            content_type: "typing".to_owned(),
+            content_type: "cursor".to_owned(),
             low: false,
             body: bytes::Bytes::new(),
         };

@@ -170,7 +170,12 @@ impl Outbox {
             let Some(channel) = self.queue.lock().pop() else {
                 return;
             };
-            if self.is_ready(&channel) {
+            if !self.is_ready(&channel) {
+                continue;
+            }
+            if let Some(frame) = channel.take_audience(self.seat) {
+                self.write(&channel, Frames::from_iter([frame]), true);
+            } else {
                 let take = channel.take(self.seat, TURN_BYTES, &mut Copies::shared());
                 self.hand(&channel, take);
             }
@@ -240,6 +245,10 @@ impl Outbox {
                 let Some(channel) = next.filter(|_| !self.is_stopped()) else {
                     return;
                 };
+                if let Some(frame) = channel.take_audience(self.seat) {
+                    self.again(number, &channel);
+                    break Frames::from_iter([frame]);
+                }
                 let take = channel.take(self.seat, TURN_BYTES, &mut Copies::shared());
                 if let Some((frames, more)) = self.frames(&channel, take) {
                     if more {

@@ -2,14 +2,15 @@
 //! the recipients' session shards.
 
 use futures_util::future::join_all;
-use throng_protocol::cluster::{By, ChannelInfo, Reply, ShardRequest, Signal, SignalContent};
+use throng_protocol::cluster::{By, ChannelInfo, Permissions, Reply, ShardRequest, Signal, SignalContent};
 use throng_protocol::code::{Class, Code};
-use throng_protocol::ids::{GroupId, ShardId, UserId, UserNumber};
+use throng_protocol::ids::{ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::message;
 use throng_protocol::placement::Plane;
 use throng_transport::hedge;
 
 use super::requests::{Answer, Requests, carry_out, done};
+use crate::channels::Typing;
 use crate::directory::Granted;
 use crate::limits::SIGNAL_HEDGE_DELAY;
 use crate::refused::Refused;
@@ -24,6 +25,10 @@ carry_out! {
 
 impl Requests {
     pub(super) async fn signal(&self, signal: message::Signal) -> Result<Answer, Refused> {
+        if let Some(channel) = signal.channel.as_ref().filter(|_| signal.is_typing()) {
+            self.typing(&signal.group, channel).await?;
+            return Ok(done(signal.request));
+        }
         let by = Deadline::start();
         let message::Signal {
             request,
@@ -85,6 +90,40 @@ impl Requests {
         let copies = join_all(others.map(|index| pass(index, true)));
         copies.await.into_iter().collect::<Result<(), _>>()?;
         Ok(done(request))
+    }
+
+    /// Adds a typing signal to the channel's next report. If that is impossible, or the grant needs renewal, it is sent by itself.
+    async fn typing(&self, group: &GroupId, channel: &ChannelId) -> Result<(), Refused> {
+        self.shared.metrics.audience.typing_signals.inc();
+        let (mut granted, info) = self.readable(group, channel, Deadline::start()).await?;
+        let id = rand::random();
+        self.member.outbox.own_signal(id);
+        let may_send = granted.grant.read().is_ok_and(|claims| {
+            claims.permissions.has(Permissions::SEND) && claims.muted_until <= self.core_now_ms()
+        });
+        let typing = Typing {
+            seat: self.member.seat,
+            number: self.member.who.number,
+            signal: id,
+            grant: granted.grant.clone(),
+            may_send,
+        };
+        let verdict = self.shared.channels.report_typing(info.number, typing).await;
+        let by = Deadline::start();
+        match verdict {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(refused)) => self.confirm(refused, &mut granted, &info, by).await?,
+            None => {}
+        }
+        let signal = Signal {
+            id,
+            channel: Some(info.number),
+            by: By::Member(granted.grant.clone()),
+            content: SignalContent::typing(),
+            is_copy: false,
+        };
+        self.pass(info.shard, signal, Some(&info), group, granted, by)
+            .await
     }
 
     /// All message shards: any may hold channels of a group.

@@ -146,6 +146,9 @@ fn shard_flow(request: &ShardRequest) -> Option<Flow> {
         }
         ShardRequest::Change(change) => sender_flow(&change.by),
         ShardRequest::Signal(signal) => Some(sender_flow(&signal.by)?.low_if(signal.content.low)),
+        ShardRequest::Typing(report) => {
+            Some(grant_flow(report.typists.first()?.grant.as_ref()?)?.low_if(true))
+        }
         ShardRequest::Mentions { grant, .. } => grant_flow(grant),
         ShardRequest::Unread { groups } => grant_flow(&groups.first()?.grant),
         ShardRequest::Memberships { app, .. }

@@ -9,8 +9,8 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::ids::{ClientMessageId, DeviceId, Epoch, Position, Seq, Ts};
 use throng_protocol::message::{
-    self, Authenticate, Deliver, Ended, Hello, Intent, Message, Service, Signalled, Subscribe, Subscribed,
-    Welcome,
+    self, Audience, Authenticate, Deliver, Ended, Hello, Intent, Message, Service, Signalled, Subscribe,
+    Subscribed, Welcome,
 };
 use throng_protocol::session::STREAM_LIVE;
 use throng_transport::{ClientEndpoint, FrameReader, FrameWriter, Link, LinkClosed, RecvHalf, Trust};
@@ -277,6 +277,13 @@ impl Client {
         }
     }
 
+    pub async fn audience(&mut self) -> Audience {
+        match self.heard().await {
+            (STREAM_LIVE, Lane::Audience(audience)) => audience,
+            other => panic!("no audience on a live lane: {other:?}"),
+        }
+    }
+
     /// The next signal on a stream.
     pub async fn signalled(&mut self) -> (u8, Signalled) {
         match self.heard().await {
@@ -307,7 +314,7 @@ impl Client {
                     assert_eq!(kind, STREAM_LIVE);
                     assert!(waiting.replace(ended).is_none(), "it ends once");
                 }
-                (_, Lane::Signalled(signal)) => panic!("a signal: {signal:?}"),
+                (_, other) => panic!("no delivery: {other:?}"),
             }
             seqs.sort_unstable();
             let twice = seqs.windows(2).any(|pair| pair[0] == pair[1]);
@@ -402,6 +409,7 @@ pub enum Lane {
     Deliver(Deliver),
     Ended(Ended),
     Signalled(Signalled),
+    Audience(Audience),
 }
 
 async fn read_lane(mut half: Box<dyn RecvHalf>, into: mpsc::Sender<(u8, Lane)>) {
@@ -412,6 +420,7 @@ async fn read_lane(mut half: Box<dyn RecvHalf>, into: mpsc::Sender<(u8, Lane)>) 
             Message::Deliver(deliver) => Lane::Deliver(deliver),
             Message::Ended(ended) => Lane::Ended(ended),
             Message::Signalled(signal) => Lane::Signalled(signal),
+            Message::Audience(audience) => Lane::Audience(audience),
             other => panic!("not a delivery: {other:?}"),
         };
         if into.send((kind, lane)).await.is_err() {

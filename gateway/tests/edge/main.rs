@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod access;
+mod audience;
 mod bad_input;
 mod churn;
 mod client;

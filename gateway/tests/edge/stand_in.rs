@@ -40,6 +40,8 @@ use crate::virtual_time;
 
 #[path = "stand_in/answers.rs"]
 mod answers;
+#[path = "stand_in/audience.rs"]
+mod audience;
 #[path = "stand_in/notifications.rs"]
 mod notifications;
 #[path = "stand_in/pages.rs"]
@@ -130,6 +132,7 @@ pub struct State {
     pub pending: Mutex<Vec<ChannelId>>,
     /// Fences of the group and their places.
     group: Mutex<Group>,
+    pub audiences: audience::Audiences,
     /// Signals let through, each to a channel or to the whole group; feeds bring them once.
     signals: Mutex<Vec<(Option<ChannelNumber>, FedSignal)>>,
     /// The oldest entry that channels keep; the first for those that are not named.
@@ -212,6 +215,7 @@ impl State {
             skip: AtomicUsize::new(0),
             pending: Mutex::default(),
             group: Mutex::default(),
+            audiences: audience::Audiences::default(),
             signals: Mutex::default(),
             oldest: Mutex::default(),
             hush: watch::Sender::new(false),
@@ -783,6 +787,7 @@ impl State {
                             events.push(FeedEvent::Opened { channel, epoch: EPOCH, from, head, fences });
                         }
                         FeedRequest::Unfollow { channel } => drop(feeds.remove(&channel)),
+                        FeedRequest::Viewers { count, .. } => _ = self.audiences.viewers.send_replace(count),
                     }
                 }
             }
@@ -804,6 +809,7 @@ impl State {
                     // What did not fit comes with the next look.
                     grown.mark_changed();
                 }
+                events.append(&mut self.audiences.unsent.lock());
                 events.extend(self.signals_to(&feeds, &mut signals));
             }
             for event in events {

@@ -282,6 +282,8 @@ pub enum Reply {
     },
     /// To `Presence`: whether each user is online. The state of a user who is left out is unknown.
     Presence(Vec<(UserNumber, bool)>),
+    /// To `Typing`, in its order: the verdict on each typist.
+    Typing(Vec<Result<(), Refusal>>),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

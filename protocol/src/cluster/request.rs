@@ -570,6 +570,8 @@ pub enum ShardRequest {
         /// At most [`ONLINE_USERS_MAX`](crate::limits::ONLINE_USERS_MAX).
         users: Vec<UserNumber>,
     },
+    /// Typing signals for a channel of a message shard. Answered with `Typing`.
+    Typing(super::TypingReport),
 }
 
 impl ShardRequest {

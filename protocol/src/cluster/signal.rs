@@ -9,6 +9,7 @@ use crate::code::Code;
 use crate::encoding::Since;
 use crate::ids::{ChannelNumber, UserId, UserNumber};
 use crate::limits::{CONTENT_TYPE_BYTES_MAX, SIGNAL_BODY_BYTES_MAX, TARGETS_MAX};
+use crate::message::TYPING;
 
 /// A signal to whoever is online. It is judged as a message would be, and never stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +44,21 @@ pub struct SignalContent {
 }
 
 impl SignalContent {
+    /// A typing signal, which is dropped before other signals.
+    pub fn typing() -> Self {
+        Self {
+            users: Vec::new(),
+            content_type: TYPING.to_owned(),
+            low: true,
+            body: Bytes::new(),
+        }
+    }
+
+    /// Whether a signal to a channel with this content is aggregated (SPEC §6.9).
+    pub fn is_typing(&self) -> bool {
+        self.content_type == TYPING && self.users.is_empty() && self.body.is_empty()
+    }
+
     /// Why it cannot be a signal.
     pub fn check(&self) -> Result<(), (Code, &'static str)> {
         if self.users.len() > TARGETS_MAX {

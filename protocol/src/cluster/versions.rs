@@ -139,6 +139,10 @@ impl Request {
                 NodeRequest::Nodes(super::NodesRequest::Directory)
                 | NodeRequest::Upgrade(super::UpgradeRequest::FinishWithout { .. }),
             ) => Some(THIRD_LEVEL_SINCE),
+            Self::Shard {
+                request: ShardRequest::Typing(_),
+                ..
+            } => Some(super::AUDIENCE_SINCE),
             Self::Meta(super::MetaRequest::Apps(_)) => Some(THIRD_LEVEL_SINCE),
             _ => None,
         }

@@ -58,6 +58,16 @@ pub struct Signalled {
     pub body: Bytes,
 }
 
+/// The content type of a typing indicator.
+pub(crate) const TYPING: &str = "typing";
+
+impl Signal {
+    /// Whether the cluster aggregates this signal as a typing indicator (SPEC §6.9).
+    pub fn is_typing(&self) -> bool {
+        self.content_type == TYPING && self.channel.is_some() && self.users.is_empty() && self.body.is_empty()
+    }
+}
+
 impl Table for Signal {
     fn read(payload: &Payload<'_>) -> Result<Self, DecodeError> {
         let t = payload.table::<v1::Signal<'_>>()?;

@@ -17,6 +17,10 @@ pub fn add(samples: &mut Samples) {
             position: POSITION,
         },
         FeedRequest::Unfollow { channel: CHANNEL },
+        FeedRequest::Viewers {
+            channel: CHANNEL,
+            count: 1_000,
+        },
     ]);
     samples.feed_events(feed());
     samples.messages(vec![
@@ -128,10 +132,27 @@ fn feed() -> Vec<FeedEvent> {
             channels: vec![channel],
             signal: signal(),
         },
+        FeedEvent::Audience {
+            channel,
+            state: audience(),
+        },
         FeedEvent::Kept {
             channel,
             epoch,
             oldest,
         },
     ]
+}
+
+fn audience() -> AudienceState {
+    AudienceState {
+        typists: vec![NamedTypist {
+            user: user(),
+            number: NUMBER,
+            sent_ms: NOW_MS,
+        }],
+        typing: 40,
+        viewers: 1_000,
+        fenced: 9,
+    }
 }

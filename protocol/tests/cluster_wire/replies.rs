@@ -253,6 +253,7 @@ fn members() -> Vec<Reply> {
         Reply::Members(vec![member()]),
         Reply::Departed(vec![NUMBER, OTHER]),
         group_changes(),
+        Reply::Typing(vec![Ok(()), Err(Refusal::GrantStale)]),
         Reply::MemberPage(MemberPage {
             members: vec![ListedMember {
                 user: user(),

@@ -488,6 +488,7 @@ fn shard_reads() -> Vec<ShardRequest> {
         ShardRequest::News { since: 20 },
         ShardRequest::GroupChanges { since: 20 },
         ShardRequest::Presence { users: vec![NUMBER] },
+        ShardRequest::Typing(typing_report()),
         ShardRequest::GroupNews {
             since: 20,
             groups: vec![21],
@@ -621,4 +622,17 @@ fn nodes() -> Vec<NodesRequest> {
         },
         NodesRequest::Directory,
     ]
+}
+
+fn typing_report() -> TypingReport {
+    let typist = |number, grant| ReportedTypist {
+        number,
+        signal: 8,
+        age_ms: 900,
+        grant,
+    };
+    TypingReport {
+        channel: CHANNEL,
+        typists: vec![typist(NUMBER, Some(grant())), typist(OTHER, None)],
+    }
 }

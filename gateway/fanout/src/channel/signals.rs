@@ -11,8 +11,18 @@ impl ChannelFanout {
     /// Whether a signal can be told here: only when every fence that its shard knew of is known, so that nobody
     /// hears it whose membership had ended.
     pub fn hears(&self, signal: &Signal) -> bool {
+        self.knows_fences(signal.fenced)
+    }
+
+    /// Whether the feed has delivered all fences up to a version.
+    pub fn knows_fences(&self, version: u64) -> bool {
         let fed = self.open.as_ref().is_some_and(|open| !open.apart);
-        fed && self.fences.told() >= signal.fenced
+        fed && self.fences.told() >= version
+    }
+
+    /// Whether a session is attached, and no fence has ended its subscription.
+    pub fn is_live(&self, seat: Seat) -> bool {
+        self.crews.get(seat).is_some_and(Subscriber::hears)
     }
 
     /// Names the sessions of a worker that hear a signal, from `from` on, about `most` of them. Returns where to go on;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use throng_fanout::{Signal, WorkerNumber};
+use throng_fanout::{Seat, Signal, WorkerNumber};
 use throng_protocol::ids::{NodeId, SessionId};
 
 use super::{Channel, Due};
@@ -17,6 +17,9 @@ impl Channel {
     pub fn on_signal(self: &Arc<Self>, node: NodeId, signal: &Arc<Signal>) {
         let inner = self.inner.lock();
         if inner.node != Some(node) || !inner.fanout.hears(signal) {
+            return;
+        }
+        if signal.is_aggregated && inner.audience.subscribers() == inner.fanout.subscribers() {
             return;
         }
         for of_worker in inner.receivers.values() {
@@ -39,7 +42,8 @@ impl Channel {
         let inner = self.inner.lock();
         let of_worker = inner.receivers.get(&worker)?;
         inner.fanout.hearers(worker, signal, from, most, |session| {
-            if let Some(receiver) = of_worker.get(&session) {
+            let has_audience = signal.is_aggregated && inner.audience.contains(Seat { worker, session });
+            if let Some(receiver) = of_worker.get(&session).filter(|_| !has_audience) {
                 due.push(Due {
                     session,
                     receiver: Arc::clone(receiver),

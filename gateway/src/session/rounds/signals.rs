@@ -74,6 +74,7 @@ mod tests {
 
     fn passing(id: u64, room: usize, low: bool) -> Passing<u64> {
         let signal = Signal {
+            is_aggregated: false,
             id,
             users: Vec::new(),
             low,

@@ -108,7 +108,7 @@ async fn a_cached_refusal_expires() {
         group: group(),
         channel: Some(channel(1)),
         users: Vec::new(),
-        content_type: "typing".to_owned(),
+        content_type: "cursor".to_owned(),
         low: false,
         body: Bytes::new(),
     };

@@ -214,6 +214,7 @@ impl State {
                 index: 1,
                 groups: None,
             }),
+            ShardRequest::Typing(report) => Ok(self.take_typing(report)),
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } | ShardRequest::Deletion { .. } => {
                 Ok(Reply::Done)
             }

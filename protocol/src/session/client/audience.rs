@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::signal::TYPING;
 use super::{ClientEvent, ClientMachine, Key};
 use crate::ids::UserId;
+use crate::message::TYPING;
 use crate::message::{self, Entry, Signalled, Typist};
 use crate::model::EntryKind;
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::{ClientEvent, ClientMachine, Phase};
 use crate::frame::{self, Frame};
 use crate::ids::{ChannelId, GroupId, UserId};
+use crate::message::TYPING;
 use crate::message::{self, Signalled, UNSENT};
 
 /// Milliseconds a signal waits for a connection and for its answer. Later it is of no use to anybody.
@@ -25,9 +26,6 @@ pub struct Signal {
     /// Low priority: dropped before other signals. Use it for events sent many times per second.
     pub low: bool,
 }
-
-/// The content type of a typing indicator.
-pub(super) const TYPING: &str = "typing";
 
 impl Signalled {
     /// Whether this is a typing indicator. Show it for 5 s, or until the sender's next message.

@@ -8,6 +8,7 @@ const WORKERS: [WorkerNumber; 2] = [WorkerNumber(0), WorkerNumber(1)];
 
 fn signal(users: &[u64], fenced: u64) -> Signal {
     Signal {
+        is_aggregated: false,
         id: 1,
         users: users.iter().copied().map(UserNumber).collect(),
         low: false,

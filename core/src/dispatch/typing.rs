@@ -1,0 +1,91 @@
+//! Typing signals: authorized like other signals, but aggregated instead of forwarded, and charged to no rate limit.
+
+use throng_protocol::cluster::{
+    Answer, By, Refusal, Reply, TYPING_GRANTS_MAX, TYPING_REPORT_MAX, TypingReport,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelNumber, ShardId};
+use throng_protocol::placement::Plane;
+use throng_state::query;
+
+use super::Context;
+use super::authorization::writer;
+use super::signal::refusal;
+use crate::feed::Typing;
+use crate::refusal::refused;
+use crate::shard::replica::Replica;
+
+/// Records an edge's report, and returns a verdict for each typist.
+pub(super) async fn report(ctx: &Context, shard: ShardId, report: TypingReport) -> Answer {
+    let TypingReport { channel, typists } = report;
+    let grants = typists.iter().filter(|typist| typist.grant.is_some()).count();
+    if typists.len() > TYPING_REPORT_MAX || grants > TYPING_GRANTS_MAX {
+        let text =
+            format!("a typing report has at most {TYPING_REPORT_MAX} typists and {TYPING_GRANTS_MAX} grants");
+        return Err(refused(Code::InvalidField, text));
+    }
+    let replica = ctx.cluster.replica_of(shard, Plane::Message)?;
+    replica.check_lease().await?;
+    let now_ms = ctx.cluster.now_ms();
+    let (mut accepted, mut verdicts, mut last_fence) = (Vec::new(), Vec::new(), None);
+    for typist in typists {
+        let typing = match typist.grant {
+            Some(grant) => {
+                authorize(ctx, &replica, channel, By::Member(grant), typist.signal).map(|(fenced, typing)| {
+                    last_fence = Some(fenced);
+                    typing
+                })
+            }
+            None => Ok(Typing {
+                number: typist.number,
+                name: None,
+                signal: typist.signal,
+                sent_ms: now_ms,
+            }),
+        };
+        verdicts.push(typing.map(|mut typing| {
+            typing.sent_ms = now_ms.saturating_sub(typist.age_ms.into());
+            accepted.push((typist.age_ms, typing));
+        }));
+    }
+    // Without one verified typist, the channel may be archived or gone.
+    if let Some(fenced) = last_fence {
+        record(ctx, (shard, channel), fenced, accepted);
+    }
+    Ok(Reply::Typing(verdicts))
+}
+
+/// Records a typing signal that came by itself. The caller has checked the lease.
+pub(super) fn single(ctx: &Context, replica: &Replica, channel: ChannelNumber, by: By, id: u64) -> Answer {
+    let (fenced, typing) = authorize(ctx, replica, channel, by, id)?;
+    record(ctx, (replica.shard(), channel), fenced, vec![(0, typing)]);
+    Ok(Reply::Done)
+}
+
+/// Returns the version of the group's last fence, and the signal.
+fn authorize(
+    ctx: &Context,
+    replica: &Replica,
+    channel: ChannelNumber,
+    by: By,
+    signal: u64,
+) -> Result<(u64, Typing), Refusal> {
+    let now_ms = ctx.cluster.now_ms();
+    let claims = writer(ctx, by, now_ms)?;
+    let verdict = replica.read(|view| query::signal(view, Some(channel), &claims, now_ms))?;
+    let typing = Typing {
+        number: claims.number,
+        name: Some(claims.user),
+        signal,
+        sent_ms: now_ms,
+    };
+    Ok((verdict.map_err(refusal)?, typing))
+}
+
+fn record(ctx: &Context, channel: (ShardId, ChannelNumber), fenced: u64, signals: Vec<(u16, Typing)>) {
+    ctx.cluster.counters().typing_signals.inc_by(signals.len() as u64);
+    for signal in ctx.feeds.audiences.on_typing(channel, fenced, signals) {
+        let dropped = ctx.feeds.signal(channel, &signal);
+        ctx.cluster.counters().signals_dropped.inc_by(dropped);
+    }
+}
