@@ -3,10 +3,12 @@
 mod channel;
 mod feed;
 mod lane;
+mod overload;
 mod policy;
 mod receiver;
 mod typing;
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -24,11 +26,12 @@ pub(crate) use typing::Typing;
 
 use crate::clock::Clock;
 use crate::directory::Directory;
-use crate::limits::{HEAD_READS_MAX, POLICY_READS_MAX};
-use crate::metrics::{Metrics, gauge};
+use crate::limits::{BUSIEST_CHANNELS_MAX, HEAD_READS_MAX, POLICY_READS_MAX};
+use crate::metrics::{BusyChannel, Metrics, gauge};
 use crate::pages::Pages;
 use crate::upstream::Upstream;
 use lane::Lanes;
+use overload::Overload;
 
 /// The followed channels of an edge.
 #[derive(Debug)]
@@ -40,6 +43,7 @@ pub(crate) struct Channels {
     pages: Arc<Pages>,
     lanes: Lanes,
     metrics: Metrics,
+    overload: Arc<Overload>,
     /// Bounds the heads asked for at once.
     heads: Semaphore,
     /// Bounds the concurrent reads of delivery policies.
@@ -68,6 +72,7 @@ impl Channels {
             directory,
             pages,
             metrics,
+            overload: Arc::default(),
             heads: Semaphore::new(HEAD_READS_MAX),
             policy_reads: Semaphore::new(POLICY_READS_MAX),
             stop: CancellationToken::new(),
@@ -94,6 +99,7 @@ impl Channels {
             Arc::clone(&self.directory),
             Arc::clone(&self.pages),
             self.metrics.clone(),
+            Arc::clone(&self.overload),
         ));
         followed.insert(info.number, Arc::clone(&channel));
         self.metrics.channels.set(gauge(followed.len()));
@@ -103,11 +109,12 @@ impl Channels {
         channel
     }
 
-    /// Maintains a channel's feed, delivery policy and audience, until the feed ends.
+    /// Maintains a channel's feed, delivery policy, release timer and audience, until the feed ends.
     async fn serve(self: Arc<Self>, channel: Arc<Channel>) {
         tokio::select! {
             biased;
             () = policy::run(Arc::clone(&self), Arc::clone(&channel)) => {}
+            never = Arc::clone(&channel).run_timer() => match never {},
             () = feed::run(Arc::clone(&self), Arc::clone(&channel)) => {}
             () = channel.pace_audience(&self.lanes) => {}
         }
@@ -117,12 +124,26 @@ impl Channels {
     pub fn observe(&self) {
         let channels: Vec<_> = self.followed.lock().values().cloned().collect();
         let (mut bytes, mut subscribers, mut unacked) = (0, 0, 0);
-        for channel in channels {
+        let mut busy = Vec::new();
+        for channel in &channels {
             let figures = channel.figures();
+            if figures.rate > 0 && figures.subscribers > 0 {
+                busy.push(BusyChannel {
+                    info: channel.info(),
+                    rate: figures.rate,
+                    subscribers: figures.subscribers,
+                    mode: figures.mode,
+                });
+            }
             bytes += figures.ring_bytes;
             subscribers += figures.subscribers;
             unacked = unacked.max(figures.lag.unacked_max);
         }
+        busy.sort_unstable_by_key(|channel| Reverse(u64::from(channel.rate) * channel.subscribers as u64));
+        busy.truncate(BUSIEST_CHANNELS_MAX);
+        self.metrics.modes.set_busiest(&busy);
+        let overloaded = self.overload.is_set(self.clock.now_ms());
+        self.metrics.modes.overloaded.set(overloaded.into());
         self.metrics.ring_bytes.set(gauge(bytes));
         self.metrics.subscriptions.set(gauge(subscribers));
         self.metrics

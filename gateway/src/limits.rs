@@ -189,6 +189,15 @@ pub(crate) const CHANNEL_NAMES_MAX: usize = 50_000;
 /// Bytes one turn of a session's writer takes from a channel; the next channel's turn comes after.
 pub(crate) const TURN_BYTES: usize = 64 * 1024;
 
+/// How long one pass of a delivery round may wait and run before the edge is overloaded: two notices.
+pub(crate) const ROUND_LATE: Duration = Duration::from_secs(1);
+
+/// Milliseconds without a late round after which an overload ends: long enough for the next pass to prove late.
+pub(crate) const OVERLOAD_HOLD_MS: u64 = 1_000;
+
+/// Channels that the metrics name, by entries per second times subscribers. Bounds the number of series.
+pub(crate) const BUSIEST_CHANNELS_MAX: usize = 10;
+
 /// Pages read at once from core nodes for subscribers that are behind, all sessions together: catch-up must not
 /// crowd sends out. A session reads one page at a time, so the backlog holds the clients of a full edge.
 pub(crate) const CATCH_UP_QUEUE: Bounds = Bounds {
@@ -369,9 +378,6 @@ pub(crate) const POLICY_WAIT: Duration = Duration::from_millis(750);
 
 /// Concurrent policy reads. After a restart an edge needs the policies of thousands of channels at once.
 pub(crate) const POLICY_READS_MAX: usize = 256;
-
-/// Up to this many subscribers a channel is never coalesced, so its policy matters only if one of them allows skipping.
-pub(crate) const POLICY_SUBSCRIBERS: usize = 100;
 
 /// First wait before a channel is followed elsewhere; doubled up to [`FOLLOW_BACKOFF_MAX`].
 pub(crate) const FOLLOW_BACKOFF_MIN: Duration = Duration::from_millis(50);

@@ -4,6 +4,7 @@ mod audience;
 mod certificates;
 mod core_nodes;
 mod lists;
+mod modes;
 mod pages;
 mod rate_limits;
 mod times;
@@ -25,11 +26,13 @@ use crate::refused::Refused;
 use crate::upstream::Way;
 use certificates::Certificates;
 use core_nodes::CoreNodes;
+use modes::ModeCounts;
 use pages::PageCounts;
 use rate_limits::RateLimitCounts;
 use times::Durations;
 
 pub(crate) use lists::ListCounts;
+pub(crate) use modes::BusyChannel;
 pub(crate) use rate_limits::LimitOutcome;
 
 type Labels = Vec<(String, String)>;
@@ -111,6 +114,8 @@ pub(crate) struct Metrics {
     shed: Family<[(&'static str, &'static str); 1], Counter>,
     pub list_requests: Counter,
     pub lists: ListCounts,
+    /// Delivery modes, skipping and the busiest channels.
+    pub modes: ModeCounts,
     certificates: Certificates,
     core_nodes: CoreNodes,
     /// From a client's message to its ack.
@@ -392,6 +397,7 @@ impl Metrics {
             "Bytes written to bulk streams",
             m.catch_up_bytes.clone(),
         );
+        m.modes.register(r);
         m.pages.register(r);
         m.rate_limits.register(r);
         r.register("encodes", "Entries encoded into deliveries", m.encodes.clone());

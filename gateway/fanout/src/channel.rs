@@ -11,6 +11,7 @@
 //! feeds preserve that order, and a page from a shard that knew more fences than this edge must wait. Second,
 //! a fence caps its user's older subscriptions at its position before any later entry is delivered.
 
+mod pacing;
 mod retention;
 mod signals;
 
@@ -29,8 +30,10 @@ use crate::crew::{Crews, Seat, WorkerNumber};
 use crate::effect::Effect;
 use crate::fences::{Fences, Judged, Rights};
 use crate::frames;
+use crate::pacer::{Pacer, Source};
+use crate::policy::Mode;
 use crate::ring::{Edition, Ring, RingLimits};
-use crate::subscriber::{Lag, Subscriber};
+use crate::subscriber::{Backlog, Lag, Subscriber};
 use crate::subscription::{Advance, Ask, Chunk, SubscribeError, Subscription, Take};
 
 #[derive(Debug)]
@@ -60,6 +63,7 @@ pub struct ChannelFanout {
     unused_since_ms: Option<u64>,
     encoded: u64,
     policy: DeliveryPolicy,
+    pacer: Pacer,
 }
 
 impl ChannelFanout {
@@ -79,6 +83,7 @@ impl ChannelFanout {
             unused_since_ms: Some(now_ms),
             encoded: 0,
             policy: DeliveryPolicy::default(),
+            pacer: Pacer::default(),
         }
     }
 
@@ -160,13 +165,14 @@ impl ChannelFanout {
         } else {
             for (seat, subscriber) in self.crews.iter_mut() {
                 // The first delivery of the new epoch tells the client.
-                (subscriber.cursor, subscriber.acked) = (head, head);
+                (subscriber.cursor, subscriber.acked, subscriber.backlog) = (head, head, Backlog::None);
                 if subscriber.is_capped() {
                     subscriber.cap = head;
                     wake(seat, subscriber, effects);
                 }
             }
             self.fences.forget_places();
+            self.pacer.restart();
         }
         self.take_fences(fences, effects);
     }
@@ -288,7 +294,9 @@ impl ChannelFanout {
             return;
         }
         self.encoded += open.extend(self.channel, entries);
-        self.tell_workers(effects);
+        if !self.pacer.is_coalescing() {
+            self.tell_workers(effects);
+        }
     }
 
     /// A page read because of [`Effect::Refetch`], empty if reading failed; asks again while
@@ -362,7 +370,7 @@ impl ChannelFanout {
         let (seq, start) = open.begin(ask, fence)?;
         // What the shard knew when it judged counts against what comes: the grant may be newer than that.
         let version = ask.judged.unwrap_or(ask.rights.version);
-        let subscriber = Subscriber::new(
+        let mut subscriber = Subscriber::new(
             seq,
             Rights {
                 version,
@@ -371,6 +379,7 @@ impl ChannelFanout {
             ask.request,
             options,
         );
+        subscriber.backlog = Backlog::between(seq, head);
         let begun = Subscription {
             position: Position {
                 epoch: open.epoch,
@@ -385,11 +394,6 @@ impl ChannelFanout {
         self.crews.insert(ask.seat, subscriber);
         self.unused_since_ms = None;
         Ok(begun)
-    }
-
-    /// Sets the app's delivery policy for the channel.
-    pub fn set_policy(&mut self, policy: DeliveryPolicy) {
-        self.policy = policy;
     }
 
     /// The client knows of its subscription: it may be handed something, and is woken to look.
@@ -446,7 +450,11 @@ impl ChannelFanout {
     pub fn step(&mut self, worker: WorkerNumber, each: impl FnMut(SessionId) -> ControlFlow<()>) -> bool {
         let head = self.open.as_ref().map_or(Seq(0), |open| open.ring.head());
         let crew = self.crews.crew_mut(worker);
-        crew.is_some_and(|crew| crew.step(|subscriber| subscriber.is_due(head), each))
+        let pacer = &self.pacer;
+        crew.is_some_and(|crew| match self.open.as_ref().filter(|_| pacer.is_active()) {
+            Some(open) => crew.step(|subscriber| pacer.is_due(&open.ring, subscriber), each),
+            None => crew.step(|subscriber| subscriber.is_due(head), each),
+        })
     }
 
     /// The next frames for a session, up to about `budget` bytes, out of its worker's copies.
@@ -460,6 +468,16 @@ impl ChannelFanout {
         }
         if subscriber.is_over() {
             return Take::Ended(frames::ended(self.channel, open.epoch, subscriber));
+        }
+        if subscriber.options.allow_skip || self.pacer.is_active() {
+            let source = Source {
+                channel: self.channel,
+                epoch: open.epoch,
+                ring: &open.ring,
+            };
+            if let Some(take) = self.pacer.take(source, subscriber, budget) {
+                return take;
+            }
         }
         let edition = Edition {
             epoch: open.epoch,
@@ -481,25 +499,32 @@ impl ChannelFanout {
             Some((frames, last)) => {
                 subscriber.cursor = last;
                 let more = subscriber.is_due(open.ring.head());
+                if !more {
+                    subscriber.backlog = Backlog::None;
+                }
+                self.pacer.deliveries.direct += 1;
                 Take::Chunk(Chunk { frames, more })
             }
         }
     }
 
-    /// Where a session stands whose cursor is older than the ring; `None` if the ring serves it, or
-    /// nothing more is its.
+    /// Where a session stands whose cursor is older than the ring; `None` if the ring serves it, it
+    /// skips, or its subscription is over.
     pub fn behind(&self, seat: Seat) -> Option<(Epoch, Seq)> {
         let (open, subscriber) = (self.open.as_ref()?, self.crews.get(seat)?);
-        let behind = subscriber.cursor < open.ring.base() && !subscriber.is_over();
+        let skips = matches!(self.pacer.mode(&open.ring, subscriber), Mode::Notice | Mode::Pull);
+        let behind = subscriber.cursor < open.ring.base() && !subscriber.is_over() && !skips;
         behind.then_some((open.epoch, subscriber.cursor))
     }
 
-    /// Bytes that the ring holds for a session, up to an entry.
+    /// Bytes that the ring holds for a session, up to an entry, without those that it will skip.
     pub fn unsent_bytes(&self, seat: Seat, until: Seq) -> usize {
         let (Some(open), Some(subscriber)) = (&self.open, self.crews.get(seat)) else {
             return 0;
         };
-        open.ring.bytes_between(subscriber.cursor, until)
+        let mode = self.pacer.mode(&open.ring, subscriber);
+        open.ring
+            .bytes_between(self.pacer.start(&open.ring, subscriber, mode), until)
     }
 
     /// A page after `from` that ends at `to` is about to be written to the session instead of frames
@@ -649,7 +674,7 @@ impl Open {
             }
             let (frame, private) = frames::of_entry(channel, self.epoch, prev, entry);
             self.ring
-                .push_change(entry.seq, entry.ts, entry.target, frame, private);
+                .push_change(entry.seq, entry.ts, entry.kind, entry.target, frame, private);
             encoded += 1;
         }
         encoded

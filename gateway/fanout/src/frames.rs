@@ -51,10 +51,7 @@ pub(crate) fn ends(kind: EntryKind) -> Option<Hole> {
 
 /// The delivery of a message, or of a change to it, after the change at `version` has left a hole.
 pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
-    let mut bytes = BytesMut::from(&delivery[..]);
-    let frame = frame::decode(&mut bytes).ok().flatten();
-    let message = frame.and_then(|frame| Message::decode(&frame).ok().flatten());
-    let Some(Message::Deliver(mut deliver)) = message else {
+    let Some(mut deliver) = decoded(delivery) else {
         return Bytes::new();
     };
     for entry in &mut deliver.entries {
@@ -69,6 +66,20 @@ pub(crate) fn emptied(delivery: &Bytes, hole: Hole, version: Seq) -> Bytes {
         entry.qualities = entry.qualities.take().and_then(|qualities| qualities.of_hole());
     }
     Message::Deliver(deliver).encode()
+}
+
+/// One delivery with the entries of consecutive deliveries.
+pub(crate) fn merged<'a>(mut deliveries: impl Iterator<Item = &'a Bytes>) -> Option<Bytes> {
+    let mut merged = decoded(deliveries.next()?)?;
+    for delivery in deliveries {
+        merged.entries.append(&mut decoded(delivery)?.entries);
+    }
+    Some(Message::Deliver(merged).encode())
+}
+
+fn decoded(delivery: &Bytes) -> Option<Deliver> {
+    let frame = frame::decode(&mut BytesMut::from(&delivery[..])).ok()??;
+    Deliver::decode(&frame).ok()
 }
 
 /// The last frame of a subscription.

@@ -7,6 +7,9 @@
 //! and the worker serves its sessions in a round. A fence ends subscriptions with older grants at its
 //! position: they receive the entries before it, then their end frame, and nothing more.
 //!
+//! One policy chooses each subscriber's delivery [`Mode`]: a hot channel is coalesced into batches, and
+//! subscribers that allow it skip entries when the channel is too fast or they are too slow.
+//!
 //! The crate has no connections, streams, tasks or clocks. Time is an argument, and actions are returned as
 //! [`Effect`]s.
 
@@ -17,6 +20,8 @@ mod crew;
 mod effect;
 mod fences;
 mod frames;
+mod pacer;
+mod policy;
 mod ring;
 mod signal;
 mod subscriber;
@@ -29,6 +34,8 @@ pub use crew::{Seat, WorkerNumber};
 pub use effect::Effect;
 pub use fences::{FENCES_MAX, Rights};
 pub use frames::{client_entry, empty};
+pub use pacer::Deliveries;
+pub use policy::{COALESCE_INTERVAL_MS, COALESCE_RATE, COALESCE_SUBSCRIBERS, Mode, NOTICE_INTERVAL_MS};
 pub use ring::{RING_BYTES_MAX, RING_FRAMES_MAX, Ring, RingLimits};
 pub use signal::{
     Heard, Hearing, LOW_SIGNALS_HEARD_RATE, NAMED_SESSIONS_MAX, SIGNAL_LATE_MS, SIGNALS_HEARD_RATE, Signal,

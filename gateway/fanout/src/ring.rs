@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use throng_protocol::ids::{Epoch, Seq, Ts, UserNumber};
+use throng_protocol::model::EntryKind;
 
 use crate::copies::Copies;
 use crate::subscription::Frames;
@@ -21,17 +22,18 @@ pub(crate) struct Edition {
     pub replaced: u64,
 }
 
-/// Memory of a session's lookup per frame is 64 bytes: position, stamp, frame, and the deque's slack.
+/// One entry of the ring; 72 bytes besides its frames.
 #[derive(Debug, Clone)]
-struct Slot {
-    seq: Seq,
+pub(crate) struct Slot {
+    pub seq: Seq,
     ts: Ts,
+    pub kind: EntryKind,
     /// Of a change: the message it changes.
-    target: Seq,
+    pub target: Seq,
     /// What everybody is handed who is not among the readers.
-    frame: Bytes,
+    pub frame: Bytes,
     /// Of an entry that is for some alone.
-    private: Option<Box<Private>>,
+    pub private: Option<Box<Private>>,
 }
 
 /// The frame of an entry for those who may read it.
@@ -45,6 +47,17 @@ impl Slot {
     fn bytes(&self) -> usize {
         self.frame.len() + self.private.as_ref().map_or(0, |private| private.frame.len())
     }
+}
+
+/// The readers of the targeted entries among `slots`, ascending.
+pub(crate) fn readers<'a>(slots: impl Iterator<Item = &'a Slot>) -> Vec<UserNumber> {
+    let targeted = slots.filter_map(|slot| slot.private.as_deref());
+    let mut readers: Vec<_> = targeted
+        .flat_map(|private| private.readers.iter().copied())
+        .collect();
+    readers.sort_unstable();
+    readers.dedup();
+    readers
 }
 
 /// Bounds of a ring.
@@ -117,7 +130,7 @@ impl Ring {
 
     /// Adds the frame of the entry that follows the head, and drops the oldest over the bounds.
     pub fn push(&mut self, seq: Seq, ts: Ts, frame: Bytes) {
-        self.push_change(seq, ts, Seq(0), frame, None);
+        self.push_change(seq, ts, EntryKind::Message, Seq(0), frame, None);
     }
 
     /// The same for an entry that changes a message, or is for some alone.
@@ -125,6 +138,7 @@ impl Ring {
         &mut self,
         seq: Seq,
         ts: Ts,
+        kind: EntryKind,
         target: Seq,
         frame: Bytes,
         private: Option<Box<Private>>,
@@ -134,6 +148,7 @@ impl Ring {
         let slot = Slot {
             seq,
             ts,
+            kind,
             target,
             frame,
             private,
@@ -175,7 +190,10 @@ impl Ring {
 
     /// Replaces the frames of changes to messages `from..to`.
     pub(crate) fn replace_changes(&mut self, from: Seq, to: Seq, new: impl Fn(&Bytes) -> Bytes) {
-        self.replace_where(|_, target| target >= from && target < to, new);
+        // Every batch of the feed gets here, and retention has rarely moved.
+        if from < to {
+            self.replace_where(|_, target| target >= from && target < to, new);
+        }
     }
 
     /// Replaces frames by the entry and the message it changes, 0 for none.
@@ -207,7 +225,7 @@ impl Ring {
         if cursor < self.base {
             return None;
         }
-        let start = self.slots.partition_point(|slot| slot.seq <= cursor);
+        let start = self.index_after(cursor);
         let (mut frames, mut bytes, mut last) = (Frames::new(), 0, cursor);
         for slot in self.slots.range(start..).take_while(|slot| slot.seq <= cap) {
             let private = slot.private.as_ref();
@@ -228,9 +246,37 @@ impl Ring {
 
     /// Bytes of the frames in (`after`, `until`].
     pub fn bytes_between(&self, after: Seq, until: Seq) -> usize {
-        let start = self.slots.partition_point(|slot| slot.seq <= after);
-        let slots = self.slots.range(start..).take_while(|slot| slot.seq <= until);
-        slots.map(Slot::bytes).sum()
+        self.between(after, until).map(Slot::bytes).sum()
+    }
+
+    /// The held entries in (`after`, `until`].
+    pub(crate) fn between(&self, after: Seq, until: Seq) -> impl Iterator<Item = &Slot> {
+        let slots = self.slots.range(self.index_after(after)..);
+        slots.take_while(move |slot| slot.seq <= until)
+    }
+
+    /// The index of the first held entry after `seq`.
+    fn index_after(&self, seq: Seq) -> usize {
+        // A subscriber that keeps up lacks only the head, which needs no search.
+        if seq.0.wrapping_add(1) == self.head.0 {
+            return self.slots.len().saturating_sub(1);
+        }
+        self.slots.partition_point(|slot| slot.seq <= seq)
+    }
+
+    /// The entry before the newest `count` held entries.
+    pub(crate) fn before_newest(&self, count: usize) -> Seq {
+        self.slots
+            .iter()
+            .nth_back(count)
+            .map_or(self.base, |slot| slot.seq)
+    }
+
+    /// Whether the entries after `seq` take more than a quarter of the ring, or have overflowed it.
+    pub(crate) fn is_filling(&self, seq: Seq) -> bool {
+        seq < self.base
+            || self.slots.len() - self.index_after(seq) > self.limits.frames_max / 4
+            || self.bytes_between(seq, self.head) > self.limits.bytes_max / 4
     }
 
     /// The last entry with this time stamp or an earlier one, if the ring alone tells which it is.

@@ -1,6 +1,7 @@
 //! Per-subscription state of a channel: a cursor, an ack and a few flags.
 
 use throng_protocol::ids::{Seq, UserNumber};
+use throng_protocol::limits::ABSENCE_ENTRIES_MAX;
 use throng_protocol::message::{RequestId, SubscribeOptions};
 
 use crate::fences::Rights;
@@ -24,6 +25,8 @@ pub(crate) struct Subscriber {
     pub lapsed: bool,
     /// The client knows of the subscription: it may be handed something.
     pub attached: bool,
+    /// The backlog that it began with, until it has caught up.
+    pub backlog: Backlog,
     /// The optional behaviour that the client requested.
     pub options: SubscribeOptions,
 }
@@ -39,6 +42,7 @@ impl Subscriber {
             request,
             lapsed: false,
             attached: false,
+            backlog: Backlog::None,
             options,
         }
     }
@@ -60,6 +64,26 @@ impl Subscriber {
     /// Whether everything that is this subscription's was handed out, and more is not to come.
     pub fn is_over(&self) -> bool {
         self.is_capped() && self.cursor >= self.cap
+    }
+}
+
+/// The size of a new subscription's backlog (SPEC §6.7).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Backlog {
+    None,
+    /// At most one page.
+    Short,
+    Long,
+}
+
+impl Backlog {
+    /// The backlog of the entries in (`cursor`, `head`].
+    pub fn between(cursor: Seq, head: Seq) -> Self {
+        match head.0.saturating_sub(cursor.0) {
+            0 => Self::None,
+            1..=ABSENCE_ENTRIES_MAX => Self::Short,
+            _ => Self::Long,
+        }
     }
 }
 

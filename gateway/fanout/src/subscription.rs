@@ -63,7 +63,7 @@ pub type Frames = SmallVec<[Bytes; 1]>;
 /// Frames for one session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
-    /// `Deliver` frames, at least one, to be written in this order.
+    /// Buffers of whole `Deliver` and `Skipped` frames, at least one, to be written in this order.
     pub frames: Frames,
     /// Whether there is more to take.
     pub more: bool,

@@ -1,6 +1,7 @@
 //! One followed channel: its fan-out state, the wake-up of workers, and pending work for its feed task.
 
 mod audience;
+mod pacing;
 mod signals;
 mod unwritten;
 
@@ -10,18 +11,18 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use throng_fanout::{
-    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Effect, Lag, RingLimits, Seat, SubscribeError,
+    Advance, Ask, AudienceFanout, ChannelFanout, Copies, Effect, Lag, Mode, RingLimits, Seat, SubscribeError,
     Subscription, Take, ViewerReports, WorkerNumber,
 };
 use throng_protocol::cluster::{ChannelInfo, FeedEvent, Page, Refusal};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{Epoch, NodeId, Position, Seq, SessionId, Ts};
 use throng_protocol::message::SubscribeOptions;
-use throng_protocol::model::DeliveryPolicy;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::Receiver;
+use super::overload::Overload;
 use super::policy::PolicyPoll;
 use super::typing::PendingReport;
 use crate::clock::Clock;
@@ -74,6 +75,8 @@ pub(super) struct Figures {
     pub ring_bytes: usize,
     pub subscribers: usize,
     pub lag: Lag,
+    pub rate: u32,
+    pub mode: Mode,
 }
 
 #[derive(Debug)]
@@ -90,6 +93,8 @@ struct Inner {
     /// Entries counted as encoded.
     encoded: u64,
     unwritten: Unwritten,
+    /// When the timer of the delivery policy fires.
+    timer_ms: Option<u64>,
     effects: Vec<Effect>,
 }
 
@@ -118,6 +123,9 @@ pub(crate) struct Channel {
     directory: Arc<Directory>,
     pages: Arc<Pages>,
     metrics: Metrics,
+    overload: Arc<Overload>,
+    /// Wakes the timer of the delivery policy.
+    timer: Notify,
     inner: Mutex<Inner>,
     open: watch::Sender<Opening>,
     /// The version up to which fences are known.
@@ -139,6 +147,7 @@ impl Channel {
         directory: Arc<Directory>,
         pages: Arc<Pages>,
         metrics: Metrics,
+        overload: Arc<Overload>,
     ) -> Self {
         // The one effect of a new fan-out is to follow at the head.
         let fanout = ChannelFanout::new(clock.now_ms(), info.number, limits, &mut Vec::new());
@@ -155,6 +164,7 @@ impl Channel {
             gone: false,
             encoded: 0,
             unwritten: Unwritten::default(),
+            timer_ms: None,
             effects: Vec::new(),
         };
         Self {
@@ -163,6 +173,8 @@ impl Channel {
             directory,
             pages,
             metrics,
+            overload,
+            timer: Notify::new(),
             inner: Mutex::new(inner),
             open: watch::Sender::new(Opening::Waits),
             told: watch::Sender::new(0),
@@ -236,11 +248,6 @@ impl Channel {
         Ok(begun)
     }
 
-    /// Sets the app's delivery policy for the channel.
-    pub fn set_policy(self: &Arc<Self>, policy: DeliveryPolicy) {
-        self.inner.lock().fanout.set_policy(policy);
-    }
-
     /// Lets deliveries of a subscription begin, unless it is over already.
     pub fn attach(self: &Arc<Self>, seat: Seat, receiver: Arc<dyn Receiver>) {
         let mut inner = self.inner.lock();
@@ -277,7 +284,10 @@ impl Channel {
 
     /// The next frames for a session. With its end the subscription is over here too.
     pub fn take(&self, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
-        self.take_locked(&mut self.inner.lock(), seat, budget, copies)
+        let mut inner = self.inner.lock();
+        let take = self.take_locked(&mut inner, seat, budget, copies);
+        self.metrics.modes.add(inner.fanout.take_deliveries());
+        take
     }
 
     fn take_locked(&self, inner: &mut Inner, seat: Seat, budget: usize, copies: &mut Copies) -> Take {
@@ -327,6 +337,7 @@ impl Channel {
             session: due.session,
         });
         takes.extend(seats.map(|seat| self.take_locked(&mut inner, seat, budget, copies)));
+        self.metrics.modes.add(inner.fanout.take_deliveries());
     }
 
     /// Where a session stands that must be served from pages.
@@ -519,6 +530,8 @@ impl Channel {
             ring_bytes: inner.fanout.ring_bytes(),
             subscribers: inner.fanout.subscribers(),
             lag: inner.fanout.lag(),
+            rate: inner.fanout.rate(self.clock.now_ms()),
+            mode: inner.fanout.mode(),
         }
     }
 }
@@ -526,6 +539,7 @@ impl Channel {
 impl Channel {
     /// Carries effects out: tells workers and sessions, and the feed task.
     fn settle(self: &Arc<Self>, inner: &mut Inner) {
+        self.pace(inner);
         let Inner {
             fanout,
             receivers,
@@ -565,7 +579,11 @@ impl Channel {
         let told = fanout.told();
         self.told
             .send_if_modified(|before| std::mem::replace(before, told) != told);
-        let new = fanout.encoded() - std::mem::replace(encoded, fanout.encoded());
+        // Entries that wait for a batch count at its release, so that their latency includes the wait.
+        let new = match fanout.holds_back() {
+            true => 0,
+            false => fanout.encoded() - std::mem::replace(encoded, fanout.encoded()),
+        };
         // Without a session there is no worker that would write.
         if new > 0 && receivers.values().any(|of_worker| !of_worker.is_empty()) {
             unwritten.add(fanout.newest(usize::try_from(new).unwrap_or(usize::MAX)));

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use throng_fanout::COALESCE_SUBSCRIBERS;
 use throng_protocol::cluster::{ChannelInfo, GroupRequest, Reply};
 use throng_protocol::model::DeliveryPolicy;
 use throng_protocol::placement::PlacementKey;
@@ -11,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout_at};
 
 use super::{Channel, Channels};
-use crate::limits::{POLICY_INTERVAL, POLICY_SUBSCRIBERS, POLICY_WAIT};
+use crate::limits::{POLICY_INTERVAL, POLICY_WAIT};
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -38,7 +39,7 @@ impl PolicyPoll {
 
     /// Requests a read after entries have arrived, unless all policies would deliver them alike.
     pub(super) fn on_entries(&self, subscribers: usize) {
-        if subscribers > POLICY_SUBSCRIBERS || self.may_skip.load(Ordering::Relaxed) {
+        if subscribers > COALESCE_SUBSCRIBERS || self.may_skip.load(Ordering::Relaxed) {
             self.due.notify_one();
         }
     }

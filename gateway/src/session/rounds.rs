@@ -5,6 +5,7 @@
 //! per-session task. Rounds of different channels are scheduled round-robin and interleaved with per-session
 //! work, so a large channel causes no head-of-line blocking.
 
+mod lateness;
 mod signals;
 
 use std::collections::VecDeque;
@@ -15,10 +16,12 @@ use throng_fanout::{Copies, Signal, Take, WorkerNumber};
 use throng_protocol::ids::{SessionId, Ts};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
+use tokio::time::Instant;
 
 use super::outbox::Outbox;
 use crate::channels::{Channel, Due, Receiver};
 use crate::limits::TURN_BYTES;
+use lateness::Lateness;
 use signals::{Passing, Signals};
 
 /// Sessions served before others on the thread have a turn: what they wrote is sent then, in one batch,
@@ -29,7 +32,7 @@ const STEP: usize = 32;
 /// by the room they take.
 #[derive(Debug, Default)]
 struct Waiting {
-    channels: VecDeque<Arc<Channel>>,
+    channels: VecDeque<(Arc<Channel>, Lateness)>,
     sessions: VecDeque<Arc<Outbox>>,
     signals: Signals<Hearers>,
 }
@@ -74,6 +77,7 @@ pub(crate) struct Rounds {
 struct Round {
     channel: Arc<Channel>,
     copies: Copies,
+    lateness: Lateness,
 }
 
 impl Rounds {
@@ -97,7 +101,8 @@ impl Rounds {
 
     /// Begins a round of a channel that has none.
     pub(super) fn begin(&self, channel: &Arc<Channel>) {
-        self.add(|waiting| waiting.channels.push_back(Arc::clone(channel)));
+        let round = (Arc::clone(channel), Lateness::new(Instant::now()));
+        self.add(|waiting| waiting.channels.push_back(round));
     }
 
     /// Adds a session that is not on the list.
@@ -165,8 +170,9 @@ impl Rounds {
         sessions: &mut VecDeque<Arc<Outbox>>,
     ) -> Option<Passing<Hearers>> {
         let mut waiting = self.waiting.lock();
-        rounds.extend(waiting.channels.drain(..).map(|channel| Round {
+        rounds.extend(waiting.channels.drain(..).map(|(channel, lateness)| Round {
             channel,
+            lateness,
             copies: self.copies(),
         }));
         sessions.append(&mut waiting.sessions);
@@ -185,8 +191,17 @@ struct Step {
 impl Step {
     /// Serves some sessions of a round; whether it goes on.
     fn take(&mut self, worker: WorkerNumber, round: &mut Round) -> bool {
-        let Round { channel, copies } = round;
+        let Round {
+            channel,
+            copies,
+            lateness,
+        } = round;
         let goes_on = channel.step(worker, STEP, &mut self.due);
+        if let Some((first, last)) = self.due.first().zip(self.due.last())
+            && lateness.step(Instant::now(), first.session, last.session)
+        {
+            channel.report_late();
+        }
         self.due.retain(|due| due.receiver.is_ready(channel));
         let (takes, stamps) = (&mut self.takes, &mut self.stamps);
         channel.take_all(worker, &self.due, TURN_BYTES, copies, takes, stamps);

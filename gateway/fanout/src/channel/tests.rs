@@ -1,7 +1,10 @@
 mod access;
 mod fence_model;
 mod fences;
+mod mode_model;
+mod modes;
 mod retention;
+mod scene;
 mod signals;
 mod targets;
 

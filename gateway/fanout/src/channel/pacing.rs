@@ -1,0 +1,59 @@
+//! The channel's interface to the delivery policy: its inputs, its timer and its statistics.
+
+use throng_protocol::model::DeliveryPolicy;
+
+use super::ChannelFanout;
+use crate::effect::Effect;
+use crate::pacer::Deliveries;
+use crate::policy::{Conditions, Mode};
+
+impl ChannelFanout {
+    /// Sets the app's delivery policy for the channel. It takes effect at the next [`Self::pace`].
+    pub fn set_policy(&mut self, policy: DeliveryPolicy) {
+        self.policy = policy;
+    }
+
+    /// Measures the rate, chooses the delivery modes and releases the entries that are due. Call it after every
+    /// event and at [`Self::next_pace_ms`]. A channel that is never paced delivers each entry at once.
+    pub fn pace(&mut self, now_ms: u64, overloaded: bool, effects: &mut Vec<Effect>) {
+        let Some(open) = &self.open else { return };
+        let conditions = Conditions {
+            policy: self.policy,
+            rate: self.pacer.count(now_ms, self.encoded),
+            subscribers: self.seats.len(),
+            overloaded,
+            was_coalesced: self.pacer.is_coalescing(),
+        };
+        if self.pacer.update(now_ms, &open.ring, conditions) {
+            self.tell_workers(effects);
+        }
+    }
+
+    /// When [`Self::pace`] must run even without an event; `None` while the channel is calm.
+    pub fn next_pace_ms(&self) -> Option<u64> {
+        self.pacer.next_update_ms()
+    }
+
+    /// Whether entries wait for the next coalesced batch.
+    pub fn holds_back(&self) -> bool {
+        self.open
+            .as_ref()
+            .is_some_and(|open| self.pacer.holds_back(open.ring.head()))
+    }
+
+    /// The entries of the last second.
+    pub fn rate(&self, now_ms: u64) -> u32 {
+        self.pacer.rate(now_ms)
+    }
+
+    /// The mode of subscribers that keep up: of those that allow skipping, if there are any.
+    pub fn mode(&self) -> Mode {
+        let allow_skip = self.crews.iter().any(|subscriber| subscriber.options.allow_skip);
+        self.pacer.usual_mode(allow_skip)
+    }
+
+    /// The deliveries since the last call.
+    pub fn take_deliveries(&mut self) -> Deliveries {
+        std::mem::take(&mut self.pacer.deliveries)
+    }
+}

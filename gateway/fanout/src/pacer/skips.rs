@@ -1,0 +1,126 @@
+//! `Skipped` frames: the summary of a skipped range, and a cache that shares it between subscribers.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use throng_planted::planted;
+use throng_protocol::ids::{Seq, UserNumber};
+use throng_protocol::limits::SKIPPED_CHANGES_MAX;
+use throng_protocol::message::{Message, SkipReason, Skipped};
+use throng_protocol::model::EntryKind;
+
+use super::Source;
+use crate::ring::readers;
+use crate::subscription::Frames;
+
+/// Ranges cached per notice. Nearly all subscribers stand at the end of one of the last few notices; any others get
+/// a frame of their own.
+const CACHED_MAX: usize = 16;
+
+/// A skipped range: the entries in (`prev`, `seq`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Range {
+    pub prev: Seq,
+    pub seq: Seq,
+    pub reason: SkipReason,
+}
+
+impl Range {
+    /// The frame for a range whose content is unknown.
+    pub fn unknown(self, source: Source<'_>) -> Skipped {
+        Skipped {
+            channel: source.channel,
+            epoch: source.epoch,
+            prev: self.prev,
+            seq: self.seq,
+            reason: self.reason,
+            messages: u32::try_from(self.seq.0 - self.prev.0).unwrap_or(u32::MAX),
+            changed: Vec::new(),
+            revalidate: true,
+        }
+    }
+
+    /// The frame for `reader`, or for everybody who can read no targeted entry in the range.
+    fn summary(self, source: Source<'_>, reader: Option<UserNumber>) -> Skipped {
+        let mut skipped = self.unknown(source);
+        if self.prev < source.ring.base() {
+            return skipped;
+        }
+        let mut changed = BTreeSet::new();
+        (skipped.messages, skipped.revalidate) = (0, false);
+        for slot in source.ring.between(self.prev, self.seq) {
+            let private = slot.private.as_deref();
+            if private.is_some_and(|private| reader.is_none_or(|reader| !private.readers.contains(&reader))) {
+                continue;
+            }
+            match slot.kind {
+                // Counting targeted messages would distinguish them from changes to them.
+                EntryKind::Message => skipped.messages += u32::from(private.is_none()),
+                // `changed` cannot name a message of another channel.
+                EntryKind::Quoted => skipped.revalidate = true,
+                EntryKind::Recall if planted!("skip_loses_recall") => {}
+                _ => {
+                    if !skipped.revalidate && (Seq(1)..=self.prev).contains(&slot.target) {
+                        changed.insert(slot.target);
+                        skipped.revalidate = changed.len() > SKIPPED_CHANGES_MAX;
+                    }
+                }
+            }
+        }
+        if !skipped.revalidate {
+            skipped.changed.extend(changed);
+        }
+        skipped
+    }
+}
+
+#[derive(Debug)]
+struct Cached {
+    range: Range,
+    frame: Bytes,
+    /// The readers of targeted changes in the range, ascending. They get a frame of their own.
+    readers: Vec<UserNumber>,
+    /// The `Deliver` that last followed the frame, and both in one buffer.
+    joined: Option<(Bytes, Bytes)>,
+}
+
+impl Cached {
+    fn new(source: Source<'_>, range: Range) -> Self {
+        let slots = source.ring.between(range.prev, range.seq);
+        Self {
+            range,
+            frame: Message::Skipped(range.summary(source, None)).encode(),
+            readers: readers(slots.filter(|slot| slot.kind != EntryKind::Message)),
+            joined: None,
+        }
+    }
+
+    /// The frame and `next` in one shared buffer, so that a notice needs no allocation per subscriber.
+    fn join(&mut self, next: &Bytes) -> Bytes {
+        // The cache keeps its `Deliver` alive, so an equal address means the same frame.
+        self.joined
+            .take_if(|(deliver, _)| deliver.as_ptr() != next.as_ptr());
+        let join = || (next.clone(), [&self.frame[..], &next[..]].concat().into());
+        self.joined.get_or_insert_with(join).1.clone()
+    }
+}
+
+/// The shared `Skipped` frames of the latest notice.
+#[derive(Debug, Default)]
+pub(super) struct Skips(Vec<Cached>);
+
+impl Skips {
+    /// Puts a reader's `Skipped` for `range` before `frames`.
+    pub fn prepend(&mut self, source: Source<'_>, range: Range, reader: UserNumber, frames: &mut Frames) {
+        if self.0.len() < CACHED_MAX && self.0.iter().all(|cached| cached.range != range) {
+            self.0.push(Cached::new(source, range));
+        }
+        let cached = self.0.iter_mut().find(|cached| cached.range == range);
+        let shared = cached.filter(|cached| cached.readers.binary_search(&reader).is_err());
+        match (shared, frames.as_mut_slice()) {
+            (Some(shared), [only]) => *only = shared.join(only),
+            (Some(shared), _) => frames.insert(0, shared.frame.clone()),
+            (None, _) => frames.insert(0, Message::Skipped(range.summary(source, Some(reader))).encode()),
+        }
+    }
+}
