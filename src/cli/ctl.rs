@@ -32,7 +32,7 @@ pub enum CtlCommand {
     Status(status::StatusArgs),
     /// Show where a user is online, manage their notification settings and devices, or sign them out
     User(user::UserArgs),
-    /// Show each edge's clients and history cache statistics
+    /// Show each edge's clients, history cache statistics and busiest channels
     Edge(edge::EdgeArgs),
     /// Show or transfer shard leadership
     Leaders(leaders::LeadersArgs),

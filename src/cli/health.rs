@@ -78,6 +78,14 @@ impl Figures {
     pub fn count(&self, name: &str) -> Option<u64> {
         value(&self.0, name)
     }
+
+    /// The series of a metric with labels: the text between the braces, and the value.
+    pub fn series(&self, name: &str) -> impl Iterator<Item = (&str, u64)> {
+        self.0.lines().filter_map(move |line| {
+            let (labels, value) = line.strip_prefix(name)?.strip_prefix('{')?.rsplit_once("} ")?;
+            Some((labels, value.trim().parse().ok()?))
+        })
+    }
 }
 
 /// Asks any process what it counts; `None` if it does not answer, or nobody knows where to ask.

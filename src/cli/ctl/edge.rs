@@ -1,4 +1,6 @@
-//! `throng ctl edge`: client counts and history cache statistics of the edges.
+//! `throng ctl edge`: client counts, history cache statistics and busiest channels of the edges.
+
+mod busiest;
 
 use std::path::PathBuf;
 
@@ -9,6 +11,7 @@ use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::health::{self, Figures};
 use crate::cli::tell;
+use busiest::{BusyChannel, busiest};
 
 /// The arguments of `throng ctl edge`.
 #[derive(Debug, Clone, clap::Args)]
@@ -36,6 +39,9 @@ struct EdgeLine {
     clients: Option<u64>,
     /// None also for an edge of an older release.
     history: Option<History>,
+    /// Whether its fan-out is late, so that it has halved the allowed rates.
+    overloaded: bool,
+    busiest: Vec<BusyChannel>,
 }
 
 /// Since the edge has started.
@@ -70,6 +76,11 @@ pub async fn run(args: EdgeArgs) -> Result<Exit, Failure> {
                 .as_ref()
                 .and_then(|figures| figures.count("throng_gateway_connections")),
             history: figures.as_ref().and_then(history),
+            overloaded: figures
+                .as_ref()
+                .and_then(|figures| figures.count("throng_gateway_overloaded"))
+                == Some(1),
+            busiest: figures.as_ref().map(busiest).unwrap_or_default(),
         }
     });
     let edges = Edges {
@@ -116,7 +127,14 @@ fn text(edges: &[EdgeLine]) -> String {
             None => "older release without a history cache".to_owned(),
             Some(history) => said(history),
         };
-        format!("{id:<8} {address}: {clients} clients; {history}")
+        let load = if edge.overloaded { ", overloaded" } else { "" };
+        let mut lines = vec![format!("{id:<8} {address}: {clients} clients{load}; {history}")];
+        lines.extend(
+            edge.busiest
+                .iter()
+                .map(|channel| format!("{:<8} {}", "", channel.line())),
+        );
+        lines.join("\n")
     };
     edges.iter().map(line).collect::<Vec<_>>().join("\n")
 }
@@ -150,7 +168,32 @@ mod tests {
             observed: true,
             clients,
             history,
+            overloaded: false,
+            busiest: Vec::new(),
         }
+    }
+
+    #[test]
+    fn an_edge_shows_its_overload_and_its_busiest_channels() {
+        let labels = r#"{app="a",group="g",channel="c",mode="notice"}"#;
+        let metrics = format!(
+            "throng_gateway_busy_channel_rate{labels} 60\nthrong_gateway_busy_channel_subscribers{labels} 3\n"
+        );
+        let edge = EdgeLine {
+            overloaded: true,
+            busiest: busiest(&Figures::of(metrics)),
+            ..line(Some(3), None)
+        };
+        assert_eq!(
+            serde_json::to_value(&edge).expect("serializable")["busiest"],
+            serde_json::json!([{"app": "a", "group": "g", "channel": "c", "rate": 60, "subscribers": 3, "mode": "notice"}])
+        );
+        let text = text(&[edge]);
+        assert!(text.contains(": 3 clients, overloaded; "), "{text}");
+        assert!(
+            text.ends_with("\n         a/g/c: 60 entries/s, 3 subscribers, notice"),
+            "{text}"
+        );
     }
 
     #[test]
