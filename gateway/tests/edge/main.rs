@@ -16,6 +16,7 @@ mod far;
 mod fences;
 mod held;
 mod hidden;
+mod hot;
 mod kept_pages;
 mod list_budget;
 mod loris;

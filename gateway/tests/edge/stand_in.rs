@@ -42,6 +42,8 @@ use crate::virtual_time;
 mod answers;
 #[path = "stand_in/audience.rs"]
 mod audience;
+#[path = "stand_in/feeds.rs"]
+mod feeds;
 #[path = "stand_in/notifications.rs"]
 mod notifications;
 #[path = "stand_in/pages.rs"]
@@ -137,6 +139,8 @@ pub struct State {
     signals: Mutex<Vec<(Option<ChannelNumber>, FedSignal)>>,
     /// The oldest entry that channels keep; the first for those that are not named.
     oldest: Mutex<BTreeMap<ChannelNumber, Seq>>,
+    /// Events for the leader's feed to send next.
+    injected: Mutex<Vec<FeedEvent>>,
     /// While set, feeds bring nothing new.
     pub hush: watch::Sender<bool>,
     pub map: Mutex<ClusterMap>,
@@ -218,6 +222,7 @@ impl State {
             audiences: audience::Audiences::default(),
             signals: Mutex::default(),
             oldest: Mutex::default(),
+            injected: Mutex::default(),
             hush: watch::Sender::new(false),
             map: Mutex::default(),
             said: Mutex::default(),
@@ -810,6 +815,7 @@ impl State {
                     grown.mark_changed();
                 }
                 events.append(&mut self.audiences.unsent.lock());
+                events.append(&mut self.injected.lock());
                 events.extend(self.signals_to(&feeds, &mut signals));
             }
             for event in events {
