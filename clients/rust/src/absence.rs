@@ -9,7 +9,7 @@ use throng_protocol::timeline::Timeline;
 use crate::client::Client;
 use crate::error::RequestError;
 use crate::held::Held;
-use crate::subscription::{From, Reader, Subscription};
+use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
 
 impl Client {
     /// Subscribes to a channel for display, continuing after the last entry of `timeline`, which may be empty.
@@ -28,7 +28,21 @@ impl Client {
         channel: &ChannelId,
         timeline: &mut Timeline,
     ) -> Result<Subscription, RequestError> {
-        self.resume_held(group, channel, timeline, Reader::Screen).await
+        self.resume_with(group, channel, timeline, SubscribeOptions::default())
+            .await
+    }
+
+    /// Like [`Self::resume`], with options. Pass each [`Update::Skipped`](crate::Update::Skipped) to
+    /// [`Timeline::skip`], and then call [`Self::refresh`] with [`Timeline::head`], at most once a second.
+    pub async fn resume_with(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        timeline: &mut Timeline,
+        options: SubscribeOptions,
+    ) -> Result<Subscription, RequestError> {
+        self.resume_held(group, channel, timeline, Reader::Screen, options)
+            .await
     }
 
     pub(crate) async fn resume_held(
@@ -37,6 +51,7 @@ impl Client {
         channel: &ChannelId,
         timeline: &mut impl Held,
         reader: Reader,
+        options: SubscribeOptions,
     ) -> Result<Subscription, RequestError> {
         let held = timeline.with(|timeline| timeline.last());
         let from = held.map_or(From::Head, From::Position);
@@ -50,7 +65,7 @@ impl Client {
                 seq: page.oldest,
             })
         };
-        let (subscription, oldest) = join(self.begin(group, channel, from, reader), oldest).await;
+        let (subscription, oldest) = join(self.begin(group, channel, from, reader, options), oldest).await;
         let subscription = subscription?;
         if let Some(oldest) = oldest {
             self.keep_oldest(group, channel, oldest);

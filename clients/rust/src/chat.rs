@@ -1,34 +1,31 @@
 //! A live view of one channel, for user interfaces.
 
+mod screen;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
-use futures_util::future::{BoxFuture, FutureExt, join};
-use parking_lot::Mutex;
-use throng_protocol::code::Class;
-use throng_protocol::ids::{ChannelId, Epoch, GroupId, Seq};
+use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
 use throng_protocol::message::Direction;
+use throng_protocol::session::client::Audience;
 use throng_protocol::timeline::{NotLoaded, Timeline};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::client::Client;
 use crate::error::RequestError;
 use crate::store::StoreError;
-use crate::subscription::{Event, Reader, Subscription};
+use crate::subscription::SubscribeOptions;
 
-/// Events that are taken in together: a screen is drawn once for all of them.
-const TOGETHER_MAX: usize = 300;
-
-/// Between two attempts at something that cannot be done for the moment. Each of them has waited for long already, unless too much else is
-/// asked for.
-const AGAIN: Duration = Duration::from_secs(1);
+use screen::Screen;
 
 /// A live view of a channel: its messages in their current state, including edits and hides from other devices.
 ///
 /// [`Self::show`] reads the view at any time, and [`Self::changed`] waits for the next update. Several `Chat`s of one
 /// channel share a subscription, which ends when the last one is dropped.
+///
+/// In a channel that is too busy to read, the view has the newest messages and gaps between them: see
+/// [`Timeline::skipped`]. The messages that it shows are kept current all the same.
 #[derive(Debug)]
 pub struct Chat {
     followed: Arc<Followed>,
@@ -43,44 +40,40 @@ pub(crate) struct Followed {
     _task: AbortOnDropHandle<()>,
 }
 
-/// What the task of a channel and its screens share.
-#[derive(Debug)]
-struct Screen {
-    client: Client,
-    group: GroupId,
-    channel: ChannelId,
-    timeline: Mutex<Timeline>,
-    /// Counts changes to what is shown, and says why there are none any more.
-    versions: watch::Sender<(u64, Option<RequestError>)>,
-    /// Entries were left out: what is newest before this one is to be loaded.
-    newest: Mutex<Option<Seq>>,
-    /// Older messages were put into the timeline that may have changed since.
-    filled: Notify,
+impl Followed {
+    /// The user's own message was acknowledged. It is shown even if its range is skipped.
+    pub(crate) fn note_sent(&self, position: Position) {
+        self.screen.note_sent(position);
+    }
 }
 
 impl Client {
     /// Opens a live view of a channel. Entries in the local store are available immediately, and the rest once the
     /// client is connected. Like [`Self::start`], it must be called within a tokio runtime.
     pub fn chat(&self, group: &GroupId, channel: &ChannelId) -> Result<Chat, StoreError> {
+        self.chat_with(group, channel, SubscribeOptions::interactive())
+    }
+
+    /// Like [`Self::chat`], which uses [`SubscribeOptions::interactive`], with other options. Once a `Chat` disallows
+    /// skipping or requests the audience, that holds for all `Chat`s of the channel until the last one is dropped.
+    pub fn chat_with(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        options: SubscribeOptions,
+    ) -> Result<Chat, StoreError> {
         let mut chats = self.shared.chats.lock();
         chats.retain(|_, followed| followed.strong_count() > 0);
         let key = (group.clone(), channel.clone());
         let present = chats.get(&key).and_then(Weak::upgrade);
         if let Some(followed) = present.filter(|followed| followed.screen.versions.borrow().1.is_none()) {
+            followed.screen.combine(options);
             return Ok(Chat::on(followed));
         }
         let mut timeline = Timeline::default();
         self.stored(group, channel, &mut timeline, Seq(0))?;
-        let screen = Arc::new(Screen {
-            client: self.clone(),
-            group: group.clone(),
-            channel: channel.clone(),
-            timeline: Mutex::new(timeline),
-            versions: watch::Sender::new((0, None)),
-            newest: Mutex::default(),
-            filled: Notify::new(),
-        });
-        let task = tokio::spawn(follow(Arc::clone(&screen)));
+        let screen = Arc::new(Screen::new(self.clone(), key.clone(), timeline, options));
+        let task = tokio::spawn(Arc::clone(&screen).follow());
         let followed = Arc::new(Followed {
             screen,
             _task: AbortOnDropHandle::new(task),
@@ -137,6 +130,22 @@ impl Chat {
         self.followed.screen.versions.borrow().0
     }
 
+    /// Whether the view is up to date with everything received so far: the newest page and the user's own messages are
+    /// loaded, and no message is stale. Becoming current is an update.
+    pub fn is_current(&self) -> bool {
+        self.followed.screen.is_current()
+    }
+
+    /// The number of ranges that the edge has skipped since the view was opened.
+    pub fn skips(&self) -> u64 {
+        self.followed.screen.skips.load(Ordering::SeqCst)
+    }
+
+    /// Watches the channel's typists and viewers. Their changes are not updates of the view.
+    pub fn audience(&self) -> watch::Receiver<Audience> {
+        self.followed.screen.audience.subscribe()
+    }
+
     /// Waits for the next update; while offline, it keeps waiting. Cancel-safe.
     ///
     /// An error is final: the user has lost access to the channel, the client has a separate subscription to it, or the
@@ -175,7 +184,7 @@ impl Chat {
             );
             crate::kept::noted(known);
             screen.redraw();
-            screen.filled.notify_one();
+            screen.may_be_stale.notify_one();
             let next = Seq(anchor.0.saturating_sub(1));
             if screen.timeline.lock().gaps(next, next).is_empty() {
                 return Ok(());
@@ -183,6 +192,8 @@ impl Chat {
         }
         screen.load(anchor, direction).await?;
         screen.redraw();
+        // A skip may have overtaken the page.
+        screen.may_be_stale.notify_one();
         Ok(())
     }
 
@@ -203,141 +214,5 @@ impl Chat {
             .client
             .hide(&screen.group, &screen.channel, epoch, seqs)
             .await
-    }
-}
-
-/// Keeps a channel current until nothing comes any more.
-async fn follow(screen: Arc<Screen>) {
-    let error = match open(&screen).await {
-        Ok(entries) => receive(&screen, entries).await,
-        Err(error) => error,
-    };
-    screen.versions.send_modify(|(_, ended)| *ended = Some(error));
-}
-
-/// Subscribes, and reads what the user has hidden meanwhile.
-async fn open(screen: &Screen) -> Result<Subscription, RequestError> {
-    loop {
-        let mut held = &screen.timeline;
-        let resumed = screen
-            .client
-            .resume_held(&screen.group, &screen.channel, &mut held, Reader::Chat);
-        let (entries, hidden) = join(resumed, screen.hidden()).await;
-        // Once more: the timeline and the store may have held another epoch when these answers came.
-        for (epoch, seqs) in hidden {
-            screen
-                .client
-                .keep_hidden(&screen.group, &screen.channel, epoch, &seqs);
-        }
-        match entries {
-            Ok(entries) => return Ok(entries),
-            Err(error) if error.class == Class::Retryable => tokio::time::sleep(AGAIN).await,
-            Err(error) => return Err(error),
-        }
-    }
-}
-
-/// Takes in what comes, and looks for changes to older messages meanwhile. Gives why it has ended.
-async fn receive(screen: &Arc<Screen>, mut entries: Subscription) -> RequestError {
-    screen.redraw();
-    let mut catching_up = Some(catch_up(Arc::clone(screen)));
-    // Something else is to be caught up with, after what is under way: a user who scrolls must not begin that anew again and again.
-    let mut again = false;
-    loop {
-        let caught_up = async {
-            match &mut catching_up {
-                Some(catching_up) => catching_up.await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            event = entries.recv_event() => {
-                let Some(first) = event else {
-                    return entries.ended().cloned().unwrap_or_else(RequestError::closed);
-                };
-                let mut timeline = screen.timeline.lock();
-                let further = std::iter::from_fn(|| entries.recv_event().now_or_never().flatten());
-                for event in std::iter::once(first).chain(further.take(TOGETHER_MAX)) {
-                    match event {
-                        Event::Delivery(entry) => timeline.deliver(entry.epoch, entry.prev, &[entry.entry()]),
-                        Event::Gone { to, .. } => timeline.kept_from(to.epoch, to.seq.next()),
-                        Event::Reset { to, .. } => {
-                            *screen.newest.lock() = Some(to.seq.next());
-                            again = true;
-                        }
-                    }
-                }
-                drop(timeline);
-                screen.redraw();
-            }
-            () = caught_up => catching_up = None,
-            () = screen.filled.notified() => again = true,
-        }
-        if again && catching_up.is_none() {
-            (catching_up, again) = (Some(catch_up(Arc::clone(screen))), false);
-        }
-    }
-}
-
-/// Loads the newest page before an entry, if entries were left out, and then the changes to what is held.
-fn catch_up(screen: Arc<Screen>) -> BoxFuture<'static, ()> {
-    async move {
-        let newest = *screen.newest.lock();
-        if let Some(anchor) = newest {
-            while screen.is_to_repeat(screen.load(anchor, Direction::Before).await) {
-                tokio::time::sleep(AGAIN).await;
-            }
-            // Entries may have been left out again meanwhile.
-            screen.newest.lock().take_if(|newest| *newest == anchor);
-            screen.redraw();
-        }
-        let head = screen.timeline.lock().last().map_or(Seq(0), |last| last.seq);
-        if screen.timeline.lock().stale(head).is_empty() {
-            return;
-        }
-        while screen.is_to_repeat(screen.refresh(head).await) {
-            tokio::time::sleep(AGAIN).await;
-        }
-        screen.redraw();
-    }
-    .boxed()
-}
-
-impl Screen {
-    /// What is shown has changed.
-    fn redraw(&self) {
-        self.versions.send_modify(|(version, _)| *version += 1);
-    }
-
-    fn is_to_repeat(&self, done: Result<(), RequestError>) -> bool {
-        let Err(error) = done else { return false };
-        tracing::debug!(%error, channel = %self.channel, "cannot refresh a chat");
-        error.class == Class::Retryable
-    }
-
-    async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
-        let mut held = &self.timeline;
-        self.client
-            .load_held(&self.group, &self.channel, &mut held, anchor, direction)
-            .await
-    }
-
-    async fn refresh(&self, head: Seq) -> Result<(), RequestError> {
-        let mut held = &self.timeline;
-        self.client
-            .refresh_held(&self.group, &self.channel, &mut held, head)
-            .await
-    }
-
-    /// What the user has hidden. A cluster that cannot hide messages has none.
-    async fn hidden(&self) -> Vec<(Epoch, Vec<Seq>)> {
-        let (mut all, mut after) = (Vec::new(), Some(Seq(0)));
-        while let Some(place) = after
-            && let Ok(hidden) = self.client.hidden(&self.group, &self.channel, place).await
-        {
-            after = hidden.seqs.last().copied().filter(|_| hidden.more);
-            all.push((hidden.epoch, hidden.seqs));
-        }
-        all
     }
 }

@@ -22,7 +22,7 @@ use crate::error::{RequestError, SendError};
 use crate::inbox::Inbox;
 use crate::session::Session;
 use crate::store::{LocalStore, StoreError};
-use crate::subscription::{From, Reader, Subscription};
+use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
 
 /// An id for a new message or change.
 pub(crate) fn new_id() -> ClientMessageId {
@@ -153,7 +153,19 @@ impl Client {
         channel: &ChannelId,
         from: From,
     ) -> Result<Subscription, RequestError> {
-        self.begin(group, channel, from, Reader::Stream).await
+        self.subscribe_with(group, channel, from, SubscribeOptions::default())
+            .await
+    }
+
+    /// Like [`Self::subscribe`], with options. They also apply after reconnects.
+    pub async fn subscribe_with(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        from: From,
+        options: SubscribeOptions,
+    ) -> Result<Subscription, RequestError> {
+        self.begin(group, channel, from, Reader::Stream, options).await
     }
 
     pub(crate) async fn begin(
@@ -162,12 +174,14 @@ impl Client {
         channel: &ChannelId,
         from: From,
         reader: Reader,
+        options: SubscribeOptions,
     ) -> Result<Subscription, RequestError> {
         let (reply, answer) = oneshot::channel();
         let command = Command::Subscribe {
             key: (group.clone(), channel.clone()),
             from,
             reader,
+            options,
             reply,
         };
         self.command(command, answer).await

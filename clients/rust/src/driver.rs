@@ -44,7 +44,7 @@ use crate::profiles::ProfileCache;
 use crate::removals::Removals;
 use crate::session::{State, Watched};
 use crate::signals::{Listeners, TypingThrottle};
-use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, Subscription};
+use crate::subscription::{Consumed, From, Places, Progress, Reader, Room, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 
 use absence::Absence;
@@ -99,6 +99,7 @@ pub(crate) enum Command {
         key: Key,
         from: From,
         reader: Reader,
+        options: SubscribeOptions,
         reply: Answered<Subscription>,
     },
     Unsubscribe {
@@ -427,57 +428,66 @@ impl Driver {
             self.machine.set_active(self.now_ms(), active);
         }
         while let Some(event) = self.machine.poll_event() {
-            match event {
-                // It was asked for when the link came up, or before.
-                ClientEvent::TokenNeeded { .. } => {}
-                ClientEvent::Skipped { .. } | ClientEvent::Audience { .. } => {}
-                ClientEvent::Welcomed(welcome) => self.handle_welcomed(welcome),
-                ClientEvent::Attempted { op, first_attempt_ms } => self.save_attempt(op, first_attempt_ms),
-                ClientEvent::Answered { op, outcome } => self.answered(op, outcome),
-                ClientEvent::Entries(entries) => {
-                    self.given_up = None;
-                    self.push_entries(entries);
-                }
-                ClientEvent::Reset {
-                    group,
-                    channel,
-                    from,
-                    to,
-                } => self.push_reset(&(group, channel), from, to),
-                ClientEvent::Gone {
-                    group,
-                    channel,
-                    from,
-                    to,
-                } => self.push_gone(&(group, channel), from, to),
-                ClientEvent::SubscriptionEnded {
-                    group,
-                    channel,
-                    error,
-                } => self.push_end(&(group, channel), &error),
-                ClientEvent::Drain { reason, edges } => {
-                    tracing::debug!(%reason, "the edge is draining");
-                    self.edges.name(edges);
-                }
-                ClientEvent::Disconnect(reason) => self.disconnect = Some(reason),
-                ClientEvent::Signalled(signal) => self.shared.signals.tell(signal),
-                ClientEvent::ListChanged => self.shared.list_updated(Update::Changed),
-                ClientEvent::ListRowsChanged(rows) => self.shared.list_updated(Update::Rows(rows)),
-                ClientEvent::ListNews(news) => self.shared.list_updated(Update::News(news)),
-                ClientEvent::ListRead(read) => self.shared.list_updated(Update::Read(read)),
-                ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
-                ClientEvent::Service {
-                    serves,
-                    reason,
-                    edges,
-                } => self.handle_service(serves, reason, edges),
-            }
+            self.handle_event(event);
         }
         self.take_reports();
         self.give_up_abandoned();
         self.flush_sinks();
         self.note_trouble();
         self.publish_rate_limits();
+    }
+
+    fn handle_event(&mut self, event: ClientEvent) {
+        match event {
+            // It was asked for when the link came up, or before.
+            ClientEvent::TokenNeeded { .. } => {}
+            ClientEvent::Welcomed(welcome) => self.handle_welcomed(welcome),
+            ClientEvent::Attempted { op, first_attempt_ms } => self.save_attempt(op, first_attempt_ms),
+            ClientEvent::Answered { op, outcome } => self.answered(op, outcome),
+            ClientEvent::Entries(entries) => {
+                self.given_up = None;
+                self.push_entries(entries);
+            }
+            ClientEvent::Reset {
+                group,
+                channel,
+                from,
+                to,
+            } => self.push_reset(&(group, channel), from, to),
+            ClientEvent::Gone {
+                group,
+                channel,
+                from,
+                to,
+            } => self.push_gone(&(group, channel), from, to),
+            ClientEvent::Skipped { group, channel, skip } => self.push_skip(&(group, channel), skip),
+            ClientEvent::Audience {
+                group,
+                channel,
+                audience,
+            } => self.set_audience(&(group, channel), audience),
+            ClientEvent::SubscriptionEnded {
+                group,
+                channel,
+                error,
+            } => self.push_end(&(group, channel), &error),
+            ClientEvent::Drain { reason, edges } => {
+                tracing::debug!(%reason, "the edge is draining");
+                self.edges.name(edges);
+            }
+            ClientEvent::Disconnect(reason) => self.disconnect = Some(reason),
+            ClientEvent::Signalled(signal) => self.shared.signals.tell(signal),
+            ClientEvent::ListChanged => self.shared.list_updated(Update::Changed),
+            ClientEvent::ListRowsChanged(rows) => self.shared.list_updated(Update::Rows(rows)),
+            ClientEvent::ListNews(news) => self.shared.list_updated(Update::News(news)),
+            ClientEvent::ListRead(read) => self.shared.list_updated(Update::Read(read)),
+            ClientEvent::ProfilesChanged(changed) => self.shared.profiles.changed(changed),
+            ClientEvent::Service {
+                serves,
+                reason,
+                edges,
+            } => self.handle_service(serves, reason, edges),
+        }
     }
 
     /// Publishes why the application's requests wait.

@@ -11,7 +11,8 @@
 //!  Subscription ◄─ entries ───┴── Link (throng-transport): control stream, live lanes, bulk
 //! ```
 //!
-//! Each client is one tokio task. A slow [`Subscription`] applies backpressure; deliveries are never dropped.
+//! Each client is one tokio task. A slow [`Subscription`] applies backpressure; deliveries are never dropped, unless
+//! it allows skipping ([`SubscribeOptions`]), as a [`Chat`] does.
 //!
 //! Structs with public fields and enums are either frozen or `#[non_exhaustive]`, so later releases do not break code
 //! that constructs or matches them.
@@ -37,6 +38,7 @@ mod members;
 mod mentions;
 mod notifications;
 mod outgoing;
+mod presence;
 mod profiles;
 mod push;
 mod rate_limit;
@@ -72,7 +74,7 @@ pub use rights::Rights;
 pub use session::{State, Trouble};
 pub use signals::Signals;
 pub use store::{LocalStore, MemoryStore, StoreError, Stored, StoredSend};
-pub use subscription::{Delivery, Event, From, Subscription};
+pub use subscription::{Delivery, Event, From, SubscribeOptions, Subscription, Update};
 pub use unread::{Totals, Unread};
 pub use unsent::UnsentMessage;
 
@@ -88,15 +90,15 @@ pub use throng_protocol::ids::{
 pub use throng_protocol::listing::{LastContent, LastMessage, ListRow};
 pub use throng_protocol::message::{
     Anchor, Direction, Entry, EntryKind, GroupTotal, Hole, ListedChannel, Mentions, Place, Qualities, Quote,
-    Signalled, Start, UnreadChannel,
+    Signalled, SkipReason, Start, UnreadChannel,
 };
-pub use throng_protocol::model::{Change, How, Mention};
+pub use throng_protocol::model::{Change, How, Mention, OnlineState};
 pub use throng_protocol::notify::{
     EffectiveLevel, LocalTime, NotifyDecision, NotifyLevel, NotifyRule, NotifySetting, Preferences,
     QuietHours, Relevance,
 };
 pub use throng_protocol::originals::{Original, Originals, Wanted};
 pub use throng_protocol::rate_limit::{Kind as LimitKind, Scope as LimitScope};
-pub use throng_protocol::session::client::{Draft, Signal, SyncFrom};
-pub use throng_protocol::timeline::{Held, NotLoaded, Row, Shown, Stale, Stretches, Timeline};
+pub use throng_protocol::session::client::{Audience, Draft, Signal, SyncFrom};
+pub use throng_protocol::timeline::{Held, NotLoaded, Row, Shown, Skip, Stale, Stretches, Timeline};
 pub use throng_transport::{ClientEndpoint, TlsError, Trust};

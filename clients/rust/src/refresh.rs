@@ -1,9 +1,9 @@
 //! Revalidating the messages of a timeline against block versions.
 
 use throng_protocol::block::BlockVersions;
-use throng_protocol::ids::{ChannelId, GroupId, Position, Seq};
-use throng_protocol::limits::CHANGES_RANGE_MAX;
-use throng_protocol::message::{ReadVersions, UNSENT};
+use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
+use throng_protocol::limits::{CHANGES_RANGE_MAX, PAGE_ENTRIES_MAX};
+use throng_protocol::message::{Entry, Hole, ReadVersions, UNSENT};
 use throng_protocol::timeline::{Stale, Timeline};
 
 use crate::client::{Client, Page};
@@ -32,7 +32,7 @@ impl Client {
         Ok(self.ask(read).await?.found)
     }
 
-    /// Revalidates a timeline's messages up to the entry `head`, typically after time offline. For a large stale range
+    /// Revalidates a timeline's messages up to the entry `head`, after time offline or a skip. For a large stale range
     /// it first reads the block versions, and then fetches only the changed blocks. After an error, the next call
     /// continues with the ranges that are still stale.
     pub async fn refresh(
@@ -52,7 +52,9 @@ impl Client {
         timeline: &mut impl Held,
         head: Seq,
     ) -> Result<(), RequestError> {
-        let epoch = timeline.with(|timeline| timeline.epoch());
+        let (epoch, scattered) = timeline.with(|timeline| (timeline.epoch(), timeline.messages_wanted(head)));
+        self.load_messages(group, channel, timeline, epoch, &scattered)
+            .await?;
         let mut after = Seq(0);
         while let Some(wanted) = timeline.with(|timeline| timeline.versions_wanted(head, after)) {
             let seq = wanted.from;
@@ -74,6 +76,37 @@ impl Client {
                 let part = Stale { from, to, ..stale };
                 self.refresh_part(group, channel, timeline, part).await?;
                 from = to.next();
+            }
+        }
+        Ok(())
+    }
+
+    /// Loads messages by ascending position into a timeline and the local store.
+    pub(crate) async fn load_messages(
+        &self,
+        group: &GroupId,
+        channel: &ChannelId,
+        timeline: &mut impl Held,
+        epoch: Epoch,
+        mut seqs: &[Seq],
+    ) -> Result<(), RequestError> {
+        while !seqs.is_empty() {
+            let asked = &seqs[..seqs.len().min(PAGE_ENTRIES_MAX as usize)];
+            let mut page = self.messages(group, channel, epoch, asked.to_vec()).await?;
+            let entries = std::mem::take(&mut page.entries);
+            timeline.with(|timeline| {
+                timeline.messages_at(page.epoch, page.head, &entries);
+                timeline.kept_from(page.epoch, page.oldest);
+            });
+            // A page may be short.
+            let answered = |last: &Entry| asked.partition_point(|seq| *seq <= last.seq).max(1);
+            seqs = &seqs[entries.last().map_or(asked.len(), answered)..];
+            for entry in entries {
+                if entry.hole != Hole::NoPermission.number() {
+                    page.prev = Seq(entry.seq.0.saturating_sub(1));
+                    page.entries = vec![entry];
+                    self.keep_page(group, channel, &page);
+                }
             }
         }
         Ok(())

@@ -13,7 +13,9 @@ use throng_protocol::ids::{
     UserNumber,
 };
 use throng_protocol::message::{Entry, Qualities, Start};
-use tokio::sync::{Notify, mpsc};
+use throng_protocol::session::client::Audience;
+use throng_protocol::timeline::Skip;
+use tokio::sync::{Notify, mpsc, watch};
 
 use crate::driver::Command;
 use crate::error::RequestError;
@@ -32,6 +34,38 @@ pub enum From {
     Ts(Ts),
     /// After the channel's position in the local store; like `Head` if none is stored.
     Stored,
+}
+
+/// The optional behaviour of a subscription. The default receives every entry, and typing as signals.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SubscribeOptions {
+    /// See [`Self::allow_skip()`].
+    pub allow_skip: bool,
+    /// See [`Self::audience()`].
+    pub audience: bool,
+}
+
+impl SubscribeOptions {
+    /// The options for a channel that a person is reading: skipping and audience.
+    pub fn interactive() -> Self {
+        Self::default().allow_skip(true).audience(true)
+    }
+
+    /// Lets the edge skip entries when the channel is too busy to read or the subscriber falls behind. Each skipped
+    /// range is reported as an [`Update::Skipped`], and stays available in history.
+    #[must_use]
+    pub fn allow_skip(mut self, allow_skip: bool) -> Self {
+        self.allow_skip = allow_skip;
+        self
+    }
+
+    /// Requests the channel's typists and viewers, see [`Subscription::audience`].
+    #[must_use]
+    pub fn audience(mut self, audience: bool) -> Self {
+        self.audience = audience;
+        self
+    }
 }
 
 /// A delivered log entry: a message, or a change to one.
@@ -126,7 +160,8 @@ pub enum Event {
     Delivery(Box<Delivery>),
     /// The stream skips a range, because the log was rebuilt or the user was temporarily out of the group. A
     /// subscription from [`Client::resume`](crate::Client::resume) also skips if it missed more than 300 entries while
-    /// disconnected. The application loads the range from history.
+    /// disconnected, and [`Subscription::recv_event`] reports a [`Skip`] in this way. The application loads the range
+    /// from history.
     Reset {
         /// The last position before the gap.
         from: Position,
@@ -142,12 +177,23 @@ pub enum Event {
     },
 }
 
+/// An [`Event`] or a skipped range, from [`Subscription::recv_update`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Update {
+    /// An entry or a gap.
+    Event(Event),
+    /// The edge has skipped a range. Requires [`SubscribeOptions::allow_skip()`].
+    Skipped(Skip),
+}
+
 /// What travels from the driver to a subscription.
 #[derive(Debug)]
 pub(crate) enum Item {
     Delivery(Box<Delivery>),
     Reset(Position, Position),
     Gone(Position, Position),
+    Skipped(Box<Skip>),
     Ended(RequestError),
 }
 
@@ -217,8 +263,9 @@ impl Progress {
     }
 }
 
-/// A channel's entries: in order, without gaps and exactly once, across reconnects. Dropping it unsubscribes. The
-/// stream ends when the client closes or the cluster ends the subscription ([`Self::ended`]).
+/// A channel's entries: in order, exactly once and, unless it allows skipping, without gaps, across reconnects.
+/// Dropping it unsubscribes. The stream ends when the client closes or the cluster ends the subscription
+/// ([`Self::ended`]).
 #[derive(Debug)]
 pub struct Subscription {
     pub(crate) id: u64,
@@ -230,6 +277,7 @@ pub struct Subscription {
     pub(crate) start_ts: Ts,
     pub(crate) head: Seq,
     pub(crate) items: mpsc::Receiver<Item>,
+    pub(crate) audience: watch::Receiver<Audience>,
     pub(crate) consumed: Consumed,
     pub(crate) room: Arc<Room>,
     pub(crate) progress: Arc<Progress>,
@@ -291,6 +339,11 @@ impl Subscription {
         self.ended.as_ref()
     }
 
+    /// Watches the channel's typists and viewers. Requires [`SubscribeOptions::audience()`].
+    pub fn audience(&self) -> watch::Receiver<Audience> {
+        self.audience.clone()
+    }
+
     /// Receives the next entry, skipping gap events; `None` once the stream has ended. Cancel-safe.
     pub async fn recv(&mut self) -> Option<Delivery> {
         std::future::poll_fn(|context| self.poll_delivery(context)).await
@@ -300,6 +353,12 @@ impl Subscription {
     /// for the next entry. Cancel-safe.
     pub async fn recv_event(&mut self) -> Option<Event> {
         std::future::poll_fn(|context| self.poll_event(context)).await
+    }
+
+    /// Like [`Self::recv_event`], but reports a skipped range with its details instead of as an [`Event::Reset`].
+    /// Cancel-safe.
+    pub async fn recv_update(&mut self) -> Option<Update> {
+        std::future::poll_fn(|context| self.poll_update(context)).await
     }
 
     fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<Option<Delivery>> {
@@ -334,6 +393,14 @@ impl Subscription {
     }
 
     fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<Option<Event>> {
+        Poll::Ready(match std::task::ready!(self.poll_update(context)) {
+            Some(Update::Event(event)) => Some(event),
+            Some(Update::Skipped(Skip { from, to, .. })) => Some(Event::Reset { from, to }),
+            None => None,
+        })
+    }
+
+    fn poll_update(&mut self, context: &mut Context<'_>) -> Poll<Option<Update>> {
         self.note_handled(false);
         loop {
             let item = match self.items.poll_recv(context) {
@@ -349,16 +416,21 @@ impl Subscription {
                 Item::Delivery(delivery) => {
                     let (epoch, seq) = (delivery.epoch, delivery.seq);
                     self.consumed.lock().taken = Position { epoch, seq };
-                    return Poll::Ready(Some(Event::Delivery(delivery)));
+                    return Poll::Ready(Some(Update::Event(Event::Delivery(delivery))));
                 }
                 Item::Reset(from, to) => {
                     self.consumed.lock().taken = to;
                     self.reset = Some((from, to));
-                    return Poll::Ready(Some(Event::Reset { from, to }));
+                    return Poll::Ready(Some(Update::Event(Event::Reset { from, to })));
                 }
                 Item::Gone(from, to) => {
                     self.consumed.lock().taken = to;
-                    return Poll::Ready(Some(Event::Gone { from, to }));
+                    return Poll::Ready(Some(Update::Event(Event::Gone { from, to })));
+                }
+                Item::Skipped(skip) => {
+                    self.consumed.lock().taken = skip.to;
+                    self.reset = Some((skip.from, skip.to));
+                    return Poll::Ready(Some(Update::Skipped(*skip)));
                 }
                 Item::Ended(error) => {
                     self.ended = Some(error);
@@ -412,6 +484,7 @@ mod tests {
             start_ts: Ts(0),
             head: Seq(0),
             items,
+            audience: watch::Sender::default().subscribe(),
             consumed: Arc::default(),
             room: Arc::default(),
             progress: Arc::default(),

@@ -1,5 +1,6 @@
 //! Executes the handle's commands and routes their responses.
 
+use std::sync::Weak;
 use std::time::Duration;
 
 use throng_planted::planted;
@@ -15,7 +16,7 @@ use super::{Answered, Command, Driver, Expiring, Key, Reply, Shared};
 use crate::client::{Ack, PendingSend};
 use crate::error::{ConnectError, RequestError};
 use crate::store::{LocalStore, StoreError, StoredSend};
-use crate::subscription::{From, Reader, Subscription};
+use crate::subscription::{From, Reader, SubscribeOptions, Subscription};
 use crate::unsent::UnsentMessage;
 use throng_protocol::code::{Class, Code};
 
@@ -67,8 +68,9 @@ impl Driver {
                 key,
                 from,
                 reader,
+                options,
                 reply,
-            } => self.handle_subscribe(key, from, reader, reply),
+            } => self.handle_subscribe(key, from, reader, options, reply),
             Command::Unsubscribe { key, id } => self.drop_sink(&key, id),
             // Taken over with whatever else there is.
             Command::Report => {}
@@ -118,7 +120,14 @@ impl Driver {
         self.handle_ask(asked, reply);
     }
 
-    fn handle_subscribe(&mut self, key: Key, from: From, reader: Reader, reply: Answered<Subscription>) {
+    fn handle_subscribe(
+        &mut self,
+        key: Key,
+        from: From,
+        reader: Reader,
+        options: SubscribeOptions,
+        reply: Answered<Subscription>,
+    ) {
         if reply.is_closed() {
             return;
         }
@@ -143,7 +152,7 @@ impl Driver {
                 None => SubscribeFrom::Head,
             },
         };
-        let mut taken = self.subscribe(&key, from, reader);
+        let mut taken = self.subscribe(&key, from, reader, options);
         if matches!(taken, Err(CommandError::AlreadySubscribed)) {
             // Nobody waits for that one any more.
             let is_given_up = |waiting: &Reply| {
@@ -152,21 +161,26 @@ impl Driver {
             };
             if self.replies.values().any(is_given_up) {
                 self.unsubscribe(key.clone());
-                taken = self.subscribe(&key, from, reader);
+                taken = self.subscribe(&key, from, reader, options);
             }
         }
         self.await_answer(taken, Reply::Subscribe { key, reader, reply });
     }
 
-    fn subscribe(&mut self, key: &Key, from: SubscribeFrom, reader: Reader) -> Result<OpId, CommandError> {
+    fn subscribe(
+        &mut self,
+        key: &Key,
+        from: SubscribeFrom,
+        reader: Reader,
+        options: SubscribeOptions,
+    ) -> Result<OpId, CommandError> {
         let now_ms = self.now_ms();
         let (group, channel) = key.clone();
-        match reader {
-            Reader::Stream => self.machine.subscribe(now_ms, group, channel, from),
-            Reader::Screen | Reader::Chat => {
-                self.machine.subscribe_newest_first(now_ms, group, channel, from)
-            }
-        }
+        let SubscribeOptions { allow_skip, audience } = options;
+        let options = message::SubscribeOptions { allow_skip, audience };
+        let newest_first = reader != Reader::Stream;
+        self.machine
+            .subscribe_with(now_ms, group, channel, from, options, newest_first)
     }
 
     pub(super) fn unsubscribe(&mut self, key: Key) {
@@ -236,6 +250,12 @@ impl Driver {
             (Reply::Report { key, read }, outcome) => self.reported(&key, read, outcome),
             (reply, Err(error)) => self.fail(reply, error.into()),
             (Reply::Send { message, reply }, Ok(Answer::Sent(ack))) => {
+                let key = (message.group().clone(), message.channel().clone());
+                let chat = self.shared.chats.lock().get(&key).and_then(Weak::upgrade);
+                if let Some(chat) = chat {
+                    let (epoch, seq) = (ack.epoch, ack.seq);
+                    chat.note_sent(Position { epoch, seq });
+                }
                 let _ = reply.send(Ok(acked(&ack, message.id())));
             }
             (Reply::Ask(reply) | Reply::Internal(reply), Ok(answer)) => {

@@ -10,14 +10,16 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 use throng_protocol::ids::{ChannelNumber, MessageId, Position, Seq, Ts};
 use throng_protocol::message::{self, Place};
-use throng_protocol::session::client::{Entries, SubscribedAt};
-use tokio::sync::mpsc;
+use throng_protocol::session::client::{Audience, Entries, SubscribedAt};
+use throng_protocol::timeline::Skip;
 use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, watch};
 
 use super::{Driver, Key};
 use crate::client::Page;
 use crate::error::RequestError;
 use crate::kept;
+use crate::presence;
 use crate::subscription::{Consumed, Delivery, Item, Places, Reader, Subscription};
 
 #[derive(Debug)]
@@ -25,6 +27,7 @@ pub(super) struct Sink {
     pub(super) id: u64,
     pub(super) reader: Reader,
     pub(super) items: mpsc::Sender<Item>,
+    audience: watch::Sender<Audience>,
     consumed: Consumed,
     overflow: VecDeque<Item>,
     /// The machine has ended the subscription; the sink goes once it is empty.
@@ -62,10 +65,12 @@ impl Driver {
             by_hand: false,
         }));
         self.shared.consumed.lock().insert(key.clone(), consumed.clone());
+        let (audience_in, audience) = watch::channel(Audience::default());
         let sink = Sink {
             id,
             reader,
             items,
+            audience: audience_in,
             consumed: consumed.clone(),
             overflow: VecDeque::new(),
             ended: false,
@@ -87,6 +92,7 @@ impl Driver {
             start_ts: at.ts,
             head: at.head,
             items: queue,
+            audience,
             consumed,
             room: self.room.clone(),
             progress: self.shared.progress.clone(),
@@ -171,6 +177,19 @@ impl Driver {
         if let Some(sink) = self.sinks.get_mut(key) {
             sink.overflow.push_back(Item::Reset(from, to));
             self.flush_sink(key);
+        }
+    }
+
+    pub(super) fn push_skip(&mut self, key: &Key, skip: Skip) {
+        if let Some(sink) = self.sinks.get_mut(key) {
+            sink.overflow.push_back(Item::Skipped(Box::new(skip)));
+            self.flush_sink(key);
+        }
+    }
+
+    pub(super) fn set_audience(&self, key: &Key, audience: Audience) {
+        if let Some(sink) = self.sinks.get(key) {
+            presence::publish(&sink.audience, audience);
         }
     }
 

@@ -1,0 +1,341 @@
+//! The task that keeps a chat current.
+//!
+//! Three loops run side by side, so that deliveries never wait for a request. The first applies the subscription's
+//! updates, the second loads entries that must be visible but were left out, and the third refreshes stale messages.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::{FutureExt, join};
+use parking_lot::Mutex;
+use throng_protocol::code::Class;
+use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
+use throng_protocol::message::{Direction, SkipReason};
+use throng_protocol::session::client::Audience;
+use throng_protocol::sort::sort_by;
+use throng_protocol::timeline::{Shown, Timeline};
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+
+use crate::client::Client;
+use crate::driver::Key;
+use crate::error::RequestError;
+use crate::presence;
+use crate::subscription::{Event, Reader, SubscribeOptions, Subscription, Update};
+
+/// Events that are taken in together: a screen is drawn once for all of them.
+const TOGETHER_MAX: usize = 300;
+
+/// Between two attempts at something that cannot be done for the moment. Each of them has waited for long already, unless too much else is
+/// asked for.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// The pause between two refreshes of a channel that skips.
+const REFRESH_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest random delay before such a refresh: all subscribers receive the same skip at once.
+const REFRESH_JITTER_MS: u32 = 500;
+
+/// Own messages that are acknowledged but not known to be loaded: more than a user sends between two skips.
+const SENT_MAX: usize = 64;
+
+/// The state that the task of a channel and its `Chat`s share.
+#[derive(Debug)]
+pub(super) struct Screen {
+    pub(super) client: Client,
+    pub(super) group: GroupId,
+    pub(super) channel: ChannelId,
+    pub(super) timeline: Mutex<Timeline>,
+    /// Counts changes to what is shown, and says why there are none any more.
+    pub(super) versions: watch::Sender<(u64, Option<RequestError>)>,
+    pub(super) audience: watch::Sender<Audience>,
+    pub(super) skips: AtomicU64,
+    pub(super) may_be_stale: Notify,
+    /// Locked after `timeline`.
+    missing: Mutex<Missing>,
+    may_be_missing: Notify,
+    options: Mutex<SubscribeOptions>,
+    options_changed: Notify,
+}
+
+/// Entries that must be visible, and may have been left out.
+#[derive(Debug, Default)]
+struct Missing {
+    /// The newest page is the one before this entry.
+    newest: Option<Seq>,
+    /// The user's own messages, oldest first.
+    sent: Vec<Position>,
+}
+
+impl Missing {
+    /// The own messages that deliveries have passed over, ascending. Forgets those that are loaded.
+    fn skipped_sends(&mut self, timeline: &Timeline) -> Vec<Seq> {
+        let (epoch, head) = (timeline.epoch(), timeline.head());
+        self.sent.retain(|sent| {
+            sent.epoch > epoch || sent.epoch == epoch && timeline.get(sent.seq) == Shown::NotLoaded
+        });
+        let passed = self
+            .sent
+            .iter()
+            .filter(|sent| sent.epoch == epoch && sent.seq <= head);
+        let mut seqs: Vec<Seq> = passed.map(|sent| sent.seq).collect();
+        sort_by(&mut seqs, Ord::cmp);
+        seqs.dedup();
+        seqs
+    }
+}
+
+impl Screen {
+    pub(super) fn new(
+        client: Client,
+        (group, channel): Key,
+        timeline: Timeline,
+        options: SubscribeOptions,
+    ) -> Self {
+        Self {
+            client,
+            group,
+            channel,
+            timeline: Mutex::new(timeline),
+            versions: watch::Sender::new((0, None)),
+            audience: watch::Sender::new(Audience::default()),
+            skips: AtomicU64::new(0),
+            may_be_stale: Notify::new(),
+            missing: Mutex::default(),
+            may_be_missing: Notify::new(),
+            options: Mutex::new(options),
+            options_changed: Notify::new(),
+        }
+    }
+
+    /// Adds the options of another `Chat`. If they require more, the subscription restarts.
+    pub(super) fn combine(&self, other: SubscribeOptions) {
+        let mut options = self.options.lock();
+        let before = *options;
+        options.allow_skip &= other.allow_skip;
+        options.audience |= other.audience;
+        if *options != before {
+            self.options_changed.notify_one();
+        }
+    }
+
+    pub(super) fn note_sent(&self, position: Position) {
+        let mut missing = self.missing.lock();
+        if missing.sent.len() == SENT_MAX {
+            missing.sent.remove(0);
+        }
+        missing.sent.push(position);
+        self.may_be_missing.notify_one();
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        let timeline = self.timeline.lock();
+        let mut missing = self.missing.lock();
+        missing.newest.is_none() && missing.skipped_sends(&timeline).is_empty() && timeline.is_current()
+    }
+
+    /// What is shown has changed.
+    pub(super) fn redraw(&self) {
+        self.versions.send_modify(|(version, _)| *version += 1);
+    }
+
+    fn has_skipped(&self) -> bool {
+        self.skips.load(Ordering::SeqCst) > 0
+    }
+
+    /// Keeps the channel current until nothing comes any more.
+    pub(super) async fn follow(self: Arc<Self>) {
+        let error = loop {
+            tokio::select! {
+                biased;
+                () = self.options_changed.notified() => {}
+                error = self.run() => break error,
+            }
+        };
+        presence::publish(&self.audience, Audience::default());
+        self.versions.send_modify(|(_, ended)| *ended = Some(error));
+    }
+
+    /// Runs one subscription, and returns why it has ended.
+    async fn run(&self) -> RequestError {
+        let entries = match self.open().await {
+            Ok(entries) => entries,
+            Err(error) => return error,
+        };
+        self.redraw();
+        self.may_be_missing.notify_one();
+        tokio::select! {
+            error = self.receive(entries) => error,
+            never = self.load_missing() => match never {},
+            never = self.refresh_stale() => match never {},
+        }
+    }
+
+    /// Subscribes, and reads what the user has hidden meanwhile.
+    async fn open(&self) -> Result<Subscription, RequestError> {
+        let (group, channel) = (&self.group, &self.channel);
+        loop {
+            let (mut held, options) = (&self.timeline, *self.options.lock());
+            let resumed = self
+                .client
+                .resume_held(group, channel, &mut held, Reader::Chat, options);
+            let (entries, hidden) = join(resumed, self.hidden()).await;
+            // Once more: the timeline and the store may have held another epoch when these answers came.
+            for (epoch, seqs) in hidden {
+                self.client.keep_hidden(group, channel, epoch, &seqs);
+            }
+            match entries {
+                Ok(entries) => return Ok(entries),
+                Err(error) if error.class == Class::Retryable => sleep(AGAIN).await,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn receive(&self, mut entries: Subscription) -> RequestError {
+        let mut audience = entries.audience();
+        audience.mark_changed();
+        loop {
+            tokio::select! {
+                update = entries.recv_update() => {
+                    let Some(first) = update else {
+                        return entries.ended().cloned().unwrap_or_else(RequestError::closed);
+                    };
+                    let further = std::iter::from_fn(|| entries.recv_update().now_or_never().flatten());
+                    let mut timeline = self.timeline.lock();
+                    for update in std::iter::once(first).chain(further.take(TOGETHER_MAX)) {
+                        self.apply(&mut timeline, update);
+                    }
+                    drop(timeline);
+                    self.redraw();
+                }
+                Ok(()) = audience.changed() => presence::publish(&self.audience, audience.borrow().clone()),
+            }
+        }
+    }
+
+    fn apply(&self, timeline: &mut Timeline, update: Update) {
+        match update {
+            Update::Event(Event::Delivery(entry)) => {
+                timeline.deliver(entry.epoch, entry.prev, &[entry.entry()])
+            }
+            Update::Event(Event::Gone { to, .. }) => timeline.kept_from(to.epoch, to.seq.next()),
+            Update::Event(Event::Reset { to, .. }) => {
+                self.missing.lock().newest = Some(to.seq.next());
+                self.may_be_missing.notify_one();
+            }
+            Update::Skipped(skip) => {
+                timeline.skip(&skip);
+                self.skips.fetch_add(1, Ordering::SeqCst);
+                // After the other reasons, the edge delivers the newest entries.
+                if !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload) {
+                    self.missing.lock().newest = Some(skip.to.seq.next());
+                }
+                self.may_be_missing.notify_one();
+            }
+        }
+    }
+
+    /// Loads the newest page if entries were left out, and the user's own messages in skipped ranges.
+    async fn load_missing(&self) -> Infallible {
+        loop {
+            self.may_be_missing.notified().await;
+            let newest = self.missing.lock().newest;
+            if let Some(anchor) = newest {
+                while self.is_to_repeat(self.load(anchor, Direction::Before).await) {
+                    sleep(AGAIN).await;
+                }
+                // Entries may have been left out again meanwhile.
+                self.missing.lock().newest.take_if(|newest| *newest == anchor);
+                self.redraw();
+            }
+            let (epoch, seqs) = {
+                let timeline = self.timeline.lock();
+                (timeline.epoch(), self.missing.lock().skipped_sends(&timeline))
+            };
+            if !seqs.is_empty() {
+                while self.is_to_repeat(self.load_messages(epoch, &seqs).await) {
+                    sleep(AGAIN).await;
+                }
+                // Also those that the response has left out.
+                self.missing
+                    .lock()
+                    .sent
+                    .retain(|sent| sent.epoch != epoch || !seqs.contains(&sent.seq));
+                self.redraw();
+            }
+            self.may_be_stale.notify_one();
+        }
+    }
+
+    /// Refreshes stale messages, one round at a time. Triggers during a round are coalesced into the next.
+    async fn refresh_stale(&self) -> Infallible {
+        loop {
+            self.may_be_stale.notified().await;
+            if self.has_skipped() && !self.timeline.lock().is_current() {
+                let jitter_ms = rand::random::<u32>() % REFRESH_JITTER_MS;
+                sleep(Duration::from_millis(u64::from(jitter_ms))).await;
+            }
+            if self.timeline.lock().is_current() {
+                continue;
+            }
+            let outcome = self.refresh().await;
+            let has_succeeded = outcome.is_ok();
+            self.redraw();
+            let is_to_repeat = self.is_to_repeat(outcome);
+            if is_to_repeat || self.has_skipped() {
+                sleep(REFRESH_PAUSE).await;
+                // A response may be older than a skip that arrived before it.
+                if is_to_repeat || has_succeeded {
+                    self.may_be_stale.notify_one();
+                }
+            }
+        }
+    }
+
+    fn is_to_repeat(&self, done: Result<(), RequestError>) -> bool {
+        let Err(error) = done else { return false };
+        tracing::debug!(%error, channel = %self.channel, "cannot refresh a chat");
+        error.class == Class::Retryable
+    }
+
+    pub(super) async fn load(&self, anchor: Seq, direction: Direction) -> Result<(), RequestError> {
+        let mut held = &self.timeline;
+        self.client
+            .load_held(&self.group, &self.channel, &mut held, anchor, direction)
+            .await
+    }
+
+    async fn load_messages(&self, epoch: Epoch, seqs: &[Seq]) -> Result<(), RequestError> {
+        let mut held = &self.timeline;
+        self.client
+            .load_messages(&self.group, &self.channel, &mut held, epoch, seqs)
+            .await
+    }
+
+    async fn refresh(&self) -> Result<(), RequestError> {
+        let mut held = &self.timeline;
+        let head = held.lock().head();
+        // No entries have followed the last skip: they were lost with the connection, or removed.
+        if held.lock().get(head) == Shown::NotLoaded && self.missing.lock().newest.is_none() {
+            self.load(head.next(), Direction::Before).await?;
+        }
+        self.client
+            .refresh_held(&self.group, &self.channel, &mut held, head)
+            .await
+    }
+
+    /// What the user has hidden. A cluster that cannot hide messages has none.
+    async fn hidden(&self) -> Vec<(Epoch, Vec<Seq>)> {
+        let (mut all, mut after) = (Vec::new(), Some(Seq(0)));
+        while let Some(place) = after
+            && let Ok(hidden) = self.client.hidden(&self.group, &self.channel, place).await
+        {
+            after = hidden.seqs.last().copied().filter(|_| hidden.more);
+            all.push((hidden.epoch, hidden.seqs));
+        }
+        all
+    }
+}
