@@ -13,6 +13,9 @@ use crate::{failed, frames};
 /// The maximum number of cached entries per channel: weeks of an active channel, and a few megabytes.
 pub const ENTRIES_MAX: u32 = 10_000;
 
+/// The maximum number of loaded ranges per channel. Every write reads them all, and a hot channel adds two a second.
+const STRETCHES_MAX: usize = 256;
+
 /// Entries that are put into a timeline at a time, as many as a page has.
 const PAGE: u32 = 300;
 
@@ -266,13 +269,16 @@ fn save_page(
             false => save_entry(connection, channel.id, entry)?,
         }
     }
-    let held = stale.map(|stale| (stale.from, stale.to));
-    let held = held.or_else(|| page.entries.last().map(|last| (page.prev.next(), last.seq)));
     let oldest = page.oldest.max(channel.oldest);
     let before = stretches(connection, channel.id)?;
     let mut after = before.clone();
-    if let Some((from, to)) = held {
-        after.note(from.max(oldest), to, page.head.max(to));
+    if let Some(stale) = stale {
+        // The page lacks the unchanged entries, so it does not restore a range that was evicted.
+        for held in before.within(stale.from.max(oldest), stale.to) {
+            after.note(held.from, held.to, page.head.max(held.to));
+        }
+    } else if let Some(last) = page.entries.last() {
+        after.note(page.prev.next().max(oldest), last.seq, page.head.max(last.seq));
     }
     if page.oldest > channel.oldest {
         after.forget_before(page.oldest);
@@ -286,9 +292,16 @@ fn save_page(
     }
     // Now and then, by the entries' own numbers.
     let is_time = |entry: &Entry| entry.seq.0.is_multiple_of(LOOKED_AT);
-    if page.entries.iter().any(is_time)
-        && let Some(kept) = kept_from(connection, channel.id)?
-    {
+    let excess = after.iter().count().saturating_sub(STRETCHES_MAX);
+    let mut kept = after
+        .iter()
+        .nth(excess)
+        .filter(|_| excess > 0)
+        .map(|held| held.from);
+    if page.entries.iter().any(is_time) {
+        kept = kept.max(kept_from(connection, channel.id)?);
+    }
+    if let Some(kept) = kept {
         after.forget_before(kept);
         // The hidden ones stay recorded: the user may scroll back, and then these entries are stored again.
         remove_before(connection, "entries", channel.id, kept)?;
