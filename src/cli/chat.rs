@@ -8,7 +8,9 @@ mod lines;
 mod listed;
 mod names;
 mod notifications;
+mod presence;
 mod shown;
+mod skips;
 mod talk;
 mod waiting;
 mod work;
@@ -121,6 +123,11 @@ async fn open(client: &Client, sdk: &Sdk, edges: &[String]) -> Result<(), Failur
             },
         })),
     }
+}
+
+/// Whether a person is reading. Only then may messages be skipped: a pipe or a script gets all of them.
+fn is_interactive() -> bool {
+    std::io::stdin().is_terminal() && std::io::stdout().is_terminal()
 }
 
 /// Whether a stream shows what is written in another way than the rest: a terminal does that can, and nobody asked for plain

@@ -66,6 +66,7 @@ const COMMANDS: &[Command] = &[
         "send an ephemeral signal to online members",
     ),
     command("typing", &[""], "send a typing indicator"),
+    command("online", &["[USER,USER]"], "show which members are online"),
     command("mentions", &[""], "list your mentions"),
     command("channels", &[""], "list the group's channels"),
     command("groups", &[""], "list your groups"),

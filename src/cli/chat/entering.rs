@@ -5,12 +5,13 @@ use std::pin::pin;
 
 use futures_util::future::{Either, join, select};
 use throng_client::{
-    ChannelId, Channels, Client, Code, Direction, From, GroupId, RequestError, Seq, Subscription,
+    ChannelId, Channels, Client, Code, Direction, From, GroupId, RequestError, Seq, SubscribeOptions,
+    Subscription,
 };
 use tokio::time::timeout;
 
-use super::Room;
 use super::history::{Early, PAGE, PATIENCE, late};
+use super::{Room, is_interactive};
 use crate::cli::failure::Failure;
 use crate::cli::sdk;
 
@@ -112,7 +113,11 @@ fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure>
 
 /// Subscribes to a channel, and reads its end and what the user has hidden of it meanwhile.
 async fn look(client: &Client, group: &GroupId, channel: &ChannelId) -> Result<Entered, RequestError> {
-    let live = client.subscribe(group, channel, From::Head);
+    let options = match is_interactive() {
+        true => SubscribeOptions::interactive(),
+        false => SubscribeOptions::default(),
+    };
+    let live = client.subscribe_with(group, channel, From::Head, options);
     let newest = client.history(group, channel, Seq(0), Direction::Before, PAGE);
     let hidden = pin!(client.hidden(group, channel, Seq(0)));
     // Only from when the channel could be shown without it there is a limit to the wait: the session may open late.

@@ -56,6 +56,8 @@ pub(super) enum Line {
     Change(Seq, Change),
     /// Tells who is online that a message is being written.
     Typing,
+    /// Whether these users are online; without any, the group's members.
+    Online(Vec<UserId>),
     /// Where the user was mentioned.
     Mentions,
     /// Hides a message from the user.
@@ -98,6 +100,7 @@ fn read_command(command: &str) -> Read {
             }
         }
         TYPING => alone(Line::Typing),
+        "online" => read_online(rest),
         "mentions" => alone(Line::Mentions),
         "channels" => alone(Line::Channels),
         "groups" => alone(Line::Groups),
@@ -198,6 +201,17 @@ fn names(rest: &str) -> (Vec<String>, &str) {
 /// A name of a kind, or that it is none.
 fn called<T>(name: Result<T, NameError>, of: &str) -> Result<T, String> {
     name.map_err(|error| format!("invalid {of} name: {error}"))
+}
+
+fn read_online(rest: &str) -> Read {
+    match names(rest) {
+        _ if rest.trim().is_empty() => Ok(Line::Online(Vec::new())),
+        (names, after) if after.trim().is_empty() => {
+            let users = names.iter().map(|name| called(UserId::new(name), "user"));
+            users.collect::<Result<_, _>>().map(Line::Online)
+        }
+        _ => Err(usage("online")),
+    }
 }
 
 /// Reads a signal for some users, or for everybody.
@@ -373,6 +387,9 @@ mod tests {
         );
         assert_eq!(read("/mute  bob  0 "), Line::Mute(user("bob"), Duration::ZERO));
         assert_eq!(read("/typing"), Line::Typing);
+        assert_eq!(read("/online"), Line::Online(Vec::new()));
+        assert!(matches!(read("/online ann,bob"), Line::Online(users) if users.len() == 2));
+        assert!(matches!(read("/online ann bob"), Line::Wrong(_)));
         assert_eq!(read("/help"), Line::Help(None));
         assert_eq!(read("/help kick"), Line::Help(Some("kick".to_owned())));
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use throng_client::{
     Change, Client, CloseReason, Code, Draft, Entry, Epoch, Event, OutgoingMessage, Position, RequestError,
-    Seq, Signal, State, Subscription, UserId, reactions,
+    Seq, Signal, Skip, SkipReason, State, Subscription, Update, UserId, reactions,
 };
 use tokio::io::{AsyncBufRead, BufReader};
 use tokio::task::JoinSet;
@@ -23,10 +23,12 @@ use super::history::{Early, History};
 use super::input::{Input, Typed};
 use super::lines::{Line, read};
 use super::names::piece;
+use super::presence::Printed;
 use super::shown::{Shown, plain};
+use super::skips::{self, Outdated};
 use super::waiting::{Waiting, ask_now_and_then};
 use super::work::{self, Asked, Done, NotDone, Read, carry_out};
-use super::{Room, TYPING, commands, note, say};
+use super::{Room, TYPING, commands, is_interactive, note, say};
 use crate::cli::failure::Failure;
 use crate::cli::signals::Signals;
 use crate::cli::{sdk, tell};
@@ -72,6 +74,7 @@ pub(super) struct Talk {
     /// What the user has hidden; nothing more of it is shown.
     hidden: BTreeSet<Seq>,
     shown: Shown,
+    outdated: Outdated,
     reads: JoinSet<Read>,
     lines: VecDeque<Waits>,
     /// The line that has its turn.
@@ -96,6 +99,7 @@ impl Talk {
             on_screen: BTreeSet::new(),
             hidden: BTreeSet::new(),
             shown,
+            outdated: Outdated::default(),
             reads: JoinSet::new(),
             lines: VecDeque::new(),
             under_way: None,
@@ -195,10 +199,12 @@ impl Talk {
 
     async fn converse(&mut self, mut input: Input<impl AsyncBufRead + Unpin>) -> Result<(), Failure> {
         let mut heard = self.client.signals();
+        let (mut audience, mut printed) = (self.live.audience(), Printed::default());
         let mut has_ended = false;
         let mut hidden = self.poll_hidden();
         loop {
             self.take_turn();
+            self.reread();
             // What was typed is carried out, also when nobody can see any more what would be shown.
             has_ended |= tell::said().is_err();
             let is_idle = self.under_way.is_none() && self.reads.is_empty();
@@ -208,8 +214,10 @@ impl Talk {
             }
             let has_room = self.lines.len() < LINES_MAX && self.reads.len() < READS_MAX;
             tokio::select! {
-                event = self.live.recv_event() => match event {
-                    Some(event) => self.happen(event).await?,
+                update = self.live.recv_update() => match update {
+                    Some(Update::Event(event)) => self.happen(event).await?,
+                    Some(Update::Skipped(skip)) => self.skip(&skip).await?,
+                    Some(_) => {}
                     None => {
                         if self.live.ended().is_none() {
                             until_closed(&self.client).await;
@@ -246,6 +254,7 @@ impl Talk {
                         note(self.shown.heard_as(&signal));
                     }
                 }
+                Ok(()) = audience.changed() => printed.update(&audience.borrow()).into_iter().for_each(note),
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if has_ended && is_idle && until.is_some() => {}
             }
         }
@@ -291,6 +300,7 @@ impl Talk {
                 note("the channel was recreated; its log starts again here");
                 self.epoch = to.epoch;
                 self.on_screen.clear();
+                self.outdated.clear();
                 self.shown.forget_before(Seq(u64::MAX));
                 self.show_history(to, Early::default()).await?;
             }
@@ -300,6 +310,27 @@ impl Talk {
             )),
         }
         Ok(())
+    }
+
+    async fn skip(&mut self, skip: &Skip) -> Result<(), Failure> {
+        note(skips::label(skip));
+        // Within the range, only the user's own acknowledged entries count as on the screen.
+        let own = self.on_screen.range(skip.from.seq.next()..=skip.to.seq);
+        let changed = skip.changed.iter().filter(|seq| self.on_screen.contains(seq));
+        for seq in changed.chain(own) {
+            self.outdated.add(*seq);
+        }
+        match skip.reason {
+            SkipReason::Busy | SkipReason::Overload => Ok(()),
+            _ => self.show_history(skip.to, Early::default()).await,
+        }
+    }
+
+    fn reread(&mut self) {
+        if let Some(seqs) = self.outdated.take() {
+            let read = skips::reread(self.client.clone(), self.place.clone(), self.epoch, seqs);
+            self.reads.spawn(read);
+        }
     }
 
     /// Takes a line: what only reads is done at once, everything else in its turn.
@@ -345,8 +376,12 @@ impl Talk {
         match done {
             Done::Stored(seq) | Done::Changed(seq) => {
                 // The next line may name it before it is delivered.
-                self.on_screen.insert(seq);
+                let is_new = self.on_screen.insert(seq);
                 let is_shown = self.live.position().seq >= seq;
+                if is_new && is_shown && is_interactive() {
+                    // A skip has overtaken the ack.
+                    self.outdated.add(seq);
+                }
                 self.awaited = (!is_shown).then(|| (seq, Instant::now() + LAST_DELIVERY));
             }
             Done::Hidden(seq) => {
@@ -431,6 +466,7 @@ impl Talk {
             }
             Line::Change(seq, change) => Asked::Change(place(seq)?, change),
             Line::Hide(seq) => Asked::Hide(place(seq)?),
+            Line::Online(users) => Asked::Online(users),
             Line::Kick(user) => Asked::Kick(user),
             Line::Mute(user, span) => Asked::Mute(user, span),
             // What is unread is asked for after what was read before.
@@ -453,6 +489,12 @@ impl Talk {
                 "quoted message {place}: {}",
                 self.shown.line_of(&entry)
             )),
+            Read::Current(epoch, entries) => {
+                self.outdated.is_reading = false;
+                if epoch == self.epoch {
+                    entries.iter().for_each(|entry| self.show(entry));
+                }
+            }
             Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
             // The newest last, as everything on the screen.
             Read::Mentions(mentions) => mentions.iter().rev().for_each(|mention| {

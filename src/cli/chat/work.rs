@@ -11,7 +11,7 @@ use throng_client::{
 };
 
 use super::names::piece;
-use super::{Room, history, listed, notifications};
+use super::{Room, history, listed, notifications, presence};
 use crate::cli::when;
 
 /// Mentions shown at once.
@@ -34,6 +34,7 @@ pub(super) enum Asked {
     Change(Position, Change),
     Signal(Signal),
     Hide(Position),
+    Online(Vec<UserId>),
     /// All channels of the user.
     List,
     /// What the user has not read.
@@ -121,6 +122,7 @@ async fn try_to(client: &Client, place: &Room, asked: Asked) -> Result<Done, Req
             client.hide(group, channel, epoch, vec![seq]).await?;
             Done::Hidden(seq)
         }
+        Asked::Online(users) => Done::Told(presence::online(client, group, users).await?),
         Asked::List => Done::Told(listed::list(client).await?),
         Asked::ReadAll => Done::Told(listed::read_all(client).await?),
         Asked::Notifications(command) => Done::Told(notifications::execute(client, place, command).await?),
@@ -192,6 +194,8 @@ pub(super) enum Read {
     Told(Vec<String>),
     Original(String, Box<throng_client::Entry>),
     Mentions(Vec<Mention>),
+    /// Messages that are printed again, or late, because of a skip.
+    Current(Epoch, Vec<throng_client::Entry>),
 }
 
 /// What the user has not read of all channels of the group.

@@ -1,0 +1,78 @@
+//! Skipped ranges in the terminal: their label, and the messages to print again because of them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use throng_client::{Client, Epoch, Seq, Skip, SkipReason};
+
+use super::Room;
+use super::work::Read;
+
+/// Messages that wait to be read again: one request's worth. The oldest have scrolled away, and are dropped.
+const OUTDATED_MAX: usize = 300;
+
+/// The delay before they are read, in milliseconds. It is random, because all viewers get a skip at once.
+const DELAY_MS: std::ops::Range<u64> = 500..1_500;
+
+/// The line that stands for a skipped range.
+pub(super) fn label(skip: &Skip) -> String {
+    let why = match skip.reason {
+        SkipReason::Busy => ": the channel is busy",
+        SkipReason::Slow => ": chat fell behind",
+        SkipReason::Overload => ": the server is overloaded",
+        _ => "",
+    };
+    let plural = if skip.messages == 1 { "" } else { "s" };
+    let changes = match skip.revalidate {
+        true => "; earlier messages may have changed",
+        false => "",
+    };
+    format!("{} message{plural} skipped{why}{changes}", skip.messages)
+}
+
+/// Messages that skipped entries have changed, and the user's own messages in skipped ranges.
+#[derive(Debug, Default)]
+pub(super) struct Outdated {
+    seqs: BTreeSet<Seq>,
+    /// Only one read is in flight at a time.
+    pub(super) is_reading: bool,
+}
+
+impl Outdated {
+    pub(super) fn add(&mut self, seq: Seq) {
+        self.seqs.insert(seq);
+        if self.seqs.len() > OUTDATED_MAX {
+            self.seqs.pop_first();
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.seqs.clear();
+    }
+
+    /// The messages of the next read, if it may start.
+    pub(super) fn take(&mut self) -> Option<Vec<Seq>> {
+        if self.is_reading || self.seqs.is_empty() {
+            return None;
+        }
+        self.is_reading = true;
+        Some(std::mem::take(&mut self.seqs).into_iter().collect())
+    }
+}
+
+/// Reads the current state of messages, after a delay.
+pub(super) async fn reread(client: Client, place: Room, epoch: Epoch, mut seqs: Vec<Seq>) -> Read {
+    tokio::time::sleep(Duration::from_millis(rand::random_range(DELAY_MS))).await;
+    let mut entries = Vec::new();
+    // A page may be short. After an error, the label of the skip is all that the user sees.
+    while !seqs.is_empty()
+        && let Ok(page) = client
+            .messages(&place.group, &place.channel, epoch, seqs.clone())
+            .await
+        && let Some(last) = page.entries.last().map(|entry| entry.seq.max(seqs[0]))
+    {
+        seqs.retain(|seq| *seq > last);
+        entries.extend(page.entries);
+    }
+    Read::Current(epoch, entries)
+}
