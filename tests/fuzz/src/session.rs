@@ -3,7 +3,8 @@
 //! Two modes, by the first operation byte. In the honest one nothing but what the machines write goes
 //! over the wire, cut by lost connections and refusals at any point, and a model checks that no side
 //! ever accuses the other, that every command is answered once, that one send per channel is in flight,
-//! and that entries come in order without gaps. In the hostile one frames that nobody wrote come in
+//! and that entries come in order, without gaps other than the skips that a subscription allows.
+//! In the hostile one frames that nobody wrote come in
 //! between: the machines may close, and must neither panic nor keep more than their bounds allow.
 
 mod edge;
@@ -31,7 +32,7 @@ pub enum Operation {
     Subscribe {
         /// The channel.
         channel: u8,
-        /// Head, start, or a position.
+        /// Head, start, or a position; and whether it allows skipping.
         from: u8,
     },
     /// The application gives a subscription up.

@@ -245,7 +245,12 @@ impl Edge {
             return;
         };
         self.cursors.insert(channel, last.max(cursor));
-        if luck % 16 != 2 {
+        // Also to subscriptions that do not allow it, as if the frame were left from an earlier one.
+        if luck % 32 >= 26 {
+            let frame = Message::from(model::skipped(channel, from, last)).encode();
+            self.lanes[usize::from(luck & 1)].push_back(frame);
+            self.lanes[0].push_back(Message::from(model::audience(channel, last)).encode());
+        } else if luck % 16 != 2 {
             let frame = Message::from(model::deliver(channel, from, entries)).encode();
             self.lanes[usize::from(luck & 1)].push_back(frame);
         }

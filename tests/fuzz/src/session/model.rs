@@ -6,7 +6,9 @@ use throng_protocol::ids::{
     UserId, UserNumber,
 };
 use throng_protocol::limits::REQUESTS_IN_FLIGHT_MAX;
-use throng_protocol::message::{Ack, Deliver, Entry, Page, Start, Subscribed, Welcome};
+use throng_protocol::message::{
+    Ack, Audience, Deliver, Entry, Page, SkipReason, Skipped, Start, Subscribed, Typist, Welcome,
+};
 
 /// Channels of the one group.
 pub const CHANNELS: usize = 3;
@@ -185,4 +187,36 @@ pub fn of_number(number: ChannelNumber) -> Option<usize> {
     usize::try_from(number.0)
         .ok()
         .filter(|channel| *channel < CHANNELS)
+}
+
+pub fn skipped(channel: usize, prev: u64, seq: u64) -> Skipped {
+    Skipped {
+        channel: number(channel),
+        epoch: EPOCH,
+        prev: Seq(prev),
+        seq: Seq(seq),
+        reason: SkipReason::Busy,
+        messages: u32::try_from(seq - prev).unwrap_or(u32::MAX),
+        changed: Vec::new(),
+        revalidate: false,
+    }
+}
+
+/// The sender of an entry is typing.
+pub fn audience(channel: usize, seq: u64) -> Audience {
+    let Entry {
+        sender,
+        sender_number,
+        ..
+    } = entry(seq, 0);
+    Audience {
+        channel: number(channel),
+        typists: vec![Typist {
+            user: sender,
+            user_number: sender_number,
+            sent_ms: seq % 2,
+        }],
+        typing: 1,
+        viewers: 2,
+    }
 }

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use throng_protocol::frame::{self, Frame};
 use throng_protocol::ids::{ClientMessageId, Seq};
 use throng_protocol::limits::REQUESTS_IN_FLIGHT_MAX;
-use throng_protocol::message::Direction;
+use throng_protocol::message::{Direction, SubscribeOptions};
 use throng_protocol::session::client::{
     Answer, ClientEvent, ClientMachine, ClientMachineConfig, DisconnectReason, OpId, RequestError,
     SubscribeFrom,
@@ -44,6 +44,7 @@ pub struct World {
     edge: Option<Edge>,
     cluster: Cluster,
     commands: BTreeMap<OpId, Purpose>,
+    allows_skip: [bool; CHANNELS],
     last_id: u64,
     /// Ids in the order the application sent them.
     sent: [Vec<u64>; CHANNELS],
@@ -63,6 +64,7 @@ impl World {
             edge: None,
             cluster: Cluster::default(),
             commands: BTreeMap::new(),
+            allows_skip: [false; CHANNELS],
             last_id: 0,
             sent: Default::default(),
             held: [None; CHANNELS],
@@ -170,15 +172,23 @@ impl World {
     }
 
     fn subscribe(&mut self, channel: usize, from: u8) {
+        let allow_skip = from >= 128;
+        let options = SubscribeOptions {
+            allow_skip,
+            audience: allow_skip,
+        };
         let from = match from % 3 {
             0 => SubscribeFrom::Head,
             1 => SubscribeFrom::Start,
             _ => SubscribeFrom::Position(at(self.cluster.head(channel) / 2)),
         };
-        let op = self.client.subscribe(self.now_ms, group(), name(channel), from);
+        let op = self
+            .client
+            .subscribe_with(self.now_ms, group(), name(channel), from, options, false);
         if let Ok(op) = op {
             assert_eq!(self.held[channel], None, "subscribed twice");
             self.held[channel] = Some(None);
+            self.allows_skip[channel] = allow_skip;
             self.command(Some(op), Purpose::Subscribe(channel));
         }
     }
@@ -344,6 +354,17 @@ impl World {
                 }
                 self.taken += batch.entries.len() as u64;
                 self.held[channel] = Some(Some(held + batch.entries.len() as u64));
+            }
+            ClientEvent::Skipped { channel, skip, .. } if !self.hostile => {
+                let channel = super::model::of_name(&channel).expect("one of ours");
+                assert!(self.allows_skip[channel], "skipped without consent");
+                assert_eq!(
+                    self.held[channel],
+                    Some(Some(skip.from.seq.0)),
+                    "a skip starts at the position"
+                );
+                assert!(skip.from < skip.to && skip.to.seq.0 <= self.cluster.head(channel));
+                self.held[channel] = Some(Some(skip.to.seq.0));
             }
             ClientEvent::SubscriptionEnded { channel, .. } => {
                 if let Some(channel) = super::model::of_name(&channel) {
