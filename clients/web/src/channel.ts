@@ -445,7 +445,7 @@ export class Channel {
       if (from > 0 && direction === 'Before' && page.entries.length === 0) this.timeline.keepFrom(from);
       this.delivered(entriesOf(page));
       // A skip may have overtaken the page.
-      if (this.isHot) void this.refresh();
+      if (this.gaps.some((gap) => gap.skipped !== undefined)) void this.refresh();
       this.tell();
     })();
     try {
