@@ -10,6 +10,8 @@ mod away;
 mod calls;
 #[path = "sdk/devices.rs"]
 mod devices;
+#[path = "sdk/hot.rs"]
+mod hot;
 #[path = "sdk/lists.rs"]
 mod lists;
 #[path = "sdk/moves.rs"]

@@ -420,3 +420,23 @@ fn hidden_and_expired_messages_leave_the_file_with_their_edits_and_do_not_come_b
     assert_eq!((shown, timeline.not_loaded()), (vec![Seq(3)], Vec::new()));
     assert_eq!(store.load_checkpoint().expect("read"), b"version");
 }
+
+#[test]
+fn a_channel_that_skips_keeps_a_bounded_number_of_ranges() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
+    for seq in (1..=260).map(|island| island * 10) {
+        let island = page(seq - 1, Seq(seq), vec![blank(seq, EntryKind::Message)]);
+        store.save_page(&group, &channel, island).expect("kept");
+    }
+    // A refresh of an evicted range does not make it count as stored.
+    let (from, to, since) = (Seq(40), Seq(49), Seq(49));
+    let unchanged = page(39, Seq(2_600), Vec::new());
+    store
+        .save_changes(&group, &channel, Stale { from, to, since }, unchanged)
+        .expect("kept");
+    let mut kept = Timeline::default();
+    store.fill(&group, &channel, &mut kept, Seq(0)).expect("read");
+    assert_eq!(kept.messages().count(), 256);
+    assert_eq!(kept.gaps(Seq(1), Seq(50)), [(Seq(1), Seq(49))]);
+}

@@ -66,6 +66,14 @@ pub struct World {
     pub profile_reads: Mutex<Vec<usize>>,
     /// The activity reports of all connections.
     pub activity: watch::Sender<Vec<bool>>,
+    /// The options of the last subscription.
+    pub options: watch::Sender<SubscribeOptions>,
+    /// While it is set, nothing is delivered.
+    is_held: AtomicBool,
+    /// Set once the channel is hot: subscribers that allow it skip a backlog of more than a page.
+    skip_reason: Mutex<Option<SkipReason>>,
+    /// The number of `Skipped` frames, each counted once the entries after it are written.
+    pub skips: watch::Sender<u32>,
     /// What an edge tells all its clients.
     notice: watch::Sender<Option<(String, Message)>>,
     folder: tempfile::TempDir,
@@ -93,6 +101,10 @@ impl World {
             display_names: Mutex::default(),
             profile_reads: Mutex::default(),
             activity: watch::Sender::default(),
+            options: watch::Sender::default(),
+            is_held: AtomicBool::new(false),
+            skip_reason: Mutex::default(),
+            skips: watch::Sender::new(0),
             notice: watch::Sender::new(None),
             folder: tempfile::tempdir().unwrap(),
         })
@@ -256,6 +268,54 @@ impl World {
         self.changed.send_modify(|version| *version += 1);
     }
 
+    /// Stops deliveries until [`Self::release`].
+    pub fn hold(&self) {
+        self.is_held.store(true, Ordering::SeqCst);
+    }
+
+    /// Resumes deliveries, and skips from now on.
+    pub fn release(&self, reason: SkipReason) {
+        *self.skip_reason.lock().unwrap() = Some(reason);
+        self.is_held.store(false, Ordering::SeqCst);
+        self.changed.send_modify(|version| *version += 1);
+    }
+
+    /// Recalls a message of the first channel.
+    pub fn recall(&self, target: Seq) {
+        let number = ChannelNumber(1);
+        let seq = self.store(number, "somebody", ClientMessageId(0), Bytes::new());
+        let mut logs = self.logs.lock().unwrap();
+        let log = logs.logs.get_mut(&number).unwrap();
+        let message = &mut log[target.0 as usize - 1];
+        (message.hole, message.version, message.body) = (1, seq, Bytes::new());
+        let change = log.last_mut().unwrap();
+        (change.kind, change.hole, change.target) = (3, 1, target);
+    }
+
+    /// The skip of a backlog, and the entries that follow it.
+    fn skip(&self, channel: ChannelNumber, prev: Seq) -> Option<(Skipped, Vec<Entry>)> {
+        let reason = (*self.skip_reason.lock().unwrap())?;
+        let mut entries = Some(self.behind(channel, prev, usize::MAX)).filter(|all| all.len() > PAGE)?;
+        let is_slow = reason == SkipReason::Slow;
+        let newest = entries.split_off(entries.len() - if is_slow { 0 } else { 2 });
+        let changed: Vec<Seq> = entries
+            .iter()
+            .map(|entry| entry.target)
+            .filter(|target| target.0 > 0)
+            .collect();
+        let skipped = Skipped {
+            channel,
+            epoch: EPOCH,
+            prev,
+            seq: entries.last()?.seq,
+            reason,
+            messages: (entries.len() - changed.len()) as u32,
+            changed,
+            revalidate: is_slow,
+        };
+        Some((skipped, newest))
+    }
+
     pub fn log(&self, group: &GroupId, channel: &ChannelId) -> Vec<Entry> {
         let number = self.number(group, channel);
         self.logs.lock().unwrap().logs[&number].clone()
@@ -389,11 +449,11 @@ impl Connection {
                     position: m.position,
                     ts: m.ts,
                 };
-                self.subscribe(m.request, place).await;
+                self.subscribe(m.request, place, m.options).await;
             }
             Message::Resume(m) => {
                 for place in m.places {
-                    self.subscribe(m.request, place).await;
+                    self.subscribe(m.request, place, m.options).await;
                 }
                 self.answer(Done { request: m.request }).await;
             }
@@ -425,7 +485,8 @@ impl Connection {
             Message::MarkRead(m) => self.mark_read(m).await,
             Message::ReadList(m) => self.list(m).await,
             Message::ReadHidden(m) => self.hidden(m).await,
-            Message::ReadMessages(m) => self.unavailable(m.request).await,
+            Message::ReadMessages(m) => self.messages(m).await,
+            Message::Changes(m) => self.changes(m).await,
             Message::SetActivity(m) => self.set_activity(m).await,
             Message::ClientAck(_) => {}
             other => self.profiles(other).await,
@@ -488,7 +549,8 @@ impl Connection {
         Some(())
     }
 
-    async fn subscribe(&mut self, request: RequestId, place: Place) {
+    async fn subscribe(&mut self, request: RequestId, place: Place, options: SubscribeOptions) {
+        self.world.options.send_replace(options);
         let channel = self.world.number(&place.group, &place.channel);
         if self.world.is_out() {
             return self
@@ -518,6 +580,7 @@ impl Connection {
             request,
             channel,
             seq,
+            options.allow_skip,
         ));
     }
 
@@ -538,6 +601,47 @@ impl Connection {
     async fn unavailable(&mut self, request: RequestId) {
         self.answer(Error::new(request, Code::Unavailable, "no leader"))
             .await;
+    }
+
+    /// Served only for a hot channel; other tests rely on the refusal.
+    async fn messages(&mut self, read: ReadMessages) {
+        if self.world.skip_reason.lock().unwrap().is_none() {
+            return self.unavailable(read.request).await;
+        }
+        let wanted = |entry: &Entry| read.seqs.contains(&entry.seq);
+        self.selection(read.request, &read.group, &read.channel, wanted)
+            .await;
+    }
+
+    async fn changes(&mut self, read: Changes) {
+        let wanted =
+            |entry: &Entry| (read.from.seq..=read.to).contains(&entry.seq) && entry.version > read.since;
+        self.selection(read.request, &read.group, &read.channel, wanted)
+            .await;
+    }
+
+    /// Responds with some messages of a channel.
+    async fn selection(
+        &mut self,
+        request: RequestId,
+        group: &GroupId,
+        channel: &ChannelId,
+        wanted: impl Fn(&Entry) -> bool,
+    ) {
+        let mut entries = self.world.log(group, channel);
+        let head = Seq(entries.len() as u64);
+        entries.retain(|entry| entry.kind == 1 && wanted(entry));
+        let channel = self.world.number(group, channel);
+        self.answer(Page {
+            oldest: Seq(1),
+            request,
+            channel,
+            epoch: EPOCH,
+            prev: Seq(0),
+            head,
+            entries,
+        })
+        .await;
     }
 
     async fn list(&mut self, read: ReadList) {
@@ -644,6 +748,7 @@ async fn deliver(
     request: RequestId,
     channel: ChannelNumber,
     mut cursor: Seq,
+    allow_skip: bool,
 ) {
     // A stream of a later version comes first; clients go on without it.
     let Ok(half) = link.open_uni().await else { return };
@@ -664,7 +769,11 @@ async fn deliver(
     let mut changed = world.changed.subscribe();
     loop {
         changed.borrow_and_update();
-        loop {
+        while !world.is_held.load(Ordering::SeqCst) {
+            if allow_skip && let Some(last) = write_skip(&world, &mut lane, channel, cursor).await {
+                cursor = last;
+                continue;
+            }
             let mut entries = world.behind(channel, cursor, 5);
             let cap = world.cap(channel);
             entries.retain(|entry| cap.is_none_or(|cap| entry.seq <= cap));
@@ -706,6 +815,31 @@ async fn deliver(
             return;
         }
     }
+}
+
+/// Skips the backlog if the channel is hot, and returns the new cursor.
+async fn write_skip(
+    world: &World,
+    lane: &mut FrameWriter,
+    channel: ChannelNumber,
+    cursor: Seq,
+) -> Option<Seq> {
+    let (skipped, entries) = world.skip(channel, cursor)?;
+    let prev = skipped.seq;
+    let last = entries.last().map_or(prev, |entry| entry.seq);
+    lane.write_one(Message::from(skipped).encode()).await.ok()?;
+    if !entries.is_empty() {
+        let newest = Deliver {
+            oldest: Seq(1),
+            channel,
+            epoch: EPOCH,
+            prev,
+            entries,
+        };
+        lane.write_one(Message::from(newest).encode()).await.ok()?;
+    }
+    world.skips.send_modify(|skips| *skips += 1);
+    Some(last)
 }
 
 fn welcome() -> Welcome {
