@@ -38,6 +38,7 @@ fn chat_is_used_by_people_pipes_and_terminals() {
     whoever_may_gets_in_and_nobody_else(town("open"));
     who_comes_while_others_write_sees_everything_once(town("busy"));
     a_line_that_a_terminal_cuts_is_not_sent(town("typed"));
+    a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town("hot"));
     notification_settings_are_set_shown_and_listed(town("quiet"));
     who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town("waiting"));
 }
@@ -386,7 +387,8 @@ fn who_waits_for_the_cluster_is_told_so_and_when_it_is_back(town: Town<'_>) {
     assert!(late.wait().expect("it ends").success());
 }
 
-fn a_line_that_a_terminal_cuts_is_not_sent(town: Town<'_>) {
+/// Starts chat in a terminal, and waits for its prompt. Returns the process, the keyboard and the screen.
+fn in_terminal(town: Town<'_>, user: &str) -> (std::process::Child, File, Heard) {
     let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
     grantpt(&master).expect("granted");
     unlockpt(&master).expect("unlocked");
@@ -394,16 +396,38 @@ fn a_line_that_a_terminal_cuts_is_not_sent(town: Town<'_>) {
     let name = name.to_str().expect("text");
     let terminal = File::options().read(true).write(true).open(name).expect("opened");
     let ours = || Stdio::from(terminal.try_clone().expect("cloned"));
-    let mut running = chat_command(town, "李小龍", "hall")
+    let running = chat_command(town, user, "hall")
         .stdin(ours())
         .stdout(ours())
         .stderr(ours())
         .spawn()
         .expect("it runs");
     drop(terminal);
-    let mut typed = File::from(master);
+    let typed = File::from(master);
     let heard = Heard::of(typed.try_clone().expect("cloned"));
     heard.wait_for("/help lists the commands");
+    (running, typed, heard)
+}
+
+fn a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town: Town<'_>) {
+    assert!(chat(town, "ann", "hall", "").status.success());
+    ask(town, "PUT", "/delivery", &json!({"max_rate": 2}));
+    ask(town, "PUT", "/presence", &json!({"visible": true}));
+    let (mut running, mut typed, heard) = in_terminal(town, "bob");
+    typed.write_all(b"/online bob,stranger\n").expect("typed");
+    heard.wait_for("online: bob");
+    heard.wait_for("unknown: stranger");
+    let lines: String = (1..=40).map(|number| format!("line {number}\n")).collect();
+    let piped = chat(town, "ann", "hall", &lines);
+    assert_eq!(text(&piped.stdout).matches("ann: line ").count(), 40, "{piped:?}");
+    heard.wait_for(" skipped");
+    heard.wait_for("ann: line 40");
+    typed.write_all(&[4]).expect("Ctrl-D");
+    assert!(running.wait().expect("it ends").success());
+}
+
+fn a_line_that_a_terminal_cuts_is_not_sent(town: Town<'_>) {
+    let (mut running, mut typed, heard) = in_terminal(town, "李小龍");
     typed.write_all(&[b'x'; 6_000]).expect("typed");
     typed.write_all("\nthe next one\n".as_bytes()).expect("typed");
     heard.wait_for("the terminal truncates lines at 4095 bytes");
