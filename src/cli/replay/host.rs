@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
 use throng_protocol::cluster::{
-    AppChange, AppOutcome, AppSettingsUpdate, FenceAt, NodeStatus, Permissions, Retention,
+    AppChange, AppOutcome, AppSettingsUpdate, Entry, FenceAt, NodeStatus, Permissions, Retention,
 };
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
@@ -195,6 +195,39 @@ impl Host for ClusterHost {
             .admin
             .fences(&self.app, group.as_str(), channel.as_str())
             .await?)
+    }
+
+    async fn export(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<Entry>, Error> {
+        let info = self.admin.channel(&self.app, group.as_str(), channel.as_str());
+        let mut log = Vec::new();
+        self.admin
+            .read_log(&info.await?, |page| {
+                log.extend_from_slice(&page.entries);
+                Ok(())
+            })
+            .await?;
+        Ok(log)
+    }
+
+    async fn set_max_rate(&self, group: &GroupId, max_rate: u32) -> Result<(), Error> {
+        let file = ClusterFile::read(&self.dir)?;
+        let group = utf8_percent_encode(group.as_str(), NON_ALPHANUMERIC);
+        let path = format!("/v1/groups/{group}/delivery");
+        let policy = serde_json::json!({ "max_rate": max_rate }).to_string();
+        let (status, body) = api_client::ask(&file, Method::PUT, &path, policy).await?;
+        if status.is_success() {
+            return Ok(());
+        }
+        let what = format!(
+            "the Server API refused the delivery policy ({status}): {}",
+            String::from_utf8_lossy(&body)
+        );
+        Err(Failure::new(
+            what,
+            path,
+            "check that `throng ctl upgrade` shows cluster version 3",
+        )
+        .into())
     }
 
     async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error> {

@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng};
 use serde::Serialize;
 use throng_client::{
     Change, ChannelId, Client, ClientMessageId, Code, Draft, Entry, Hole, Mentions, Position, RequestError,
-    RoleId, Shown, Timeline, UserId,
+    RoleId, Seq, Shown, Timeline, UserId,
 };
 use throng_protocol::cluster::Permissions;
 use throng_protocol::ids::MessageId;
@@ -211,6 +211,13 @@ impl Changes {
             }
         }
         versions
+    }
+
+    /// The seq and the target of the changes in a channel that were acked last.
+    pub fn recent(&self, channel: &ChannelId, count: usize) -> Vec<(Seq, Seq)> {
+        let made = self.made.lock();
+        let newest = made.get(channel).into_iter().flatten().rev().take(count);
+        newest.map(|made| (Seq(made.seq), Seq(made.target))).collect()
     }
 
     /// The positions of changes and of messages sent to quote in a channel, with the keys they were made under.
@@ -578,7 +585,7 @@ fn random_at(seed: u64, index: usize) -> StdRng {
 fn position(epoch: u32, seq: u64) -> Position {
     Position {
         epoch: throng_client::Epoch(epoch),
-        seq: throng_client::Seq(seq),
+        seq: Seq(seq),
     }
 }
 
@@ -688,7 +695,7 @@ pub async fn refresh(
     timeline: &mut Timeline,
     head: u64,
 ) -> Result<(), Error> {
-    let refreshed = client.refresh(&context.group, channel, timeline, throng_client::Seq(head));
+    let refreshed = client.refresh(&context.group, channel, timeline, Seq(head));
     refreshed
         .await
         .map_err(|error| Error::refused("cannot sync changes", channel.as_str(), &error))

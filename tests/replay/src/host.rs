@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
-use throng_protocol::cluster::{FenceAt, NodeStatus, Permissions, Retention};
+use throng_protocol::cluster::{Entry, FenceAt, NodeStatus, Permissions, Retention};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::push::PushPolicy;
 
@@ -76,6 +76,12 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// The fences in a channel's committed log, in order.
     async fn fences(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<FenceAt>, Error>;
+
+    /// The entries of a channel's committed log, as `throng export` reads them.
+    async fn export(&self, group: &GroupId, channel: &ChannelId) -> Result<Vec<Entry>, Error>;
+
+    /// Replaces a group's delivery policy through the Server API.
+    async fn set_max_rate(&self, group: &GroupId, max_rate: u32) -> Result<(), Error>;
 
     /// Creates a role or replaces its permissions.
     async fn put_role(&self, group: &GroupId, role: &str, permissions: Permissions) -> Result<(), Error>;

@@ -22,6 +22,7 @@
 //! | key rotation (`--chaos key-rotation`) | `rotation` | `audit` |
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
+//! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
 //! | unread counts (`--unread-cases` adds edge cases) | `readers` | `readers::recount` |
 //! | notification levels and badges (`--notify-cases`) | `readers::notify` | `readers::notify::{model, verdict}` |
 //! | offline push (`--push`, `--offline`) | `push`, `offline`, [`relay`] | `push::audit` |
@@ -48,8 +49,8 @@ mod record;
 pub mod relay;
 mod report;
 mod rotation;
+mod screens;
 mod senders;
-
 mod trace;
 
 use std::collections::BTreeMap;
@@ -77,6 +78,7 @@ pub use self::record::{as_text, hash};
 use self::relay::Relay;
 pub use self::report::Report;
 use self::report::{KickReport, Percentiles};
+use self::screens::Screens;
 pub use self::trace::{Line, Trace};
 
 /// The number of concurrent connects or requests during setup.
@@ -116,6 +118,9 @@ pub struct Options {
     /// After each message, change or quote an earlier one with this probability
     #[arg(long, value_name = "PROBABILITY", default_value_t = 0.0, value_parser = probability, conflicts_with = "record")]
     changes: f64,
+    /// The share of the users who follow all channels with the SDK's screen loop, which allows skipping: from 0 to 1
+    #[arg(long, value_name = "SHARE", default_value_t = 0.0, value_parser = probability, conflicts_with = "push")]
+    skipping: f64,
     /// Also check unread counts with private, targeted, uncounted and hidden messages, retention, leaving and rejoining
     #[arg(long)]
     unread_cases: bool,
@@ -270,6 +275,10 @@ async fn play(
     }
     let mut watching = watch(&context, &names, &behaviors, record.as_ref(), programs).await?;
     let members = watch_members(&context, record.as_ref()).await?;
+    let screens = match args.skipping > 0.0 {
+        true => Some(Screens::start(&context, args.skipping, args.rate.0, args.seed).await?),
+        false => None,
+    };
     let readers = readers::start(&context, args.seed).await?;
     let faults = tokio::spawn(chaos::run(context.clone(), plan, args.seed));
     let kicking = kicks::run(
@@ -302,9 +311,14 @@ async fn play(
     if let Some(push) = &context.push {
         report.push = Some(push.judge(&context, &kicked, chaos::core_kills(&chaos)).await?);
     }
+    let mut screen_stays = BTreeMap::new();
+    if let Some(screens) = screens {
+        let (skipping, stays) = screens.judge(&context).await?;
+        (report.skipping, screen_stays) = (Some(skipping), stays);
+    }
     report.chaos = chaos;
     if args.kicks > 0 {
-        report.kicks = Some(judge_kicks(args, &context, &kicked, &received).await?);
+        report.kicks = Some(judge_kicks(args, &context, &kicked, &received, &screen_stays).await?);
     }
     report.resumes += close(&context).await;
     Ok(report)
@@ -486,6 +500,7 @@ async fn judge_kicks(
     context: &Context,
     kicked: &kicks::Outcome,
     received: &BTreeMap<String, Vec<Received>>,
+    screen_stays: &BTreeMap<String, Vec<fences::Stay>>,
 ) -> Result<KickReport, Error> {
     let positions = kicks::exported(context).await?;
     let mut violations = 0;
@@ -501,7 +516,11 @@ async fn judge_kicks(
         });
         let stored: Vec<fences::Stored> = stored.collect();
         let devices = received.get(user).map(Vec::as_slice).unwrap_or_default();
-        let stays: Vec<&[fences::Stay]> = devices.iter().map(|device| device.stays.as_slice()).collect();
+        let stays = devices
+            .iter()
+            .map(|device| &device.stays)
+            .chain(screen_stays.get(user));
+        let stays: Vec<&[fences::Stay]> = stays.map(Vec::as_slice).collect();
         violations += fences::violations(kicks, &positions, &stored, &stays);
     }
     Ok(KickReport {
@@ -577,6 +596,7 @@ fn summary(
             .then(|| context.changes.judge(context, observed)),
         unread: None,
         push: None,
+        skipping: None,
         wall_s: 0.0,
     };
     report.judge(verdict);

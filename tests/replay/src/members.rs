@@ -21,6 +21,9 @@ use crate::Error;
 /// Devices of a member who is kicked.
 pub const DEVICES: usize = 2;
 
+/// The index of the further device that `--skipping` gives some members.
+pub const SCREEN: usize = DEVICES;
+
 /// The name of a member's device with this index.
 pub fn device_name(device: usize) -> String {
     format!("device-{}", device + 1)
@@ -54,8 +57,8 @@ pub struct Member {
     sending: watch::Sender<Sending>,
     /// How often the user has been let in: the number of the stay that devices are in, or begin.
     stay: watch::Sender<usize>,
-    /// Per device: stays begun and stays ended.
-    progress: [watch::Sender<(usize, usize)>; DEVICES],
+    /// Per device: stays begun and stays ended. An absent screen is ahead of every stay, so nothing waits for it.
+    progress: [watch::Sender<(usize, usize)>; DEVICES + 1],
 }
 
 impl Member {
@@ -69,8 +72,31 @@ impl Member {
                 tries: 0,
             }),
             stay: watch::Sender::new(1),
-            progress: std::array::from_fn(|_| watch::Sender::new((0, 0))),
+            progress: std::array::from_fn(|device| match device {
+                SCREEN => watch::Sender::new((usize::MAX, usize::MAX)),
+                _ => watch::Sender::new((0, 0)),
+            }),
         }
+    }
+
+    /// From now on kicks also wait for the device [`SCREEN`].
+    pub fn add_screen(&self) {
+        self.progress[SCREEN].send_replace((0, 0));
+    }
+
+    /// A device has subscribed for the stay with this number.
+    pub fn subscribed(&self, device: usize, stay: usize) {
+        self.progress[device].send_modify(|(begun, _)| *begun = stay);
+    }
+
+    /// All subscriptions of a device have ended with a kick.
+    pub fn notified(&self, device: usize) {
+        self.progress[device].send_modify(|(_, ended)| *ended += 1);
+    }
+
+    /// Waits until devices may subscribe for the stay with this number.
+    pub async fn readmission(&self, stay: usize) {
+        let _ = self.stay.subscribe().wait_for(|current| *current >= stay).await;
     }
 
     /// The device that sends a message of the trace: they take turns.
@@ -223,11 +249,10 @@ impl Device {
     /// Waits to be let in and subscribes; `None` when the replay ends while the user is out.
     async fn come(&mut self) -> Result<Option<SelectAll<BoxStream<'static, Event>>>, Error> {
         let next = self.received.stays.len() + 1;
-        let mut stay = self.member.stay.subscribe();
         let mut finished = self.context.finished();
         tokio::select! {
             biased;
-            _ = stay.wait_for(|stay| *stay >= next) => {}
+            () = self.member.readmission(next) => {}
             _ = finished.wait_for(Option::is_some) => return Ok(None),
         }
         let client = self.member.devices[self.device].clone();
@@ -245,7 +270,7 @@ impl Device {
             self.joined(&channel, subscription.start().seq.0)?;
             all.push(events(subscription));
         }
-        self.member.progress[self.device].send_modify(|(begun, _)| *begun = next);
+        self.member.subscribed(self.device, next);
         Ok(Some(all))
     }
 
@@ -291,7 +316,7 @@ impl Device {
                     Some(Event::Entry(delivery)) => self.take(&delivery)?,
                     Some(Event::Ended(channel, why)) => self.ended(&channel, why)?,
                     None => {
-                        self.member.progress[self.device].send_modify(|(_, ended)| *ended += 1);
+                        self.member.notified(self.device);
                         return Ok(true);
                     }
                 },

@@ -11,6 +11,7 @@ use super::changes::ChangeReport;
 use super::push::PushReport;
 use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
+use super::screens::SkipReport;
 
 /// The report.
 #[derive(Debug, Clone, Serialize)]
@@ -58,6 +59,9 @@ pub struct Report {
     /// The result of the push audit; absent without `--push`.
     #[serde(flatten)]
     pub push: Option<PushReport>,
+    /// The result of `--skipping`; absent without it.
+    #[serde(flatten)]
+    pub skipping: Option<SkipReport>,
     /// Seconds of the whole run.
     pub wall_s: f64,
 }
@@ -194,6 +198,7 @@ impl Report {
         let badges = self.unread.as_ref().and_then(|unread| unread.badges.as_ref());
         failures.extend(badges.and_then(|badges| badges.failure(self.sent)));
         failures.extend(self.push.as_ref().and_then(|push| push.failure(self.sent)));
+        failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
         failures
     }
 
@@ -276,6 +281,9 @@ impl fmt::Display for Report {
         if let Some(push) = &self.push {
             writeln!(out, "{}", push.line())?;
         }
+        if let Some(skipping) = &self.skipping {
+            writeln!(out, "{}", skipping.line())?;
+        }
         write!(out, "resumes {}, {:.1} s", self.resumes, self.wall_s)
     }
 }
@@ -305,6 +313,7 @@ mod tests {
             changes: None,
             unread: None,
             push: None,
+            skipping: None,
             wall_s: 1.0,
         }
     }
@@ -312,7 +321,8 @@ mod tests {
     #[test]
     fn a_report_holds_only_if_every_figure_does() {
         assert!(report().passed());
-        let broken: [fn(&mut Report); 9] = [
+        let broken: [fn(&mut Report); 10] = [
+            |r| r.skipping = Some(SkipReport::default()),
             |r| r.rotations.get_or_insert_default().revoked_tokens_accepted = 1,
             |r| r.rotations.get_or_insert_default().revoked_session_ms_max = 2_001,
             |r| r.acked = 1,
