@@ -7,8 +7,8 @@ use super::{Driver, asks::unnamed, refused};
 use crate::history::{Answer, Ask, Channel, Group, Op, User, What};
 use crate::qualities;
 
-/// What signals of a run say they are.
-const TYPING: &str = "typing";
+/// The content type of the workload's signals. Typing is aggregated instead of forwarded; the scenario `hot` checks it.
+const CONTENT_TYPE: &str = "cursor";
 
 impl Driver {
     /// Signals something that names the operation.
@@ -29,7 +29,7 @@ impl Driver {
             body: qualities::signal_body(op).into(),
             users: to.into_iter().filter_map(|user| user.id().ok()).collect(),
             low,
-            ..Signal::new(TYPING)
+            ..Signal::new(CONTENT_TYPE)
         };
         let signalled = sdk.signal(&group, channel.as_ref(), signal).await;
         signalled.map_or_else(|error| refused(&error), |()| Answer::Done)
@@ -42,7 +42,7 @@ impl Driver {
             if let State::Open { connection, .. } = &*states.borrow() {
                 heard_over = *connection;
             }
-            let op = qualities::signal_of(&signal.body).filter(|_| signal.content_type == TYPING);
+            let op = qualities::signal_of(&signal.body).filter(|_| signal.content_type == CONTENT_TYPE);
             self.record(What::Heard {
                 op,
                 group: Group::named(&signal.group),
