@@ -21,6 +21,9 @@ use crate::net::{Flow, HeldPort, HostId, Knock, LinkHandle, Network, StreamId, U
 /// Bytes of the largest datagram.
 const DATAGRAM_BYTES_MAX: usize = 1_200;
 
+/// The window of each lane of a [`Role::NarrowClient`]: about four small deliveries.
+const NARROW_WINDOW: u64 = 1_024;
+
 /// Which of the product's endpoints stands on a carrier: its windows, its protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -30,6 +33,8 @@ pub enum Role {
     Server,
     /// Of a client, which probes a silent link.
     Client,
+    /// Of a client whose lanes hold only a few frames, so that its edge soon feels backpressure.
+    NarrowClient,
 }
 
 impl Role {
@@ -41,6 +46,7 @@ impl Role {
                 two_way_max: settings::CLUSTER_LANES_MAX.into(),
                 one_way_max: 0,
                 stream_window: settings::CLUSTER_STREAM_WINDOW.into(),
+                one_way_window: settings::CLUSTER_STREAM_WINDOW.into(),
                 link_window: settings::CLUSTER_WINDOW.into(),
                 idle: us(settings::CLUSTER_IDLE_TIMEOUT),
                 keep_alive: Some(us(settings::CLUSTER_KEEP_ALIVE)),
@@ -49,6 +55,7 @@ impl Role {
                 two_way_max: settings::SERVER_BIDI_STREAMS.into(),
                 one_way_max: settings::SERVER_UNI_STREAMS.into(),
                 stream_window: settings::SERVER_STREAM_WINDOW.into(),
+                one_way_window: settings::SERVER_STREAM_WINDOW.into(),
                 link_window: settings::SERVER_WINDOW.into(),
                 idle,
                 keep_alive: None,
@@ -57,9 +64,14 @@ impl Role {
                 two_way_max: settings::CLIENT_BIDI_STREAMS.into(),
                 one_way_max: settings::CLIENT_UNI_STREAMS.into(),
                 stream_window: settings::CLIENT_STREAM_WINDOW.into(),
+                one_way_window: settings::CLIENT_STREAM_WINDOW.into(),
                 link_window: settings::CLIENT_WINDOW.into(),
                 idle,
                 keep_alive: Some(us(CLIENT_PROBE)),
+            },
+            Self::NarrowClient => Flow {
+                one_way_window: NARROW_WINDOW,
+                ..Self::Client.flow()
             },
         }
     }
@@ -67,7 +79,7 @@ impl Role {
     fn protocol(self) -> &'static [u8] {
         match self {
             Self::Cluster => cluster::ALPN,
-            Self::Server | Self::Client => message::ALPN,
+            Self::Server | Self::Client | Self::NarrowClient => message::ALPN,
         }
     }
 }
@@ -76,10 +88,20 @@ impl Role {
 /// sees clients find out that their edge was started anew.
 const CLIENT_PROBE: Duration = Duration::from_millis(500);
 
-/// Intercepts the two-way streams that a carrier opens.
+/// Intercepts the traffic of the connections that a carrier opens.
 pub trait Tap: fmt::Debug + Send + Sync {
-    /// The stream that the endpoint gets in place of `stream`.
-    fn wrap(self: Arc<Self>, stream: BiStream) -> BiStream;
+    /// The stream that the endpoint gets in place of a two-way stream that it has opened.
+    fn wrap(self: Arc<Self>, stream: BiStream) -> BiStream {
+        stream
+    }
+
+    /// The stream that the endpoint gets in place of a one-way stream of its peer.
+    fn wrap_lane(self: Arc<Self>, lane: Box<dyn RecvHalf>) -> Box<dyn RecvHalf> {
+        lane
+    }
+
+    /// Sees each datagram that the endpoint receives.
+    fn see_datagram(&self, _datagram: &Bytes) {}
 }
 
 /// A port of a host as a carrier.
@@ -238,7 +260,13 @@ impl Link for SimLink {
     }
 
     fn accept_uni(&self) -> BoxFuture<'_, Result<Box<dyn RecvHalf>, LinkClosed>> {
-        Box::pin(async move { Ok(self.recv_half(self.0.accept(true).await?)) })
+        Box::pin(async move {
+            let lane = self.recv_half(self.0.accept(true).await?);
+            Ok(match self.1.clone() {
+                Some(tap) => tap.wrap_lane(lane),
+                None => lane,
+            })
+        })
     }
 
     fn send_datagram(&self, data: Bytes) -> Result<(), DatagramError> {
@@ -253,7 +281,13 @@ impl Link for SimLink {
     }
 
     fn recv_datagram(&self) -> BoxFuture<'_, Result<Bytes, LinkClosed>> {
-        Box::pin(self.0.datagram())
+        Box::pin(async move {
+            let datagram = self.0.datagram().await?;
+            if let Some(tap) = &self.1 {
+                tap.see_datagram(&datagram);
+            }
+            Ok(datagram)
+        })
     }
 
     fn max_datagram_size(&self) -> Option<usize> {

@@ -182,6 +182,14 @@ impl Core {
         core
     }
 
+    /// A node that founds the cluster at the newest version, with one shard per plane.
+    pub fn with_fewest_shards(net: &Network, id: u8, seed: u64) -> Self {
+        let mut core = Self::new(net, id, seed);
+        core.initial_level = Level::NEWEST.number();
+        core.config.shards.message = 1;
+        core
+    }
+
     /// A node [for a scenario](Self::for_scenario), with one management shard per node and a single message shard.
     pub fn with_management_shards(net: &Network, id: u8, seed: u64) -> Self {
         let mut core = Self::for_scenario(net, id, seed);

@@ -66,14 +66,25 @@ pub struct Flow {
     pub two_way_max: u64,
     /// Streams of one direction the other end may have open.
     pub one_way_max: u64,
-    /// Unread bytes of a stream.
+    /// Unread bytes of a two-way stream.
     pub stream_window: u64,
+    /// Unread bytes of a one-way stream.
+    pub one_way_window: u64,
     /// Unread bytes of all streams.
     pub link_window: u64,
     /// Silence after which the link has ended.
     pub idle: Us,
     /// Silence after which the other end is asked for a sign; none without it.
     pub keep_alive: Option<Us>,
+}
+
+impl Flow {
+    fn window_of(&self, stream: StreamId) -> u64 {
+        match stream.one_way {
+            true => self.one_way_window,
+            false => self.stream_window,
+        }
+    }
 }
 
 /// What the network has done so far.

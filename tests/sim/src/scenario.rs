@@ -1,11 +1,12 @@
 //! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `lists`, `notifications` and `push` check safety under the seed's random faults.
+//! latencies and jitter. `hot`, `lists`, `notifications` and `push` check safety under the seed's random faults.
 
 use std::num::NonZeroU32;
 
 mod error_bound;
+pub(crate) mod hot;
 pub(crate) mod lists;
 mod noisy_neighbour;
 pub(crate) mod notifications;
@@ -20,6 +21,7 @@ pub const LOG_KIB_PER_S: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 
 const ALL: &[Scenario] = &[
     error_bound::SCENARIO,
+    hot::SCENARIO,
     lists::SCENARIO,
     noisy_neighbour::SCENARIO,
     notifications::SCENARIO,

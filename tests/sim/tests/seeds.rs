@@ -66,6 +66,11 @@ fn live_lists_equal_fresh_ones_and_reveal_no_closed_channel() {
 }
 
 #[test]
+fn skipping_needs_consent_stops_at_fences_and_leaves_no_message_out_of_date() {
+    passes("hot");
+}
+
+#[test]
 fn pushes_are_neither_forbidden_nor_missed_and_depend_on_the_seed_alone() {
     let run = || sim(&["--scenario", "push"]);
     let (first, second) = std::thread::scope(|scope| {

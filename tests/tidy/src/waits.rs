@@ -153,6 +153,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the changes of rate limits; the time is simulated",
     ),
     (
+        "tests/sim/src/scenario/hot.rs",
+        "paces the clients of the scenario; the time is simulated",
+    ),
+    (
         "tests/sim/src/scenario/lists.rs",
         "paces the clients of the scenario; the time is simulated",
     ),

@@ -197,9 +197,10 @@ impl State {
     /// Tells the other end what it may send, once that has moved by an eighth of a window.
     pub(super) fn allow(&mut self, link: LinkId, me: End, stream: Option<StreamId>) {
         let Some(side) = self.side(link, me) else { return };
-        let (window, stream_window) = (side.flow.link_window, side.flow.stream_window);
+        let window = side.flow.link_window;
         let on_link = side.taken + window;
         let on_stream = stream.and_then(|stream| {
+            let stream_window = side.flow.window_of(stream);
             let receiving = side.recvs.get_mut(&stream)?;
             let now = receiving.taken + stream_window;
             let moved = now - receiving.announced >= stream_window / 8;

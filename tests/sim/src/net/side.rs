@@ -153,7 +153,7 @@ impl Side {
             number: *number,
         };
         *number += 1;
-        self.sends.insert(id, Sending::new(self.theirs.stream_window));
+        self.sends.insert(id, Sending::new(self.theirs.window_of(id)));
         if !one_way {
             self.recvs.insert(id, Receiving::new(self.flow.stream_window));
         }
@@ -169,7 +169,7 @@ impl Side {
         self.known[usize::from(id.one_way)] = id.number + 1;
         for number in known..=id.number {
             let id = StreamId { number, ..id };
-            self.recvs.insert(id, Receiving::new(self.flow.stream_window));
+            self.recvs.insert(id, Receiving::new(self.flow.window_of(id)));
             if id.one_way {
                 self.one_way.push_back(id);
             } else {
