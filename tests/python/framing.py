@@ -1,6 +1,7 @@
 """Frames, and the checks of fields that need no verifier, as SPEC.md §2 to §6 have them."""
 
 import unicodedata
+from collections.abc import Callable
 
 import listing
 import notification_fields
@@ -24,6 +25,9 @@ CHANGES_RANGE_MAX = 300
 VERSIONS_MAX = 1_000
 SIGNAL_BODY_BYTES_MAX = 1_024
 SIGNAL_USERS_MAX = 300
+SKIPPED_CHANGES_MAX = 64
+TYPISTS_NAMED_MAX = 3
+ONLINE_USERS_MAX = 100
 MODIFY, EXPAND = 2, 5
 
 NAMES = {"group", "channel_name", "user", "sender", "device"}
@@ -41,6 +45,7 @@ REQUESTS = {
     "MarkRead", "ReadUnread", "ReadTotals", "ReadList", "KeepChannel", "ReadDraft", "MarkAllRead",
     "ReadMembers", "FindMembers", "ReadProfiles", "SetProfile", "ReadGroupProfile", "SetGroupProfile",
     "ReadNotifications", "SetNotifications", "SetQuietHours", "RegisterDevice", "ReadDevices", "RemoveDevice", "SetActivity",
+    "ReadOnline",
 }
 # Requests that name a place in a log by a position or by a time stamp.
 BY_TS = {"Subscribe", "Sync", "History", "Resume"}
@@ -145,6 +150,14 @@ def check(schema, name: str, fields: dict):
             refuse("invalid_field", "epoch or seq 0")
     if name in ("Signal", "Signalled"):
         _check_signal(fields, refuse)
+    if name == "Skipped":
+        _check_skipped(fields, refuse)
+    if name == "Audience" and len(fields["typists"]) > TYPISTS_NAMED_MAX:
+        refuse("invalid_field", "typists")
+    if name == "ReadOnline" and not (1 <= len(fields["users"]) <= ONLINE_USERS_MAX and all(map(_is_name, fields["users"]))):
+        refuse("invalid_field", "users")
+    if name == "Online" and len(fields["states"]) // 2 > ONLINE_USERS_MAX:
+        refuse("invalid_field", "states")
     if name == "Change":
         _check_change(fields, refuse)
     if name == "Changes" and not 0 <= int(fields["to"]) - int(fields["from"]) < CHANGES_RANGE_MAX:
@@ -282,6 +295,15 @@ def _check_signal(fields, refuse):
         refuse("invalid_field", "users or priority")
     for user in users:
         _check_name("users", user, refuse)
+
+
+def _check_skipped(fields: dict, refuse: Callable[[str, str], None]) -> None:
+    """SK-6.8-M5"""
+    prev, changed = int(fields["prev"]), [int(seq) for seq in fields["changed"]]
+    if int(fields["seq"]) <= prev:
+        refuse("invalid_field", "seq")
+    if len(changed) > SKIPPED_CHANGES_MAX or any(not earlier < later <= prev for earlier, later in zip([0, *changed], changed)):
+        refuse("invalid_field", "changed")
 
 
 def _check_change(fields, refuse):

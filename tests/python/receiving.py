@@ -1,4 +1,4 @@
-"""A subscription as SPEC.md section 6.2 has it in pseudo code, against the vectors of it."""
+"""A subscription as SPEC.md sections 6.2 and 6.8 have it in pseudo code, against the vectors of it."""
 
 GAP_WAIT_MS = 500
 HELD_MAX = 512
@@ -8,8 +8,8 @@ RESETTING = ("FullFence",)
 class Receiver:
     """What a client makes of the frames of one channel. Positions are (epoch, seq)."""
 
-    def __init__(self, holds):
-        self.position = holds
+    def __init__(self, holds, allow_skip: bool):
+        self.position, self.allow_skip = holds, allow_skip
         self.active, self.early = False, []
         self.held, self.must_reach, self.oldest, self.end = {}, 0, 0, None
         self.now, self.moved = 0, 0
@@ -30,13 +30,13 @@ class Receiver:
         else:
             self.must_reach = max(self.must_reach, at[1])
         early, self.early = self.early, []
-        for frame in early:
-            self.entries(frame)
+        for handle, frame in early:
+            handle(frame)
         self.watch()
 
     def entries(self, fields, page=False):
         if not self.active:
-            return self.early.append(fields)
+            return self.early.append((self.entries, fields))
         before = self.position
         if page:
             self.asking = False
@@ -64,6 +64,27 @@ class Receiver:
                     self.hold(prev, seq)
             prev = seq
         self.release()
+
+    def skipped(self, fields: dict) -> None:
+        if not self.active:
+            return self.early.append((self.skipped, fields))
+        epoch, prev, seq = fields["epoch"], int(fields["prev"]), int(fields["seq"])
+        if epoch < self.position[0]:
+            return None
+        if epoch > self.position[0]:
+            self.reset((epoch, prev))
+        last = seq if self.end is None else min(seq, self.end[0])
+        if last <= self.position[1]:
+            return None
+        if self.allow_skip:
+            revalidate = fields["revalidate"] or (prev, seq) != (self.position[1], last)
+            changed = [] if revalidate else fields["changed"]
+            self.told.append({"skipped": {"to": str(last), "changed": changed, "revalidate": revalidate}})
+            self.move(last)
+            self.release()
+        else:
+            self.must_reach = max(self.must_reach, last)
+        return self.watch()
 
     def ended(self, fields):
         last = int(fields["seq"])
@@ -148,7 +169,7 @@ def place(position):
 def check(vector, decode) -> str:
     """Goes through the steps of a vector."""
     holds = vector["holds"]
-    receiver = Receiver(holds and (holds["epoch"], int(holds["seq"])))
+    receiver = Receiver(holds and (holds["epoch"], int(holds["seq"])), vector.get("allow_skip", False))
     for number, step in enumerate(vector["steps"]):
         receiver.told, receiver.sync = [], None
         if "wait_ms" in step:
@@ -161,6 +182,8 @@ def check(vector, decode) -> str:
                 receiver.page(fields)
             elif kind == "Deliver":
                 receiver.entries(fields)
+            elif kind == "Skipped":
+                receiver.skipped(fields)
             elif fields["request"] == "1":
                 receiver.ended(fields)
         found = {"told": receiver.told, "position": place(receiver.position), "sync": receiver.sync}

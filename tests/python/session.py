@@ -3,12 +3,15 @@
 import asyncio
 import json
 import os
+import ssl
 from pathlib import Path
+from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from changes import changes
 from client import LIVE, PATIENCE, connected, make_token
 from devices import devices
 from framing import encode_frame, encode_message
+from hot_channels import hot_channels
 from personal_list import personal_list
 from quotes import quotes
 from row_parts import row_parts
@@ -43,6 +46,13 @@ class Cluster:
 
     def connect(self, number: int = 0, **change):
         return connected(self.schema, self.edge(number), self.ca, **change)
+
+    async def put(self, path: str, body: dict[str, object]) -> None:
+        """Calls the Server API, for the policies that no client can set."""
+        headers = {"Authorization": f"Bearer {self.file['api_key']}"}
+        request = Request(f"{self.file['server_api']}/v1/{path}", json.dumps(body).encode(), headers, method="PUT")
+        opener = build_opener(ProxyHandler({}), HTTPSHandler(context=ssl.create_default_context(cafile=self.ca)))
+        (await asyncio.to_thread(opener.open, request, timeout=PATIENCE)).close()
 
     async def welcomed(self, client, user: str, capabilities: bool = False):
         name, fields = await client.open(self.token(user), capabilities=capabilities)
@@ -486,6 +496,7 @@ async def run(schema, folder: Path, report) -> None:
             await changes(cluster, case, ann, welcome)
             await quotes(cluster, case, ann, welcome)
             await signals(cluster, case)
+            await hot_channels(cluster, case)
             await row_parts(cluster, case)
             await personal_list(cluster, case)
             await settings(cluster, case)

@@ -1,4 +1,4 @@
-"""What a client holds of a channel, by SPEC.md sections 5.2 and 5.3 alone, against the vectors of it.
+"""What a client holds of a channel, by SPEC.md sections 5.2, 5.3 and 6.8 alone, against the vectors of it.
 
 Entry by entry, the simple way: of each one that is held, up to where the changes to it are known. The rows of
 stretches that the vectors name are read off that.
@@ -28,6 +28,9 @@ class Timeline:
             if of is not None:
                 return
             self.enter(fields["epoch"])
+        if kind == "Skipped":
+            self.skipped(fields)
+            return
         if kind == "Versions":
             self.versions(fields, of)
         else:
@@ -53,6 +56,16 @@ class Timeline:
             known = self.known(seq) if seq in self.since else -1
             if known >= int(of["since"]) and changed.get((seq - 1) // BLOCK_ENTRIES, 0) <= known:
                 self.since[seq] = max(known, int(fields["head"]))
+
+    def skipped(self, fields: dict) -> None:
+        """SK-6.8-M7: cached entries stay current through the range, unless it may have changed them."""
+        prev, changed = int(fields["prev"]), set(map(int, fields["changed"]))
+        if fields["revalidate"]:
+            return
+        known = {seq: self.known(seq) for seq in self.since if seq <= prev}
+        for seq, since in known.items():
+            if since >= prev and seq not in changed:
+                self.since[seq] = max(since, int(fields["seq"]))
 
     def entry(self, entry):
         seq, target = int(entry["seq"]), int(entry["target"])
@@ -159,6 +172,8 @@ def rows(pairs):
 
 
 def end(kind, fields):
+    if kind == "Skipped":
+        return int(fields["seq"])
     return int(fields["entries"][-1]["seq"] if kind == "Deliver" else fields["head"])
 
 
