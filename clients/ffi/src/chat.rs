@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::client::Session;
 use crate::failure::Failure;
 use crate::log::LogEntry;
+use crate::presence::Audience;
 use crate::types::{Entry, Place};
 
 /// A snapshot of a channel view.
@@ -32,7 +33,8 @@ pub enum ChatRow {
     /// A message in its current state.
     Loaded { entry: LogEntry },
     /// The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
-    Gap { after: u64, before: u64 },
+    /// The edge has `skipped` about this many of them.
+    Gap { after: u64, before: u64, skipped: u64 },
 }
 
 /// A row of [`Shown`].
@@ -92,6 +94,7 @@ impl Chat {
                 throng_client::Row::NotLoaded(gap) => ChatRow::Gap {
                     after: gap.after.0,
                     before: gap.before.0,
+                    skipped: timeline.skipped(gap).unwrap_or(0),
                 },
             };
             timeline.rows().map(row).collect()
@@ -115,7 +118,7 @@ impl Chat {
         let ChatView { version, rows } = self.view()?;
         let rows = rows.into_iter().map(|row| match row {
             ChatRow::Loaded { entry } => Row::Message { entry: entry.into() },
-            ChatRow::Gap { after, before } => Row::NotLoaded { after, before },
+            ChatRow::Gap { after, before, .. } => Row::NotLoaded { after, before },
         });
         Ok(Shown {
             version,
@@ -130,6 +133,23 @@ impl Chat {
             biased;
             _ = open.wait_for(Option::is_none) => Err(Failure::closed("chat")),
             changed = chat.changed_since(version) => Ok(changed.map(drop)?),
+        }
+    }
+
+    /// Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
+    pub async fn audience(&self, last: Option<Audience>) -> Result<Audience, Failure> {
+        let mut audience = self.chat()?.audience();
+        loop {
+            let now = Audience::from(&*audience.borrow_and_update());
+            if last.as_ref() != Some(&now) {
+                return Ok(now);
+            }
+            let version = self.chat()?.version();
+            tokio::select! {
+                Ok(()) = audience.changed() => {}
+                // Only the rows report the end of the view.
+                changed = self.changed(version) => changed?,
+            }
         }
     }
 
@@ -154,7 +174,7 @@ impl Chat {
         self.chat.borrow().is_none()
     }
 
-    /// Closes the view, and fails any pending `next` or `changed`.
+    /// Closes the view, and fails any pending `next`, `changed` or `audience`.
     pub fn end(&self) {
         self.chat.send_replace(None);
     }

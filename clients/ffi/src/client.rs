@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use throng_client::{
-    ChannelId, ClientConfig, DeviceId, From, GroupId, LiveList, NameError, ReadUpTo, TokenError, TokenSource,
-    Trust, Ts, UserId, token_fn,
+    ChannelId, ClientConfig, DeviceId, From, GroupId, LiveList, NameError, ReadUpTo, SubscribeOptions,
+    TokenError, TokenSource, Trust, UserId, token_fn,
 };
 use throng_client_sqlite::SqliteStore;
 
@@ -74,6 +74,17 @@ pub enum Start {
     },
     /// After the position that an earlier run has consumed, if there is a store.
     Stored,
+}
+
+impl Start {
+    pub(crate) fn native(self) -> From {
+        match self {
+            Self::Head => From::Head,
+            Self::First => From::Start,
+            Self::After { place } => From::Position(place.into()),
+            Self::Stored => From::Stored,
+        }
+    }
 }
 
 /// One user's session.
@@ -165,24 +176,7 @@ impl Client {
 
     /// Subscribes to a channel.
     pub async fn subscribe(&self, group: String, channel: String, start: Start) -> Result<Entries, Failure> {
-        let from = match start {
-            Start::Head => From::Head,
-            Start::First => From::Start,
-            Start::After { place } => From::Position(place.into()),
-            Start::Stored => From::Stored,
-        };
-        self.subscribe_from(&group, &channel, from).await
-    }
-
-    /// Subscribes to the entries of a channel after a time in Unix milliseconds.
-    pub async fn subscribe_after_time(
-        &self,
-        group: String,
-        channel: String,
-        ts_ms: u64,
-    ) -> Result<Entries, Failure> {
-        self.subscribe_from(&group, &channel, From::Ts(Ts::end_of_millis(ts_ms)))
-            .await
+        self.subscribe_from(&group, &channel, start.native(), false).await
     }
 
     /// Receives the signals of all groups from now on. If the reader lags, the oldest ones are dropped.
@@ -199,9 +193,15 @@ impl Client {
 
     /// Opens a live view of a channel. Entries in the local store are available immediately.
     pub fn chat(&self, group: String, channel: String) -> Result<Chat, Failure> {
+        self.chat_with(group, channel, true)
+    }
+
+    /// Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
+    pub fn chat_with(&self, group: String, channel: String, allow_skip: bool) -> Result<Chat, Failure> {
         let (group, channel) = (GroupId::new(&group)?, ChannelId::new(&channel)?);
         let _inside = runtime()?.enter();
-        let chat = self.session.client.chat(&group, &channel)?;
+        let options = SubscribeOptions::interactive().allow_skip(allow_skip);
+        let chat = self.session.client.chat_with(&group, &channel, options)?;
         Ok(Chat::new(chat, Arc::clone(&self.session)))
     }
 
@@ -314,9 +314,19 @@ impl Client {
         })
     }
 
-    async fn subscribe_from(&self, group: &str, channel: &str, from: From) -> Result<Entries, Failure> {
+    pub(crate) async fn subscribe_from(
+        &self,
+        group: &str,
+        channel: &str,
+        from: From,
+        allow_skip: bool,
+    ) -> Result<Entries, Failure> {
         let (group, channel) = (GroupId::new(group)?, ChannelId::new(channel)?);
-        let subscription = self.session.client.subscribe(&group, &channel, from).await?;
+        let (client, options) = (
+            &self.session.client,
+            SubscribeOptions::default().allow_skip(allow_skip),
+        );
+        let subscription = client.subscribe_with(&group, &channel, from, options).await?;
         Ok(Entries::new(subscription, Arc::clone(&self.session)))
     }
 }

@@ -10,6 +10,7 @@ use crate::devices::{ListedDevice, Registration};
 use crate::log::{BlockVersions, EntryPage, Mentions, Outgoing, Reaction};
 use crate::members::{Heading, Member, MemberPage, Profile};
 use crate::notifications::{NotificationSettings, NotifyCommand, QuietHours};
+use crate::presence::OnlineState;
 use crate::push::ShownMessage;
 use crate::records::{ChannelUnread, Fence, GroupChannel, GroupUnread, MentionPage, Rights};
 use crate::types::{Ack, Place};
@@ -113,6 +114,8 @@ pub enum GroupCommand {
     },
     /// Looks up members by name; other users are omitted. Reply: `NamedMembers`.
     FindMembers { users: Vec<String> },
+    /// Checks whether members are online. Reply: `FoundOnline`, in the order of `users`.
+    ReadOnline { users: Vec<String> },
     /// Counts the members. Reply: `Counted`.
     MemberCount,
     /// Reads the title and topic. Reply: `FoundHeading`.
@@ -257,6 +260,9 @@ pub enum Reply {
     },
     NamedMembers {
         members: Vec<Member>,
+    },
+    FoundOnline {
+        states: Vec<OnlineState>,
     },
     FoundProfiles {
         profiles: Vec<Profile>,

@@ -58,13 +58,14 @@ impl Entries {
             return Ok(None);
         };
         subscription.confirm();
-        let Some(event) = subscription.recv_event().await else {
-            return subscription
-                .ended()
-                .map_or(Ok(None), |error| Err(error.clone().into()));
-        };
-        let event = StreamEvent::of_subscription(event, self.session.user().as_ref());
-        Ok(Some(latest.advance(event)))
+        while let Some(update) = subscription.recv_update().await {
+            if let Some(event) = StreamEvent::of_subscription(update, self.session.user().as_ref()) {
+                return Ok(Some(latest.advance(event)));
+            }
+        }
+        subscription
+            .ended()
+            .map_or(Ok(None), |error| Err(error.clone().into()))
     }
 }
 
@@ -95,6 +96,7 @@ impl Entries {
                 after,
                 up_to,
                 for_good,
+                ..
             } => Event::Missing {
                 after,
                 up_to,

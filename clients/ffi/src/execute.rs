@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::log::{EntryPage, Reaction, sorted};
 use crate::notifications::{self, QuietHours};
 use crate::types::{Ack, convert, parse, texts};
-use crate::{devices, members, push};
+use crate::{devices, members, presence, push};
 
 pub(crate) type Outcome = Result<Reply, Failure>;
 
@@ -135,6 +135,7 @@ async fn in_group(client: &Client, group: &GroupId, command: GroupCommand) -> Ou
             limit,
         } => members::page(client, group, channel, cursor, limit).await,
         C::FindMembers { users } => members::find(client, group, &users).await,
+        C::ReadOnline { users } => presence::online(client, group, &users).await,
         C::MemberCount => Ok(Reply::Counted {
             count: client.member_count(group).await?,
         }),

@@ -3,7 +3,7 @@
 //! A language may drop the result of a call that has already completed here. So a caller passes the number of the last
 //! event that it has received, and gets the latest event again if it has missed that one.
 
-use throng_client::{Position, UserId};
+use throng_client::{Event, Position, Update, UserId};
 
 use crate::log::LogEntry;
 use crate::types::Place;
@@ -30,10 +30,12 @@ pub enum StreamEvent {
     /// A subscription's next entry.
     Delivered { entry: LogEntry },
     /// A subscription skips a range. History has its entries, unless retention has removed them `for_good`.
+    /// `skip` is set if the edge has skipped them.
     Skipped {
         after: Place,
         up_to: Place,
         for_good: bool,
+        skip: Option<Skip>,
     },
     /// A received signal.
     Signalled { signal: Signal },
@@ -46,18 +48,66 @@ pub enum StreamEvent {
 }
 
 impl StreamEvent {
-    pub(crate) fn of_subscription(event: throng_client::Event, me: Option<&UserId>) -> Self {
-        let skipped = |from: Position, to: Position, for_good| Self::Skipped {
+    /// Returns nothing for an update that the bindings do not have.
+    pub(crate) fn of_subscription(update: Update, me: Option<&UserId>) -> Option<Self> {
+        let skipped = |from: Position, to: Position, for_good, skip| Self::Skipped {
             after: from.into(),
             up_to: to.into(),
             for_good,
+            skip,
         };
-        match event {
-            throng_client::Event::Delivery(delivery) => Self::Delivered {
+        Some(match update {
+            Update::Event(Event::Delivery(delivery)) => Self::Delivered {
                 entry: LogEntry::new(delivery.epoch, delivery.entry(), me),
             },
-            throng_client::Event::Reset { from, to } => skipped(from, to, false),
-            throng_client::Event::Gone { from, to } => skipped(from, to, true),
+            Update::Event(Event::Reset { from, to }) => skipped(from, to, false, None),
+            Update::Event(Event::Gone { from, to }) => skipped(from, to, true, None),
+            Update::Skipped(skip) => skipped(skip.from, skip.to, false, Some(skip.into())),
+            _ => return None,
+        })
+    }
+}
+
+/// Describes entries that an edge has skipped.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[non_exhaustive]
+pub struct Skip {
+    /// The reason.
+    pub reason: SkipReason,
+    /// The number of messages among them; an upper bound with `revalidate`.
+    pub messages: u32,
+    /// The earlier messages that they have changed.
+    pub changed: Vec<u64>,
+    /// Whether any earlier message may have changed.
+    pub revalidate: bool,
+}
+
+/// The reason why an edge has skipped entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
+#[non_exhaustive]
+pub enum SkipReason {
+    /// The channel is over its allowed rate.
+    Busy,
+    /// This client has fallen too far behind.
+    Slow,
+    /// The edge is overloaded.
+    Overload,
+    /// A reason that this build does not know.
+    Other,
+}
+
+impl From<throng_client::Skip> for Skip {
+    fn from(skip: throng_client::Skip) -> Self {
+        Self {
+            reason: match skip.reason {
+                throng_client::SkipReason::Busy => SkipReason::Busy,
+                throng_client::SkipReason::Slow => SkipReason::Slow,
+                throng_client::SkipReason::Overload => SkipReason::Overload,
+                _ => SkipReason::Other,
+            },
+            messages: skip.messages,
+            changed: skip.changed.iter().map(|seq| seq.0).collect(),
+            revalidate: skip.revalidate,
         }
     }
 }

@@ -233,15 +233,25 @@ class Driver:
     async def new_mentions(self, group: str, cursor: str = "") -> throng.MentionPage:
         return await self.client.new_mentions(group, cursor)
 
-    async def subscribe(self, group: str, channel: str, **options: Any) -> None:
+    async def online(self, group: str, users: list[str]) -> list[str]:
+        states = await self.client.online(group, users)
+        return [states[user].value for user in users]
+
+    async def subscribe(self, group: str, channel: str, allow_skip: bool = False, **options: Any) -> None:
         start = options.get("from", "head")
         after = None if isinstance(start, str) else time(start["ms"]) if "ms" in start else place(start)
-        entries = await self.client.subscribe(group, channel, after=after, first=start == "first")
+        entries = await self.client.subscribe(
+            group, channel, after=after, first=start == "first", allow_skip=allow_skip
+        )
         self.subscriptions[group, channel] = entries
 
         async def run() -> None:
-            async for entry in entries:
-                emit(event="entry", group=group, channel=channel, entry=entry)
+            async for event in entries.events():
+                if isinstance(event, Entry):
+                    emit(event="entry", group=group, channel=channel, entry=event)
+                elif skip := event.skip:
+                    skipped = {"after": event.after.seq, "up_to": event.up_to.seq, "messages": skip.messages}
+                    emit(event="skipped", group=group, channel=channel, reason=skip.reason.value, **skipped)
             if entries.end_reason:
                 emit(event="ended", group=group, channel=channel, code=entries.end_reason.code)
 
@@ -250,13 +260,19 @@ class Driver:
     async def unsubscribe(self, group: str, channel: str) -> None:
         await self.subscriptions.pop((group, channel)).close()
 
-    async def chat(self, group: str, channel: str) -> None:
+    async def chat(self, group: str, channel: str, allow_skip: bool = True) -> None:
         def show(rows: list[throng.Row]) -> None:
             self.gaps[group, channel] = [row for row in rows if isinstance(row, NotLoaded)]
-            emit(event="chat", group=group, channel=channel, messages=[row for row in rows if isinstance(row, Entry)])
+            messages = [row for row in rows if isinstance(row, Entry)]
+            skipped = sum(gap.skipped for gap in self.gaps[group, channel])
+            emit(event="chat", group=group, channel=channel, messages=messages, skipped=skipped)
 
-        self.chats[group, channel] = self.client.chat(group, channel)
+        self.chats[group, channel] = self.client.chat(group, channel, allow_skip=allow_skip)
         self.follow(self.chats[group, channel], show)
+
+    async def audience(self, group: str, channel: str) -> None:
+        audiences = self.chats[group, channel].audience()
+        self.follow(audiences, lambda now: emit(event="audience", group=group, channel=channel, **asdict(now)))
 
     async def load_older(self, group: str, channel: str) -> None:
         if gaps := self.gaps.get((group, channel)):

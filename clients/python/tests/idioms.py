@@ -41,6 +41,12 @@ async def streams_survive_cancellation_and_end_when_closed(ann: Client, bob: Cli
             assert (await anext(signals)).is_typing
         assert [signal async for signal in signals] == []
     assert [entry async for entry in entries] == [] and entries.end_reason is None
+    with bob.chat("idioms", "general") as chat:
+        audiences = chat.audience()
+        await cancel_wait(audiences)
+        while (await anext(audiences)).viewers != 1:
+            pass
+    assert [audience async for audience in audiences] == []
 
 
 async def times_and_kinds_have_types(ann: Client, bob: Client) -> None:
@@ -93,6 +99,8 @@ async def errors_name_the_argument_and_the_remedy(ann: Any) -> None:
         (TypeError, "`target`.*entry.place", lambda: ann.react(*at, 1, "👍")),
         (TypeError, "`place`.*entry.place", lambda: ann.has_read(*at, "1-1")),
         (TypeError, "`after`.*entry.place", lambda: ann.subscribe(*at, after=1)),
+        (TypeError, "`allow_skip`.*True or False", lambda: ann.subscribe(*at, allow_skip="yes")),
+        (TypeError, "`users`.*list of names", lambda: ann.online("idioms", "bob")),
         (TypeError, "`after`.*place.seq", lambda: ann.history(*at, after=head)),
         (TypeError, "`body`.*str or bytes", lambda: ann.send(*at, 5)),
         (TypeError, "`token`.*str.*not bytes", lambda: unchecked([edge], ca, ann_token.encode())),

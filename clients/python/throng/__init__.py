@@ -25,6 +25,8 @@ from ._messages import (
     Reaction,
     Row,
     Signal,
+    Skip,
+    SkipReason,
 )
 from ._notifications import (
     EffectiveLevel,
@@ -36,6 +38,7 @@ from ._notifications import (
     PushedMessage,
     QuietHours,
 )
+from ._presence import Audience, OnlineState
 from ._rate_limits import RateLimit
 from ._session import State, Status, Token, Unsent
 from ._streams import Chat, Entries, Stream
@@ -44,6 +47,7 @@ from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, M
 __all__ = [
     "Client",
     "Ack",
+    "Audience",
     "BlockVersions",
     "ChannelUnread",
     "Chat",
@@ -74,6 +78,7 @@ __all__ = [
     "NotificationSettings",
     "NotifyLevel",
     "NotifySetting",
+    "OnlineState",
     "Page",
     "Place",
     "Profile",
@@ -86,6 +91,8 @@ __all__ = [
     "Rights",
     "Row",
     "Signal",
+    "Skip",
+    "SkipReason",
     "State",
     "Status",
     "Stream",

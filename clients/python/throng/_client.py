@@ -40,6 +40,7 @@ from ._notifications import (
     listed_device,
     notification_settings,
 )
+from ._presence import OnlineState
 from ._rate_limits import RateLimit, rate_limit
 from ._session import State, Status, Token, TokenSource, Unsent
 from ._streams import Chat, Entries, Stream
@@ -403,13 +404,15 @@ class Client:
         after: Place | datetime | None = None,
         first: bool = False,
         stored: bool = False,
+        allow_skip: bool = False,
     ) -> Entries:
         """Subscribes to a channel, by default from its head. No entry committed after this returns is missed.
 
         `after` resumes after a position or a time, `first` starts at the first entry, and `stored` resumes where an
-        earlier run with the same `store` stopped.
+        earlier run with the same `store` stopped. With `allow_skip`, the edge may skip entries of a hot channel, and
+        `Entries.events` yields a `Missing` in their place.
         """
-        subscriber = owned(_native.Subscriber(self._started()))
+        subscriber = owned(_native.Subscriber(self._started(), native_flag("allow_skip", allow_skip)))
         try:
             with translated():
                 if isinstance(after, datetime):
@@ -423,10 +426,13 @@ class Client:
         self._delivered.pop((group, channel), None)
         return Entries(subscriber.take(), partial(self._delivered.__setitem__, (group, channel)))
 
-    def chat(self, group: str, channel: str) -> Chat:
-        """Opens a live view of a channel. Messages in the `store` are available at once, even offline."""
+    def chat(self, group: str, channel: str, *, allow_skip: bool = True) -> Chat:
+        """Opens a live view of a channel. Messages in the `store` are available at once, even offline.
+
+        In a hot channel the edge may skip messages, which leaves `NotLoaded` rows, unless `allow_skip` is false.
+        """
         with translated():
-            return Chat(self._started().chat(group, channel))
+            return Chat(self._started().chat_with(group, channel, native_flag("allow_skip", allow_skip)))
 
     async def signal(
         self,
@@ -573,6 +579,12 @@ class Client:
         """Returns those of `users` who are members, with their roles. Needs the permission `list_members`."""
         reply = await self._in_group(group, ffi.GroupCommand.FIND_MEMBERS(native_names("users", users)))
         return [_convert.member(one) for one in reply.members]
+
+    async def online(self, group: str, users: Iterable[str]) -> dict[str, OnlineState]:
+        """Returns by user whether 1 to 100 members are online. The group's presence must be visible."""
+        names = native_names("users", users)
+        reply = await self._in_group(group, ffi.GroupCommand.READ_ONLINE(names))
+        return {user: OnlineState[state.name] for user, state in zip(names, reply.states, strict=True)}
 
     # Profiles
 

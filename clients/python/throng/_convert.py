@@ -20,8 +20,11 @@ from ._messages import (
     Reaction,
     Row,
     Signal,
+    Skip,
+    SkipReason,
 )
 from ._notifications import effective_level
+from ._presence import Audience
 from ._time import from_millis
 from ._unread import ChannelUnread, GroupUnread, LastMessage, Listed, Mention, MentionPage
 
@@ -82,7 +85,17 @@ def versions(of: _native.BlockVersions) -> BlockVersions:
 def event(of: Any) -> Event:
     if isinstance(of, ffi.StreamEvent.DELIVERED):
         return entry(of.entry)
-    return Missing(place(of.after), place(of.up_to), for_good=of.for_good)
+    skip = None if of.skip is None else _skip(of.skip)
+    return Missing(place(of.after), place(of.up_to), for_good=of.for_good, skip=skip)
+
+
+def _skip(of: _native.Skip) -> Skip:
+    reason = SkipReason[of.reason.name]
+    return Skip(reason=reason, messages=of.messages, changed=tuple(of.changed), revalidate=of.revalidate)
+
+
+def audience(of: _native.Audience) -> Audience:
+    return Audience(typists=list(of.typists), typing=of.typing, viewers=of.viewers)
 
 
 def signal(event: Any) -> Signal:
@@ -103,7 +116,9 @@ def profile_change(event: Any) -> ProfileChange:
 
 
 def row(of: Any) -> Row:
-    return entry(of.entry) if isinstance(of, ffi.ChatRow.LOADED) else NotLoaded(of.after, of.before)
+    if isinstance(of, ffi.ChatRow.LOADED):
+        return entry(of.entry)
+    return NotLoaded(of.after, of.before, skipped=of.skipped)
 
 
 def listed(view: _native.ListView, *, include_hidden: bool) -> list[Listed]:

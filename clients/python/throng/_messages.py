@@ -157,6 +157,32 @@ class Page:
     """The sequence number of the oldest retained entry."""
 
 
+class SkipReason(Enum):
+    """The reason why an edge has skipped entries."""
+
+    BUSY = "busy"
+    """The channel is over its allowed rate."""
+    SLOW = "slow"
+    """This client has fallen too far behind."""
+    OVERLOAD = "overload"
+    """The edge is overloaded."""
+    OTHER = "other"
+    """A reason that this version of the SDK does not know."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Skip:
+    """Describes entries that an edge has skipped in a subscription with `allow_skip`."""
+
+    reason: SkipReason
+    messages: int
+    """The number of messages among them; an upper bound if `revalidate` is set."""
+    changed: tuple[int, ...]
+    """The sequence numbers of the earlier messages that they have changed. `Client.messages` fetches those."""
+    revalidate: bool
+    """Whether any earlier message may have changed. `Client.versions` finds the changed blocks."""
+
+
 @dataclass(unsafe_hash=True)
 class Missing:
     """A gap in a subscription. `Client.history` returns the skipped entries, unless `for_good` is set."""
@@ -164,6 +190,8 @@ class Missing:
     after: Place
     up_to: Place
     for_good: bool = field(kw_only=True)
+    skip: Skip | None = field(default=None, kw_only=True)
+    """Set if the edge has skipped the range, which needs `allow_skip`."""
 
 
 Event: TypeAlias = Entry | Missing
@@ -176,6 +204,8 @@ class NotLoaded:
 
     after: int
     before: int
+    skipped: int = field(default=0, kw_only=True)
+    """The approximate number of messages that the edge has skipped here, for a label such as "120 messages skipped"."""
 
 
 Row: TypeAlias = Entry | NotLoaded

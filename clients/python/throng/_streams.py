@@ -1,6 +1,6 @@
 """Async iterators over live data. Cancelling a wait loses no event."""
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Generic, Self, TypeVar
 
 from . import _convert, _native
@@ -8,6 +8,7 @@ from ._arguments import native_place
 from ._errors import Error, from_failure, translated
 from ._fork import is_owned, owned
 from ._messages import Entry, Event, NotLoaded, Place, Row
+from ._presence import Audience
 
 T = TypeVar("T")
 
@@ -115,6 +116,10 @@ class Chat:
     def __aiter__(self) -> AsyncIterator[list[Row]]:
         return _Rows(self._chat)
 
+    def audience(self) -> AsyncIterator[Audience]:
+        """Yields the channel's typists and viewers, at once and after each change. Ends like the rows."""
+        return _Audiences(self._chat)
+
     async def load_older(self, gap: NotLoaded) -> None:
         """Loads the newest messages of an unloaded range. Call it when the user scrolls up to the range."""
         with translated():
@@ -157,11 +162,31 @@ class _Rows:
         return self
 
     async def __anext__(self) -> list[Row]:
-        try:
-            view = await self._chat.next(self._version)
-        except _native.Failure as failure:
-            if self._chat.is_closed():
-                raise StopAsyncIteration from None
-            raise from_failure(failure) from None
+        view = await _update(self._chat, self._chat.next(self._version))
         self._version = view.version
         return [_convert.row(row) for row in view.rows]
+
+
+class _Audiences:
+    """One loop over a chat's audience; see `_Rows`."""
+
+    def __init__(self, chat: Any) -> None:
+        self._chat = chat
+        self._last: _native.Audience | None = None
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Audience:
+        self._last = await _update(self._chat, self._chat.audience(self._last))
+        return _convert.audience(self._last)
+
+
+async def _update(chat: Any, update: Awaitable[Any]) -> Any:
+    """Awaits an update of a chat, and ends the iteration if the chat is closed."""
+    try:
+        return await update
+    except _native.Failure as failure:
+        if chat.is_closed():
+            raise StopAsyncIteration from None
+        raise from_failure(failure) from None

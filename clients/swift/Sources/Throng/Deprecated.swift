@@ -58,7 +58,7 @@ extension Client {
     }
 
     /// Opens a live view of a channel.
-    @available(*, deprecated, renamed: "chat(group:channel:)")
+    @available(*, deprecated, message: "use chat(group:channel:)")
     public func chat(_ group: String, _ channel: String) throws -> Chat {
         try chat(group: group, channel: channel)
     }

@@ -4,6 +4,7 @@
 
 mod devices;
 mod groups;
+mod hot;
 mod lists;
 mod messages;
 mod notifications;
@@ -147,7 +148,7 @@ fn all_sdks_use_every_feature_and_see_each_other() {
     if released.is_none() {
         messages::send_with_push_options(&cast, &hall);
     }
-    messages::signal(&cast, &hall);
+    messages::signal(&cast);
     messages::target(&cast, &hall);
     messages::change(&cast, &hall);
     messages::read_history(&cast);
@@ -163,6 +164,8 @@ fn all_sdks_use_every_feature_and_see_each_other() {
         people::list_members(&cast);
         people::set_profiles(&cast);
         people::set_titles(&cast);
+        hot::read_online(&cast);
+        hot::skip_and_type(&cast);
         push::review(&cast);
         notifications::set_levels(&cast);
         notifications::lower(&cast);

@@ -22,7 +22,8 @@ pub async fn handle(client: &Client, streams: &mut Streams, request: Arguments<'
     match request.text("op") {
         "subscribe" => streams.subscribe(request).await?,
         "unsubscribe" => streams.unsubscribe(&request.key()?).await,
-        "chat" => streams.open_chat(request.key()?)?,
+        "chat" => streams.open_chat(request)?,
+        "audience" => streams.follow_audience(request.key()?)?,
         "load_older" => streams.load(&request.key()?, Direction::Before).await?,
         "load_newer" => streams.load(&request.key()?, Direction::After).await?,
         "channel_list" => streams.follow_list()?,
@@ -139,6 +140,7 @@ async fn of_group(client: &Client, request: Arguments<'_>) -> Result<Value> {
                 .find_members(group, &request.names("users", UserId::new)?)
                 .await?,
         ),
+        "online" => online(client, request).await?,
         "group_profile" => heading(&client.group_profile(group).await?),
         "set_group_profile" => client
             .set_group_profile(group, heading_update(request))
@@ -158,6 +160,15 @@ async fn member_page(client: &Client, request: Arguments<'_>) -> Result<Value> {
     }
     let page = client.members(&request.group()?, query).await?;
     Ok(json!({"members": members(&page.members), "next": page.next, "count": page.count}))
+}
+
+async fn online(client: &Client, request: Arguments<'_>) -> Result<Value> {
+    let users = request.names("users", UserId::new)?;
+    let states = client.online(&request.group()?, &users).await?;
+    Ok(states
+        .into_iter()
+        .map(|state| format!("{state:?}").to_lowercase())
+        .collect())
 }
 
 async fn of_channel(client: &Client, request: Arguments<'_>) -> Result<Value> {

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
-use throng_client::{ChannelId, Chat, Client, Direction, From, GroupId, ListItem, Timeline, Ts};
+use throng_client::{
+    ChannelId, Chat, Client, Direction, Event, From, GroupId, ListItem, SubscribeOptions, Timeline, Ts,
+    Update,
+};
 use tokio::task::JoinHandle;
 
 use crate::json::{self, Arguments};
@@ -62,19 +65,15 @@ impl Streams {
                 None => From::Position(request.position("from")?),
             },
         };
-        let mut entries = self.client.subscribe(&key.0, &key.1, from).await?;
+        let options = SubscribeOptions::default().allow_skip(request.flag("allow_skip"));
+        let mut entries = self.client.subscribe_with(&key.0, &key.1, from, options).await?;
         let channel = key.clone();
         let task = tokio::spawn(async move {
-            while let Some(delivery) = entries.recv().await {
-                print_event(
-                    "entry",
-                    &channel,
-                    "entry",
-                    json::entry(delivery.epoch, &delivery.entry()),
-                );
+            while let Some(update) = entries.recv_update().await {
+                print_update(&channel, update);
             }
             if let Some(error) = entries.ended() {
-                print_event("ended", &channel, "code", error.code_name().into());
+                print_event("ended", &channel, json!({"code": error.code_name()}));
             }
         });
         self.subscriptions.insert(key, task);
@@ -89,22 +88,36 @@ impl Streams {
         }
     }
 
-    pub fn open_chat(&mut self, key: Key) -> Result<()> {
-        let chat = Arc::new(self.client.chat(&key.0, &key.1)?);
+    pub fn open_chat(&mut self, request: Arguments<'_>) -> Result<()> {
+        let key = request.key()?;
+        let chat = Arc::new(if request.0["allow_skip"] == false {
+            let options = SubscribeOptions::interactive().allow_skip(false);
+            self.client.chat_with(&key.0, &key.1, options)?
+        } else {
+            self.client.chat(&key.0, &key.1)?
+        });
         self.chats.insert(key.clone(), Arc::clone(&chat));
-        let messages = |timeline: &Timeline| -> Value {
-            timeline
-                .messages()
-                .map(|entry| json::entry(timeline.epoch(), entry))
-                .collect()
-        };
         tokio::spawn(async move {
             loop {
                 let version = chat.version();
-                print_event("chat", &key, "messages", chat.show(messages));
+                print_event("chat", &key, chat.show(view));
                 if chat.changed_since(version).await.is_err() {
                     break;
                 }
+            }
+        });
+        Ok(())
+    }
+
+    pub fn follow_audience(&self, key: Key) -> Result<()> {
+        let mut audience = self.chats.get(&key).context("the chat is not open")?.audience();
+        audience.mark_changed();
+        tokio::spawn(async move {
+            while audience.changed().await.is_ok() {
+                let now = audience.borrow_and_update();
+                let typists = json::names(&now.typists);
+                let fields = json!({"typists": typists, "typing": now.typing, "viewers": now.viewers});
+                print_event("audience", &key, fields);
             }
         });
         Ok(())
@@ -133,10 +146,36 @@ impl Streams {
     }
 }
 
-fn print_event(name: &str, (group, channel): &Key, field: &str, value: Value) {
-    let mut event = json!({"event": name, "group": group.as_str(), "channel": channel.as_str()});
-    event[field] = value;
+fn print_event(name: &str, (group, channel): &Key, mut event: Value) {
+    event["event"] = name.into();
+    event["group"] = group.as_str().into();
+    event["channel"] = channel.as_str().into();
     println!("{event}");
+}
+
+fn print_update(channel: &Key, update: Update) {
+    match update {
+        Update::Event(Event::Delivery(delivery)) => {
+            let entry = json::entry(delivery.epoch, &delivery.entry());
+            print_event("entry", channel, json!({"entry": entry}));
+        }
+        Update::Skipped(skip) => {
+            let (after, up_to, reason) = (skip.from.seq.0, skip.to.seq.0, skip.reason.name());
+            let fields = json!({"after": after, "up_to": up_to, "reason": reason, "messages": skip.messages});
+            print_event("skipped", channel, fields);
+        }
+        _ => {}
+    }
+}
+
+fn view(timeline: &Timeline) -> Value {
+    let messages = timeline.messages();
+    let messages: Value = messages
+        .map(|entry| json::entry(timeline.epoch(), entry))
+        .collect();
+    let gaps = timeline.not_loaded().into_iter();
+    let skipped: u64 = gaps.filter_map(|gap| timeline.skipped(gap)).sum();
+    json!({"messages": messages, "skipped": skipped})
 }
 
 fn list_row(item: ListItem<'_>) -> Value {

@@ -8,8 +8,8 @@ extension Client {
     /// With `includingHidden`, the hidden channels follow the visible ones.
     public func channelList(includingHidden: Bool = false) -> Snapshots<[ListedChannel]> {
         let list = native.channels()
-        return Snapshots { version in
-            let view = try await list.next(version: version)
+        return Snapshots { last in
+            let view = try await list.next(version: last?.version)
             return (view.version, view.rows.filter { includingHidden || !$0.isHidden }.map(ListedChannel.init))
         } end: {
             list.end()

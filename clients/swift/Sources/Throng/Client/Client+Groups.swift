@@ -89,4 +89,12 @@ extension Client {
         }
         return members.map(Member.init)
     }
+
+    /// Returns by user whether 1 to 100 members are online. The group's presence must be visible.
+    public func online(group: String, users: [String]) async throws -> [String: OnlineState] {
+        guard case .foundOnline(let states) = try await submit(.readOnline(users: users), group) else {
+            throw ThrongError.unexpected
+        }
+        return Dictionary(zip(users, states.map(OnlineState.init))) { first, _ in first }
+    }
 }

@@ -4,22 +4,28 @@ internal import ThrongFFI
 // Subscriptions, chat views and history.
 extension Client {
     /// Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed.
-    public func subscribe(group: String, channel: String, from start: Start = .head) async throws -> Subscription {
-        try await subscription(group, channel) { [native] in
-            try await native.subscribe(group: group, channel: channel, start: start.native)
+    /// With `allowSkip`, the edge may skip entries of a hot channel, and a ``Gap`` takes their place.
+    public func subscribe(
+        group: String, channel: String, from start: Start = .head, allowSkip: Bool = false
+    ) async throws -> Subscription {
+        try await subscription(group, channel, allowSkip) {
+            try await $0.open(group: group, channel: channel, start: start.native)
         }
     }
 
     /// Subscribes to a channel's entries that were stored after a time.
-    public func subscribe(group: String, channel: String, after date: Date) async throws -> Subscription {
-        try await subscription(group, channel) { [native] in
-            try await native.subscribeAfterTime(group: group, channel: channel, tsMs: date.unixMilliseconds())
+    public func subscribe(
+        group: String, channel: String, after date: Date, allowSkip: Bool = false
+    ) async throws -> Subscription {
+        try await subscription(group, channel, allowSkip) {
+            try await $0.openAfterTime(group: group, channel: channel, tsMs: date.unixMilliseconds())
         }
     }
 
     /// Opens a live view of a channel. Messages in the store are available at once, even offline.
-    public func chat(group: String, channel: String) throws -> Chat {
-        Chat(try translated { try native.chat(group: group, channel: channel) })
+    /// In a hot channel the edge may skip messages, which leaves `notLoaded` rows, unless `allowSkip` is false.
+    public func chat(group: String, channel: String, allowSkip: Bool = true) throws -> Chat {
+        Chat(try translated { try native.chatWith(group: group, channel: channel, allowSkip: allowSkip) })
     }
 
     /// Reads the entries before a sequence number; by default, the newest. A `limit` of 0 uses the cluster's default.
@@ -107,11 +113,13 @@ extension Client {
     /// The library cannot withdraw a cancelled attempt, which occupies the channel until the cluster responds. So the
     /// attempts of one channel take turns, and each ends a subscription that its caller no longer waits for.
     private func subscription(
-        _ group: String, _ channel: String, _ open: @escaping @Sendable () async throws -> ThrongFFI.Entries
+        _ group: String, _ channel: String, _ allowSkip: Bool,
+        _ open: @escaping @Sendable (ThrongFFI.Subscriber) async throws -> Void
     ) async throws -> Subscription {
         // Cancelling the caller terminates the stream.
         let (results, caller) = AsyncStream<Result<ThrongFFI.Entries, any Error>>.makeStream()
         let isAbandoned = Locked(false)
+        let subscriber = ThrongFFI.Subscriber(client: native, allowSkip: allowSkip)
         caller.onTermination = { _ in isAbandoned.withLock { $0 = true } }
         attempts.withLock { attempts in
             let previous = attempts[group]?[channel]
@@ -119,7 +127,8 @@ extension Client {
                 await previous?.value
                 if isAbandoned.withLock({ $0 }) { return }
                 do {
-                    let entries = try await open()
+                    try await open(subscriber)
+                    guard let entries = subscriber.take() else { throw ThrongError.unexpected }
                     if case .terminated = caller.yield(.success(entries)) { await entries.end() }
                 } catch {
                     caller.yield(.failure(error))

@@ -3,6 +3,8 @@ internal import ThrongFFI
 /// A live view of a channel, for a UI. Edits, recalls and reactions are applied to its messages.
 public final class Chat: Sendable {
     private let native: ThrongFFI.Chat
+    /// The skipped messages in the gaps of the newest snapshot, by the sequence number after the gap.
+    private let skips = Locked<[UInt64: UInt64]>([:])
 
     init(_ native: ThrongFFI.Chat) {
         self.native = native
@@ -11,13 +13,30 @@ public final class Chat: Sendable {
     /// The rows to display, oldest first: first from the local store, then a full snapshot after each change.
     /// Cancelling the iterating task closes the view.
     public var rows: Snapshots<[Row]> {
-        Snapshots { [native] version in
-            let view = try await native.next(version: version)
+        Snapshots { [native, skips] last in
+            let view = try await native.next(version: last?.version)
+            skips.withLock { skips in
+                skips.removeAll()
+                for case .gap(_, let before, let skipped) in view.rows { skips[before] = skipped }
+            }
             return (view.version, view.rows.map(Row.init))
         } end: { [native] in
             native.end()
         }
     }
+
+    /// The channel's typists and viewers, at once and after each change. Cancelling the iterating task closes the view.
+    public var audience: Snapshots<Audience> {
+        Snapshots { [native] last in
+            (0, Audience(try await native.audience(last: last?.snapshot.native)))
+        } end: { [native] in
+            native.end()
+        }
+    }
+
+    /// The approximate number of messages that the edge has skipped in a `notLoaded` row of the newest ``rows``,
+    /// for a label such as "120 messages skipped".
+    public func skipped(before: UInt64) -> UInt64 { skips.withLock { $0[before] ?? 0 } }
 
     /// Loads older messages. Call it with the `before` of a `notLoaded` row when the user scrolls up to it.
     public func loadOlder(before: UInt64) async throws {
@@ -45,7 +64,7 @@ public enum Row: Hashable, Sendable {
     init(_ native: ChatRow) {
         switch native {
         case .loaded(let entry): self = .message(entry: Entry(entry))
-        case .gap(let after, let before): self = .notLoaded(after: after, before: before)
+        case .gap(let after, let before, _): self = .notLoaded(after: after, before: before)
         }
     }
 }

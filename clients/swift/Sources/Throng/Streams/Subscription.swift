@@ -61,8 +61,8 @@ public final class Subscription: AsyncSequence, Sendable {
         case .delivered(let entry):
             onDelivery(Place(entry.place))
             return .entry(Entry(entry))
-        case .skipped(let after, let upTo, let forGood):
-            return .gap(Gap(after: Place(after), upTo: Place(upTo), isPermanent: forGood))
+        case .skipped(let after, let upTo, let forGood, let skip):
+            return .gap(Gap(after: Place(after), upTo: Place(upTo), isPermanent: forGood, skip: skip.map(Skip.init)))
         default:
             throw ThrongError.unexpected
         }
@@ -77,4 +77,42 @@ public struct Gap: Hashable, Sendable {
     public let upTo: Place
     /// Whether retention has removed the entries. Otherwise they can be read from history.
     public let isPermanent: Bool
+    /// Set if the edge has skipped the range, which needs `allowSkip`.
+    public let skip: Skip?
+}
+
+/// Describes entries that an edge has skipped in a subscription with `allowSkip`.
+public struct Skip: Hashable, Sendable {
+    /// The reason why an edge has skipped entries.
+    public enum Reason: String, Hashable, Sendable {
+        /// The channel is over its allowed rate.
+        case busy
+        /// This client has fallen too far behind.
+        case slow
+        /// The edge is overloaded.
+        case overload
+        /// A reason that this version of the SDK does not know.
+        case other
+    }
+
+    /// The reason.
+    public let reason: Reason
+    /// The number of messages among the entries; an upper bound if `revalidate` is set.
+    public let messages: UInt32
+    /// The sequence numbers of the earlier messages that the entries have changed.
+    public let changed: [UInt64]
+    /// Whether any earlier message may have changed. `versions` finds the changed blocks.
+    public let revalidate: Bool
+
+    init(_ native: ThrongFFI.Skip) {
+        switch native.reason {
+        case .busy: reason = .busy
+        case .slow: reason = .slow
+        case .overload: reason = .overload
+        case .other: reason = .other
+        }
+        messages = native.messages
+        changed = native.changed
+        revalidate = native.revalidate
+    }
 }

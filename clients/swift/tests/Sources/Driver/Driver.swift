@@ -122,6 +122,10 @@ final class Driver {
             return ["members": page.members.map(json), "next": page.next, "count": page.count] as Object
         case "member_count": return try await client.memberCount(group: group)
         case "find_members": return try await client.findMembers(group: group, users: a.required("users")).map(json)
+        case "online":
+            let users: [String] = a.required("users")
+            let states = try await client.online(group: group, users: users)
+            return users.compactMap { states[$0]?.rawValue }
         case "group_profile": return json(try await client.groupProfile(group: group))
         case "set_group_profile": try await client.setGroupProfile(group: group, title: a["title"], topic: a["topic"])
         default: return try await inChannel(op, a, group, a.channel)
@@ -190,7 +194,9 @@ final class Driver {
             let task = subscriptions.removeValue(forKey: [group, channel])
             task?.cancel()
             try await task?.value
-        case "chat": follow(try client.chat(group: group, channel: channel), group, channel)
+        case "chat":
+            follow(try client.chat(group: group, channel: channel, allowSkip: a["allow_skip"] ?? true), group, channel)
+        case "audience": followAudience(group, channel)
         case "load_older", "load_newer":
             guard let chat = chats[[group, channel]] else { fatalError("\(channel) has no chat") }
             for case .notLoaded(let after, let before) in try await chat.rows.first(where: { @Sendable _ in true })
@@ -235,19 +241,32 @@ final class Driver {
     }
 
     private func subscribe(_ a: Arguments, _ group: String, _ channel: String) async throws -> Subscription {
+        let allowSkip: Bool = a["allow_skip"] ?? false
         guard let from = a.object("from") else {
             return try await client.subscribe(
-                group: group, channel: channel, from: a["from"] == "first" ? .first : .head)
+                group: group, channel: channel, from: a["from"] == "first" ? .first : .head, allowSkip: allowSkip)
         }
-        if let date = from.date("ms") { return try await client.subscribe(group: group, channel: channel, after: date) }
-        return try await client.subscribe(group: group, channel: channel, from: .after(place: a.place("from")))
+        if let date = from.date("ms") {
+            return try await client.subscribe(group: group, channel: channel, after: date, allowSkip: allowSkip)
+        }
+        return try await client.subscribe(
+            group: group, channel: channel, from: .after(place: a.place("from")), allowSkip: allowSkip)
     }
 
     private func follow(_ subscription: Subscription, _ group: String, _ channel: String) {
         subscriptions[[group, channel]] = Task.detached {
             do {
-                for try await case .entry(let entry) in subscription {
-                    emit(["event": "entry", "group": group, "channel": channel, "entry": json(entry)])
+                for try await event in subscription {
+                    switch event {
+                    case .entry(let entry):
+                        emit(["event": "entry", "group": group, "channel": channel, "entry": json(entry)])
+                    case .gap(let gap):
+                        guard let skip = gap.skip else { continue }
+                        emit([
+                            "event": "skipped", "group": group, "channel": channel, "after": gap.after.seq,
+                            "up_to": gap.upTo.seq, "reason": skip.reason.rawValue, "messages": skip.messages,
+                        ])
+                    }
                 }
             } catch let error as ThrongError {
                 emit(["event": "ended", "group": group, "channel": channel, "code": error.code])
@@ -261,7 +280,21 @@ final class Driver {
             for try await rows in chat.rows {
                 var messages: [Object] = []
                 for case .message(let entry) in rows { messages.append(json(entry)) }
-                emit(["event": "chat", "group": group, "channel": channel, "messages": messages])
+                var skipped: UInt64 = 0
+                for case .notLoaded(_, let before) in rows { skipped += chat.skipped(before: before) }
+                emit(["event": "chat", "group": group, "channel": channel, "messages": messages, "skipped": skipped])
+            }
+        }
+    }
+
+    private func followAudience(_ group: String, _ channel: String) {
+        guard let chat = chats[[group, channel]] else { fatalError("\(channel) has no chat") }
+        Task.detached {
+            for try await audience in chat.audience {
+                emit([
+                    "event": "audience", "group": group, "channel": channel, "typists": audience.typists,
+                    "typing": audience.typing, "viewers": audience.viewers,
+                ])
             }
         }
     }

@@ -45,6 +45,7 @@ final class ClientTests: XCTestCase {
         try await cancelAfterFirstElement(of: client.state)
         try await cancelAfterFirstElement(of: client.channelList())
         try await cancelAfterFirstElement(of: client.chat(group: group, channel: "general").rows)
+        try await cancelAfterFirstElement(of: client.chat(group: group, channel: "general").audience)
 
         let signals = Task { [signals = client.signals()] in for await _ in signals {} }
         signals.cancel()

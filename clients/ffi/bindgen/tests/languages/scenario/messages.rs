@@ -109,10 +109,17 @@ pub fn send_with_push_options(cast: &Cast, hall: &Hall) {
     }
 }
 
-/// Typing and custom signals.
-pub fn signal(cast: &Cast, hall: &Hall) {
+/// Typing and custom signals. Each peer types in a channel of its own, because an edge names at most three typists.
+pub fn signal(cast: &Cast) {
+    let desk = |peer: &Peer| json!({"group": TOWN, "channel": format!("desk-{}", peer.user)});
+    for peer in &cast.peers {
+        cast.channel(&format!("desk-{}", peer.user));
+    }
+    for (peer, reader) in cast.all_pairs() {
+        reader.call("subscribe", &with(&desk(peer), json!({"from": "head"})));
+    }
     for (peer, next) in cast.pairs() {
-        peer.call("typing", &hall.at);
+        peer.call("typing", &desk(peer));
         let ring = json!({"group": TOWN, "content_type": "call", "text": "ring"});
         peer.call(
             "signal",
@@ -123,9 +130,10 @@ pub fn signal(cast: &Cast, hall: &Hall) {
     }
     for (peer, reader) in cast.all_pairs() {
         reader.event(&with(
-            &hall.at,
+            &desk(peer),
             json!({"event": "signal", "sender": peer.user, "typing": true}),
         ));
+        reader.call("unsubscribe", &desk(peer));
     }
 }
 

@@ -166,6 +166,13 @@ impl Peer {
         events.remove(found.unwrap_or_default())
     }
 
+    /// Whether such an event has arrived by now. It is not consumed.
+    pub fn has_event(&self, wanted: &Value, holds: impl Fn(&Value) -> bool) -> bool {
+        let mut events = self.events.borrow_mut();
+        events.extend(self.lines.try_iter());
+        events.iter().any(|event| matches(event, wanted) && holds(event))
+    }
+
     /// Discards the events so far, so that only later ones can match.
     pub fn forget_events(&self) {
         self.call("state", &json!({}));

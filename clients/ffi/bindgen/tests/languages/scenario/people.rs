@@ -189,7 +189,7 @@ pub fn set_titles(cast: &Cast) {
 /// An edge of `524a827` has neither members nor profiles.
 pub fn are_not_supported(cast: &Cast) {
     let args = json!({"group": TOWN, "channel": "hall", "user": "mayor", "users": ["mayor"], "title": "x", "display_name": "x"});
-    let members = ["members", "member_count", "find_members"];
+    let members = ["members", "member_count", "find_members", "online"];
     let users = ["profile", "profiles", "set_profile"];
     let groups = [
         "group_profile",

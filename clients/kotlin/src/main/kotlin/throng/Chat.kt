@@ -23,6 +23,17 @@ class Chat internal constructor(
             }
         }
 
+    /** The channel's typists and viewers, at once and after each change. Completes or fails like [rows]. */
+    val audience: Flow<Audience> =
+        flow {
+            var last: throng.ffi.Audience? = null
+            while (true) {
+                val next = awaitedUnless({ native.isClosed() || isClientClosed() }) { native.audience(last) } ?: break
+                last = next
+                emit(next.translated())
+            }
+        }
+
     /** Loads the newest messages of an unloaded range into [rows]. Call it when the user scrolls up to the range. */
     suspend fun loadOlder(gap: Row.NotLoaded): Unit = awaited { native.load(gap.before.toULong(), false) }
 
@@ -50,11 +61,19 @@ sealed interface Row {
     data class NotLoaded(
         val after: Long,
         val before: Long,
-    ) : Row
+        /** The approximate number of messages that the edge has skipped here, for a label such as "120 messages skipped". */
+        val skipped: Long = 0,
+    ) : Row {
+        @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+        constructor(after: Long, before: Long) : this(after, before, 0)
+
+        @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+        fun copy(after: Long = this.after, before: Long = this.before) = copy(after, before, skipped)
+    }
 }
 
 private fun ChatRow.translated(): Row =
     when (this) {
         is ChatRow.Loaded -> Row.Message(Entry(entry))
-        is ChatRow.Gap -> Row.NotLoaded(after.toLong(), before.toLong())
+        is ChatRow.Gap -> Row.NotLoaded(after.toLong(), before.toLong(), skipped.toLong())
     }

@@ -299,16 +299,23 @@ class Client(
 
     // Live events
 
-    /** Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed. */
-    suspend fun subscribe(group: String, channel: String, from: From = From.Now): Subscription =
-        subscription { it.open(group, channel, from.native()) }
+    /**
+     * Subscribes to a channel's entries, as a bot would. No entry committed after this returns is missed. With [allowSkip], the edge
+     * may skip entries of a hot channel, and [Subscription.events] emits a [Missing] in their place.
+     */
+    suspend fun subscribe(group: String, channel: String, from: From = From.Now, allowSkip: Boolean = false): Subscription =
+        subscription(allowSkip) { it.open(group, channel, from.native()) }
 
     /** Subscribes to a channel's entries, starting with those that follow a time. */
-    suspend fun subscribe(group: String, channel: String, after: Instant): Subscription =
-        subscription { it.openAfterTime(group, channel, after.native()) }
+    suspend fun subscribe(group: String, channel: String, after: Instant, allowSkip: Boolean = false): Subscription =
+        subscription(allowSkip) { it.openAfterTime(group, channel, after.native()) }
 
-    /** Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. */
-    fun chat(group: String, channel: String): Chat = Chat(translated { native.chat(group, channel) }) { isClosed }
+    /**
+     * Opens a live view of a channel. Messages in the [store][Client] are available at once, even offline. In a hot channel the edge
+     * may skip messages, which leaves [Row.NotLoaded] rows, unless [allowSkip] is false.
+     */
+    fun chat(group: String, channel: String, allowSkip: Boolean = true): Chat =
+        Chat(translated { native.chatWith(group, channel, allowSkip) }) { isClosed }
 
     /**
      * Sends an ephemeral event of up to 1 KB to the current subscribers of a channel or, if [channel] is null, of the group.
@@ -427,6 +434,13 @@ class Client(
     /** Returns those of [users] who are members, with their roles. Needs the permission `list_members`. */
     suspend fun findMembers(group: String, users: Collection<String>): List<Member> =
         (request(group, GroupCommand.FindMembers(users.toList())) as Reply.NamedMembers).members.map { it.translated() }
+
+    /** Returns by user whether 1 to 100 members are online. The group's presence must be visible. */
+    suspend fun online(group: String, users: Collection<String>): Map<String, OnlineState> {
+        val names = users.toList()
+        val reply = request(group, GroupCommand.ReadOnline(names)) as Reply.FoundOnline
+        return names.zip(reply.states.map { it.translated() }).toMap()
+    }
 
     // Profiles
 
@@ -552,6 +566,12 @@ class Client(
     @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
     suspend fun modify(group: String, channel: String, target: Place, text: String): Ack = modify(group, channel, target, text, null)
 
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    suspend fun subscribe(group: String, channel: String, from: From = From.Now): Subscription = subscribe(group, channel, from, false)
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    fun chat(group: String, channel: String): Chat = chat(group, channel, true)
+
     // Calls of the native library
 
     /** Queues the request on the caller's thread, before the first suspension: after it, calls run on a pool in any order. */
@@ -585,8 +605,8 @@ class Client(
         if (fence.pending.isNotEmpty()) onPending(Fence(fence.pending, fence.more.toInt()))
     }
 
-    private suspend fun subscription(open: suspend (Subscriber) -> Unit): Subscription =
-        Subscriber(native).use { subscriber ->
+    private suspend fun subscription(allowSkip: Boolean, open: suspend (Subscriber) -> Unit): Subscription =
+        Subscriber(native, allowSkip).use { subscriber ->
             awaited { open(subscriber) }
             Subscription(checkNotNull(subscriber.take()))
         }

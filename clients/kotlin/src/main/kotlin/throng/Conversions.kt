@@ -99,6 +99,25 @@ internal fun throng.ffi.Member.translated() = Member(user, roles)
 
 internal fun throng.ffi.MemberPage.translated() = MemberPage(members.map { it.translated() }, next, count.toLong())
 
+internal fun throng.ffi.OnlineState.translated() =
+    when (this) {
+        throng.ffi.OnlineState.ONLINE -> OnlineState.ONLINE
+        throng.ffi.OnlineState.OFFLINE -> OnlineState.OFFLINE
+        throng.ffi.OnlineState.UNKNOWN -> OnlineState.UNKNOWN
+    }
+
+internal fun throng.ffi.Audience.translated() = Audience(typists, typing.toInt(), viewers?.toInt())
+
+internal fun throng.ffi.Skip.translated() = Skip(reason.translated(), messages.toLong(), changed.map { it.toLong() }, revalidate)
+
+private fun throng.ffi.SkipReason.translated() =
+    when (this) {
+        throng.ffi.SkipReason.BUSY -> SkipReason.BUSY
+        throng.ffi.SkipReason.SLOW -> SkipReason.SLOW
+        throng.ffi.SkipReason.OVERLOAD -> SkipReason.OVERLOAD
+        throng.ffi.SkipReason.OTHER -> SkipReason.OTHER
+    }
+
 internal fun throng.ffi.Profile.translated() = Profile(user, displayName, avatarUrl, data)
 
 internal fun throng.ffi.Heading.translated() = Heading(title, topic)

@@ -94,7 +94,41 @@ data class Missing(
     val after: Place,
     val upTo: Place,
     val forGood: Boolean,
-) : Event
+    /** Set if the edge has skipped the range, which needs `allowSkip`. */
+    val skip: Skip? = null,
+) : Event {
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    constructor(after: Place, upTo: Place, forGood: Boolean) : this(after, upTo, forGood, null)
+
+    @Deprecated(FOR_COMPILED_CALLERS, level = DeprecationLevel.HIDDEN)
+    fun copy(after: Place = this.after, upTo: Place = this.upTo, forGood: Boolean = this.forGood) = copy(after, upTo, forGood, skip)
+}
+
+/** Describes entries that an edge has skipped in a subscription with `allowSkip`. */
+data class Skip(
+    val reason: SkipReason,
+    /** The number of messages among them; an upper bound if [revalidate] is set. */
+    val messages: Long,
+    /** The sequence numbers of the earlier messages that they have changed. [Client.messages] fetches those. */
+    val changed: List<Long>,
+    /** Whether any earlier message may have changed. [Client.versions] finds the changed blocks. */
+    val revalidate: Boolean,
+)
+
+/** The reason why an edge has skipped entries. */
+enum class SkipReason {
+    /** The channel is over its allowed rate. */
+    BUSY,
+
+    /** This client has fallen too far behind. */
+    SLOW,
+
+    /** The edge is overloaded. */
+    OVERLOAD,
+
+    /** A reason that this version of the SDK does not know. */
+    OTHER,
+}
 
 /** The type of an entry. */
 enum class Kind {

@@ -112,6 +112,6 @@ private suspend fun CancellationException.isTruncation(): Boolean {
 private fun StreamEvent.translated(): Event? =
     when (this) {
         is StreamEvent.Delivered -> Entry(entry)
-        is StreamEvent.Skipped -> Missing(after.translated(), upTo.translated(), forGood)
+        is StreamEvent.Skipped -> Missing(after.translated(), upTo.translated(), forGood, skip?.translated())
         else -> null
     }

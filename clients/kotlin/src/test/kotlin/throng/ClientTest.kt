@@ -203,8 +203,11 @@ class ClientTest {
                 }
                 // One that is closed ends, and the channel may be opened again at once.
                 val ending = async { screens[0].rows.toList() }
+                val audiences = async { screens[1].audience.toList() }
+                screens[1].audience.first { it.viewers == 1 }
                 screens.forEach { it.close() }
                 ending.await()
+                audiences.await()
                 fay.chat("screens", "general").use { it.until("two") }
                 assertEquals(
                     "two",

@@ -39,6 +39,7 @@ import throng.MemberPage
 import throng.Mention
 import throng.MentionPage
 import throng.Mentions
+import throng.Missing
 import throng.NotificationReview
 import throng.NotificationSettings
 import throng.NotifyLevel
@@ -135,6 +136,7 @@ private class Driver(
                 "members" -> client.members(group, optional("channel"), optional("cursor"), limit)
                 "member_count" -> client.memberCount(group)
                 "find_members" -> client.findMembers(group, list("users"))
+                "online" -> client.online(group, list("users")).let { states -> list("users").map { states.getValue(it).name.lowercase() } }
                 "profile" -> client.profile(text("user"))
                 "profiles" -> client.profiles(list("users"))
                 "set_profile" -> client.setProfile(optional("display_name"), optional("avatar_url"), optional("data"))
@@ -190,7 +192,8 @@ private class Driver(
             "versions" -> versions(channel)
             "subscribe" -> subscribe(channel)
             "unsubscribe" -> subscriptions.remove(group to channel)?.unsubscribe()
-            "chat" -> chat(group, channel)
+            "chat" -> chat(group, channel, optional("allow_skip") != "false")
+            "audience" -> audience(group, channel)
             "load_older" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadOlder(it) }
             "load_newer" -> gaps[group to channel]?.let { chats.getValue(group to channel).loadNewer(it) }
             "typing" -> client.typing(group, channel)
@@ -238,26 +241,45 @@ private class Driver(
 
     private suspend fun Arguments.subscribe(channel: String) {
         val time = nested("from")?.time("ms")
+        val allowSkip = flag("allow_skip")
         val subscription =
             when {
-                time != null -> client.subscribe(group, channel, after = time)
-                nested("from") != null -> client.subscribe(group, channel, From.After(place("from")))
-                else -> client.subscribe(group, channel, if (optional("from") == "first") From.First else From.Now)
+                time != null -> client.subscribe(group, channel, time, allowSkip)
+                nested("from") != null -> client.subscribe(group, channel, From.After(place("from")), allowSkip)
+                else -> client.subscribe(group, channel, if (optional("from") == "first") From.First else From.Now, allowSkip)
             }
         subscriptions[group to channel] = subscription
         val source = arrayOf("group" to group, "channel" to channel)
-        val entries = subscription.entries.onCompletion { subscription.endReason?.let { report("event" to "ended", *source, "code" to it.code) } }
-        follow(entries) { report("event" to "entry", *source, "entry" to it) }
+        val events = subscription.events.onCompletion { subscription.endReason?.let { report("event" to "ended", *source, "code" to it.code) } }
+        follow(events) { event ->
+            when (event) {
+                is Entry -> report("event" to "entry", *source, "entry" to event)
+                is Missing -> reportSkip(event, source)
+            }
+        }
     }
 
-    private fun chat(group: String, channel: String) {
-        val chat = client.chat(group, channel)
+    private fun reportSkip(gap: Missing, source: Array<Pair<String, String>>) {
+        val skip = gap.skip ?: return
+        val range = arrayOf("after" to gap.after.seq, "up_to" to gap.upTo.seq)
+        report("event" to "skipped", *source, *range, "reason" to skip.reason.name.lowercase(), "messages" to skip.messages)
+    }
+
+    private fun chat(group: String, channel: String, allowSkip: Boolean) {
+        val chat = client.chat(group, channel, allowSkip)
         chats[group to channel] = chat
         follow(chat.rows) { rows ->
             gaps[group to channel] = rows.filterIsInstance<Row.NotLoaded>().firstOrNull()
-            report("event" to "chat", "group" to group, "channel" to channel, "messages" to rows.filterIsInstance<Row.Message>().map { it.entry })
+            val messages = rows.filterIsInstance<Row.Message>().map { it.entry }
+            val skipped = rows.filterIsInstance<Row.NotLoaded>().sumOf { it.skipped }
+            report("event" to "chat", "group" to group, "channel" to channel, "messages" to messages, "skipped" to skipped)
         }
     }
+
+    private fun audience(group: String, channel: String) =
+        follow(chats.getValue(group to channel).audience) { (typists, typing, viewers) ->
+            report("event" to "audience", "group" to group, "channel" to channel, "typists" to typists, "typing" to typing, "viewers" to viewers)
+        }
 }
 
 private class Arguments(
