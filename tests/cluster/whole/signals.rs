@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use throng_client::{
-    ChannelId, Client, Code, From, GroupId, Signal, Signalled, Signals, Subscription, UserId,
+    ChannelId, Client, Code, From, GroupId, Signal, Signalled, Signals, SubscribeOptions, Subscription,
+    UserId,
 };
 use throng_cluster::sdk::connect;
 use throng_cluster::status;
@@ -77,13 +78,14 @@ async fn town(folder: &std::path::Path) -> Town {
 async fn who_is_online_hears_members_and_the_app_and_the_log_knows_nothing_of_it() {
     let folder = tempfile::tempdir().expect("a folder");
     let _system = up(folder.path(), 2);
+    let town = town(folder.path()).await;
     let Town {
         group,
         hall,
         ann,
         bob,
         ..
-    } = &town(folder.path()).await;
+    } = &town;
     let (mut to_ann, mut to_bob) = (ann.signals(), bob.signals());
     let typing = until_heard(&mut to_bob, "typing", async || {
         let typing = Signal::new("typing").body("…");
@@ -110,8 +112,48 @@ async fn who_is_online_hears_members_and_the_app_and_the_log_knows_nothing_of_it
         let notice = notice.await;
         assert_eq!((notice.sender_number.0, &notice.body[..]), (0, &b"soon"[..]));
     }
+    typing_crosses_edges(folder.path(), &town).await;
     let ack = ann.send(group, hall, "the first entry").await.expect("stored");
     assert_eq!(ack.seq.0, 1, "signals take no place in the log");
+}
+
+/// Ann's typing reaches Bob's plain subscription as a signal, and a third viewer as an audience.
+async fn typing_crosses_edges(folder: &std::path::Path, town: &Town) {
+    let Town {
+        group,
+        hall,
+        ann,
+        bob,
+        ..
+    } = town;
+    let eve = connect(&throng(), folder, "eve", 1).await.expect("connected");
+    eve.join(group).await.expect("joined");
+    let options = SubscribeOptions::default().audience(true);
+    let subscription = eve.subscribe_with(group, hall, From::Head, options).await;
+    let subscription = subscription.expect("begins");
+    let (mut audience, mut to_bob) = (subscription.audience(), bob.signals());
+    let types = async || {
+        ann.signal(group, Some(hall), Signal::typing())
+            .await
+            .expect("accepted")
+    };
+    assert_eq!(
+        until_heard(&mut to_bob, "typing", &types).await.sender.as_str(),
+        "ann"
+    );
+    let seen = async {
+        loop {
+            let seen = audience.wait_for(|seen| seen.typing == 1 && seen.viewers == Some(3));
+            if let Ok(seen) = timeout(ATTEMPT, seen).await {
+                return seen.expect("the client is open").typists.clone();
+            }
+            types().await;
+        }
+    };
+    let typists = timeout(PATIENCE, seen)
+        .await
+        .expect("the audience names a typist");
+    assert_eq!(typists, [UserId::new("ann").expect("valid")]);
 }
 
 /// The session shards of a cluster, one of which knows bob.
