@@ -41,6 +41,7 @@ mod pacing;
 mod package;
 mod pages;
 mod phone;
+mod policies;
 mod profiles;
 mod push;
 mod python;

@@ -15,19 +15,19 @@ use throng_cluster::system::blocking;
 use throng_protocol::code::Code;
 use tokio::time::{interval, timeout};
 
-use crate::throng;
+use crate::{policies, throng};
 
 /// How long a notice, or the end of an erasure, may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The output of `throng ctl`, also if it fails.
-fn ctl(cluster: &Path, args: &[&str]) -> Value {
+pub fn ctl(cluster: &Path, args: &[&str]) -> Value {
     let cluster = cluster.display().to_string();
     let output = blocking(|| throng().run([&["ctl"], args, &["--cluster", &cluster]].concat()));
     serde_json::from_slice(&output.expect("runs").stdout).unwrap_or_default()
 }
 
-fn api(cluster: &Path, method: &str, path: &str, body: &Value) -> Value {
+pub fn api(cluster: &Path, method: &str, path: &str, body: &Value) -> Value {
     let response = ctl(
         cluster,
         &["api", method, &format!("/v1/{path}"), &body.to_string()],
@@ -39,7 +39,7 @@ fn api(cluster: &Path, method: &str, path: &str, body: &Value) -> Value {
     response
 }
 
-fn user(name: &str) -> UserId {
+pub fn user(name: &str) -> UserId {
     UserId::new(name).expect("valid")
 }
 
@@ -53,7 +53,7 @@ fn title(title: &str) -> HeadingUpdate {
 
 /// Asserts a refusal with this code and a message that contains `text`.
 #[track_caller]
-fn assert_refused<T: Debug>(result: Result<T, RequestError>, code: Code, text: &str) {
+pub fn assert_refused<T: Debug>(result: Result<T, RequestError>, code: Code, text: &str) {
     let error = result.expect_err("refused");
     assert!(error.code == Some(code) && error.text.contains(text), "{error:?}");
 }
@@ -92,10 +92,13 @@ async fn profiles_need_version_3_and_the_consent_of_the_app_and_notify_their_rea
     let refusal = ctl(&cluster, &["api", "GET", "/v1/settings"]);
     assert_eq!(refusal["error"]["name"], "not_supported", "{refusal}");
     rate_limits_are_refused_and_deletions_do_without(&cluster);
+    policies::refused_at_version_2(&cluster, &ann).await;
     blocking(|| binary.finish_upgrade(&cluster)).expect("finished");
 
     user_profiles(&cluster, &ann, &bob).await;
     titles(&cluster, &ann, &bob).await;
+    policies::delivery(&cluster, &ann, &bob).await;
+    policies::presence(&cluster, &ann, &bob).await;
     erasure(&cluster, &bob).await;
 }
 
