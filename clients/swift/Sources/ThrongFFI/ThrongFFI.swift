@@ -960,12 +960,17 @@ public func FfiConverterTypeChannels_lower(_ value: Channels) -> UInt64 {
 public protocol ChatProtocol: AnyObject, Sendable {
     
     /**
+     * Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
+     */
+    func audience(last: Audience?) async throws  -> Audience
+    
+    /**
      * Waits until the view differs from the snapshot `version`. An error is final.
      */
     func changed(version: UInt64) async throws 
     
     /**
-     * Closes the view, and fails any pending `next` or `changed`.
+     * Closes the view, and fails any pending `next`, `changed` or `audience`.
      */
     func end() 
     
@@ -1052,6 +1057,26 @@ open class Chat: ChatProtocol, @unchecked Sendable {
 
     
     /**
+     * Returns the typists and viewers as soon as they differ from `last`. An error is final. Cancel-safe.
+     */
+open func audience(last: Audience?)async throws  -> Audience  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_throng_ffi_fn_method_chat_audience(
+                    self.uniffiCloneHandle(),
+                    FfiConverterOptionTypeAudience.lower(last)
+                )
+            },
+            pollFunc: ffi_throng_ffi_rust_future_poll_rust_buffer,
+            completeFunc: ffi_throng_ffi_rust_future_complete_rust_buffer,
+            freeFunc: ffi_throng_ffi_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeAudience_lift,
+            errorHandler: FfiConverterTypeFailure_lift
+        )
+}
+    
+    /**
      * Waits until the view differs from the snapshot `version`. An error is final.
      */
 open func changed(version: UInt64)async throws   {
@@ -1072,7 +1097,7 @@ open func changed(version: UInt64)async throws   {
 }
     
     /**
-     * Closes the view, and fails any pending `next` or `changed`.
+     * Closes the view, and fails any pending `next`, `changed` or `audience`.
      */
 open func end()  {try! rustCall() {
     uniffi_throng_ffi_fn_method_chat_end(
@@ -1239,6 +1264,11 @@ public protocol ClientProtocol: AnyObject, Sendable {
     func chat(group: String, channel: String) throws  -> Chat
     
     /**
+     * Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
+     */
+    func chatWith(group: String, channel: String, allowSkip: Bool) throws  -> Chat
+    
+    /**
      * Closes the session and notifies the edge.
      */
     func disconnect() async 
@@ -1303,11 +1333,6 @@ public protocol ClientProtocol: AnyObject, Sendable {
      * Subscribes to a channel.
      */
     func subscribe(group: String, channel: String, start: Start) async throws  -> Entries
-    
-    /**
-     * Subscribes to the entries of a channel after a time in Unix milliseconds.
-     */
-    func subscribeAfterTime(group: String, channel: String, tsMs: UInt64) async throws  -> Entries
     
     /**
      * Takes the unacknowledged messages of an earlier run. The first call returns all of them.
@@ -1455,6 +1480,20 @@ open func chat(group: String, channel: String)throws  -> Chat  {
             self.uniffiCloneHandle(),
         FfiConverterString.lower(group),
         FfiConverterString.lower(channel),$0
+    )
+})
+}
+    
+    /**
+     * Like `chat`. Without `allow_skip`, the view receives every entry of a hot channel.
+     */
+open func chatWith(group: String, channel: String, allowSkip: Bool)throws  -> Chat  {
+    return try  FfiConverterTypeChat_lift(try rustCallWithError(FfiConverterTypeFailure_lift) {
+    uniffi_throng_ffi_fn_method_client_chat_with(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(group),
+        FfiConverterString.lower(channel),
+        FfiConverterBool.lower(allowSkip),$0
     )
 })
 }
@@ -1673,26 +1712,6 @@ open func subscribe(group: String, channel: String, start: Start)async throws  -
                 uniffi_throng_ffi_fn_method_client_subscribe(
                     self.uniffiCloneHandle(),
                     FfiConverterString.lower(group),FfiConverterString.lower(channel),FfiConverterTypeStart_lower(start)
-                )
-            },
-            pollFunc: ffi_throng_ffi_rust_future_poll_u64,
-            completeFunc: ffi_throng_ffi_rust_future_complete_u64,
-            freeFunc: ffi_throng_ffi_rust_future_free_u64,
-            liftFunc: FfiConverterTypeEntries_lift,
-            errorHandler: FfiConverterTypeFailure_lift
-        )
-}
-    
-    /**
-     * Subscribes to the entries of a channel after a time in Unix milliseconds.
-     */
-open func subscribeAfterTime(group: String, channel: String, tsMs: UInt64)async throws  -> Entries  {
-    return
-        try  await uniffiRustCallAsync(
-            rustFutureFunc: {
-                uniffi_throng_ffi_fn_method_client_subscribe_after_time(
-                    self.uniffiCloneHandle(),
-                    FfiConverterString.lower(group),FfiConverterString.lower(channel),FfiConverterUInt64.lower(tsMs)
                 )
             },
             pollFunc: ffi_throng_ffi_rust_future_poll_u64,
@@ -2317,7 +2336,7 @@ public protocol SubscriberProtocol: AnyObject, Sendable {
     func `open`(group: String, channel: String, start: Start) async throws 
     
     /**
-     * Like [`Client::subscribe_after_time`].
+     * Subscribes to the entries after a time in Unix milliseconds.
      */
     func openAfterTime(group: String, channel: String, tsMs: UInt64) async throws 
     
@@ -2370,13 +2389,14 @@ open class Subscriber: SubscriberProtocol, @unchecked Sendable {
         return try! rustCall { uniffi_throng_ffi_fn_clone_subscriber(self.handle, $0) }
     }
     /**
-     * Creates a subscriber without a subscription.
+     * Creates a subscriber without a subscription. With `allow_skip`, the edge may skip entries of a hot channel.
      */
-public convenience init(client: Client) {
+public convenience init(client: Client, allowSkip: Bool) {
     let handle =
         try! rustCall() {
     uniffi_throng_ffi_fn_constructor_subscriber_new(
-        FfiConverterTypeClient_lower(client),$0
+        FfiConverterTypeClient_lower(client),
+        FfiConverterBool.lower(allowSkip),$0
     )
 }
     self.init(unsafeFromHandle: handle)
@@ -2415,7 +2435,7 @@ open func `open`(group: String, channel: String, start: Start)async throws   {
 }
     
     /**
-     * Like [`Client::subscribe_after_time`].
+     * Subscribes to the entries after a time in Unix milliseconds.
      */
 open func openAfterTime(group: String, channel: String, tsMs: UInt64)async throws   {
     return
@@ -2951,6 +2971,85 @@ public func FfiConverterTypeAck_lift(_ buf: RustBuffer) throws -> Ack {
 #endif
 public func FfiConverterTypeAck_lower(_ value: Ack) -> RustBuffer {
     return FfiConverterTypeAck.lower(value)
+}
+
+
+/**
+ * The typists and viewers of a channel.
+ */
+public struct Audience: Equatable, Hashable {
+    /**
+     * Up to three of the other users who are typing.
+     */
+    public let typists: [String]
+    /**
+     * The approximate number of other users who are typing, including the named ones.
+     */
+    public let typing: UInt32
+    /**
+     * The approximate number of subscribed sessions, if it is known.
+     */
+    public let viewers: UInt32?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Up to three of the other users who are typing.
+         */typists: [String], 
+        /**
+         * The approximate number of other users who are typing, including the named ones.
+         */typing: UInt32, 
+        /**
+         * The approximate number of subscribed sessions, if it is known.
+         */viewers: UInt32?) {
+        self.typists = typists
+        self.typing = typing
+        self.viewers = viewers
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension Audience: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeAudience: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Audience {
+        return
+            try Audience(
+                typists: FfiConverterSequenceString.read(from: &buf), 
+                typing: FfiConverterUInt32.read(from: &buf), 
+                viewers: FfiConverterOptionUInt32.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Audience, into buf: inout [UInt8]) {
+        FfiConverterSequenceString.write(value.typists, into: &buf)
+        FfiConverterUInt32.write(value.typing, into: &buf)
+        FfiConverterOptionUInt32.write(value.viewers, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAudience_lift(_ buf: RustBuffer) throws -> Audience {
+    return try FfiConverterTypeAudience.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAudience_lower(_ value: Audience) -> RustBuffer {
+    return FfiConverterTypeAudience.lower(value)
 }
 
 
@@ -6984,6 +7083,95 @@ public func FfiConverterTypeSignal_lower(_ value: Signal) -> RustBuffer {
 
 
 /**
+ * Describes entries that an edge has skipped.
+ */
+public struct Skip: Equatable, Hashable {
+    /**
+     * The reason.
+     */
+    public let reason: SkipReason
+    /**
+     * The number of messages among them; an upper bound with `revalidate`.
+     */
+    public let messages: UInt32
+    /**
+     * The earlier messages that they have changed.
+     */
+    public let changed: [UInt64]
+    /**
+     * Whether any earlier message may have changed.
+     */
+    public let revalidate: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The reason.
+         */reason: SkipReason, 
+        /**
+         * The number of messages among them; an upper bound with `revalidate`.
+         */messages: UInt32, 
+        /**
+         * The earlier messages that they have changed.
+         */changed: [UInt64], 
+        /**
+         * Whether any earlier message may have changed.
+         */revalidate: Bool) {
+        self.reason = reason
+        self.messages = messages
+        self.changed = changed
+        self.revalidate = revalidate
+    }
+
+    
+
+    
+}
+
+#if compiler(>=6)
+extension Skip: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSkip: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Skip {
+        return
+            try Skip(
+                reason: FfiConverterTypeSkipReason.read(from: &buf), 
+                messages: FfiConverterUInt32.read(from: &buf), 
+                changed: FfiConverterSequenceUInt64.read(from: &buf), 
+                revalidate: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Skip, into buf: inout [UInt8]) {
+        FfiConverterTypeSkipReason.write(value.reason, into: &buf)
+        FfiConverterUInt32.write(value.messages, into: &buf)
+        FfiConverterSequenceUInt64.write(value.changed, into: &buf)
+        FfiConverterBool.write(value.revalidate, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSkip_lift(_ buf: RustBuffer) throws -> Skip {
+    return try FfiConverterTypeSkip.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSkip_lower(_ value: Skip) -> RustBuffer {
+    return FfiConverterTypeSkip.lower(value)
+}
+
+
+/**
  * The unread count of a channel.
  */
 public struct Unread: Equatable, Hashable {
@@ -7603,8 +7791,9 @@ public enum ChatRow: Equatable, Hashable {
     )
     /**
      * The range between two sequence numbers may contain messages; [`Chat::load`] fills it.
+     * The edge has `skipped` about this many of them.
      */
-    case gap(after: UInt64, before: UInt64
+    case gap(after: UInt64, before: UInt64, skipped: UInt64
     )
 
 
@@ -7630,7 +7819,7 @@ public struct FfiConverterTypeChatRow: FfiConverterRustBuffer {
         case 1: return .loaded(entry: try FfiConverterTypeLogEntry.read(from: &buf)
         )
         
-        case 2: return .gap(after: try FfiConverterUInt64.read(from: &buf), before: try FfiConverterUInt64.read(from: &buf)
+        case 2: return .gap(after: try FfiConverterUInt64.read(from: &buf), before: try FfiConverterUInt64.read(from: &buf), skipped: try FfiConverterUInt64.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -7646,10 +7835,11 @@ public struct FfiConverterTypeChatRow: FfiConverterRustBuffer {
             FfiConverterTypeLogEntry.write(entry, into: &buf)
             
         
-        case let .gap(after,before):
+        case let .gap(after,before,skipped):
             writeInt(&buf, Int32(2))
             FfiConverterUInt64.write(after, into: &buf)
             FfiConverterUInt64.write(before, into: &buf)
+            FfiConverterUInt64.write(skipped, into: &buf)
             
         }
     }
@@ -8471,6 +8661,11 @@ public enum GroupCommand: Equatable, Hashable {
     case findMembers(users: [String]
     )
     /**
+     * Checks whether members are online. Reply: `FoundOnline`, in the order of `users`.
+     */
+    case readOnline(users: [String]
+    )
+    /**
      * Counts the members. Reply: `Counted`.
      */
     case memberCount
@@ -8537,11 +8732,14 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
         case 13: return .findMembers(users: try FfiConverterSequenceString.read(from: &buf)
         )
         
-        case 14: return .memberCount
+        case 14: return .readOnline(users: try FfiConverterSequenceString.read(from: &buf)
+        )
         
-        case 15: return .readProfile
+        case 15: return .memberCount
         
-        case 16: return .setProfile(title: try FfiConverterOptionString.read(from: &buf), topic: try FfiConverterOptionString.read(from: &buf)
+        case 16: return .readProfile
+        
+        case 17: return .setProfile(title: try FfiConverterOptionString.read(from: &buf), topic: try FfiConverterOptionString.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -8620,16 +8818,21 @@ public struct FfiConverterTypeGroupCommand: FfiConverterRustBuffer {
             FfiConverterSequenceString.write(users, into: &buf)
             
         
-        case .memberCount:
+        case let .readOnline(users):
             writeInt(&buf, Int32(14))
+            FfiConverterSequenceString.write(users, into: &buf)
+            
         
-        
-        case .readProfile:
+        case .memberCount:
             writeInt(&buf, Int32(15))
         
         
-        case let .setProfile(title,topic):
+        case .readProfile:
             writeInt(&buf, Int32(16))
+        
+        
+        case let .setProfile(title,topic):
+            writeInt(&buf, Int32(17))
             FfiConverterOptionString.write(title, into: &buf)
             FfiConverterOptionString.write(topic, into: &buf)
             
@@ -8986,6 +9189,92 @@ public func FfiConverterTypeNotifyCommand_lower(_ value: NotifyCommand) -> RustB
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
 /**
+ * Whether a user has an open session.
+ */
+
+public enum OnlineState: Equatable, Hashable {
+    
+    /**
+     * The user has one.
+     */
+    case online
+    /**
+     * The user has none.
+     */
+    case offline
+    /**
+     * The user is not a member, or the cluster cannot determine the state.
+     */
+    case unknown
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension OnlineState: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeOnlineState: FfiConverterRustBuffer {
+    typealias SwiftType = OnlineState
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> OnlineState {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .online
+        
+        case 2: return .offline
+        
+        case 3: return .unknown
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: OnlineState, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .online:
+            writeInt(&buf, Int32(1))
+        
+        
+        case .offline:
+            writeInt(&buf, Int32(2))
+        
+        
+        case .unknown:
+            writeInt(&buf, Int32(3))
+        
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOnlineState_lift(_ buf: RustBuffer) throws -> OnlineState {
+    return try FfiConverterTypeOnlineState.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOnlineState_lower(_ value: OnlineState) -> RustBuffer {
+    return FfiConverterTypeOnlineState.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
  * The result of a command.
  */
 
@@ -9013,6 +9302,8 @@ public enum Reply: Equatable, Hashable {
     case foundMembers(page: MemberPage
     )
     case namedMembers(members: [Member]
+    )
+    case foundOnline(states: [OnlineState]
     )
     case foundProfiles(profiles: [Profile]
     )
@@ -9092,37 +9383,40 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
         case 12: return .namedMembers(members: try FfiConverterSequenceTypeMember.read(from: &buf)
         )
         
-        case 13: return .foundProfiles(profiles: try FfiConverterSequenceTypeProfile.read(from: &buf)
+        case 13: return .foundOnline(states: try FfiConverterSequenceTypeOnlineState.read(from: &buf)
         )
         
-        case 14: return .foundHeading(heading: try FfiConverterTypeHeading.read(from: &buf)
+        case 14: return .foundProfiles(profiles: try FfiConverterSequenceTypeProfile.read(from: &buf)
         )
         
-        case 15: return .foundPlace(place: try FfiConverterOptionTypePlace.read(from: &buf)
+        case 15: return .foundHeading(heading: try FfiConverterTypeHeading.read(from: &buf)
         )
         
-        case 16: return .foundEntries(page: try FfiConverterTypeEntryPage.read(from: &buf)
+        case 16: return .foundPlace(place: try FfiConverterOptionTypePlace.read(from: &buf)
         )
         
-        case 17: return .foundVersions(versions: try FfiConverterTypeBlockVersions.read(from: &buf)
+        case 17: return .foundEntries(page: try FfiConverterTypeEntryPage.read(from: &buf)
         )
         
-        case 18: return .foundHidden(epoch: try FfiConverterUInt32.read(from: &buf), seqs: try FfiConverterSequenceUInt64.read(from: &buf)
+        case 18: return .foundVersions(versions: try FfiConverterTypeBlockVersions.read(from: &buf)
         )
         
-        case 19: return .foundDraft(body: try FfiConverterData.read(from: &buf)
+        case 19: return .foundHidden(epoch: try FfiConverterUInt32.read(from: &buf), seqs: try FfiConverterSequenceUInt64.read(from: &buf)
         )
         
-        case 20: return .foundExpansion(expansion: try FfiConverterDictionaryStringString.read(from: &buf), reactions: try FfiConverterSequenceTypeReaction.read(from: &buf)
+        case 20: return .foundDraft(body: try FfiConverterData.read(from: &buf)
         )
         
-        case 21: return .foundNotifications(settings: try FfiConverterTypeNotificationSettings.read(from: &buf)
+        case 21: return .foundExpansion(expansion: try FfiConverterDictionaryStringString.read(from: &buf), reactions: try FfiConverterSequenceTypeReaction.read(from: &buf)
         )
         
-        case 22: return .foundDevices(devices: try FfiConverterSequenceTypeListedDevice.read(from: &buf)
+        case 22: return .foundNotifications(settings: try FfiConverterTypeNotificationSettings.read(from: &buf)
         )
         
-        case 23: return .reviewed(obsolete: try FfiConverterSequenceUInt64.read(from: &buf), badge: try FfiConverterUInt64.read(from: &buf)
+        case 23: return .foundDevices(devices: try FfiConverterSequenceTypeListedDevice.read(from: &buf)
+        )
+        
+        case 24: return .reviewed(obsolete: try FfiConverterSequenceUInt64.read(from: &buf), badge: try FfiConverterUInt64.read(from: &buf)
         )
         
         default: throw UniffiInternalError.unexpectedEnumCase
@@ -9192,60 +9486,65 @@ public struct FfiConverterTypeReply: FfiConverterRustBuffer {
             FfiConverterSequenceTypeMember.write(members, into: &buf)
             
         
-        case let .foundProfiles(profiles):
+        case let .foundOnline(states):
             writeInt(&buf, Int32(13))
+            FfiConverterSequenceTypeOnlineState.write(states, into: &buf)
+            
+        
+        case let .foundProfiles(profiles):
+            writeInt(&buf, Int32(14))
             FfiConverterSequenceTypeProfile.write(profiles, into: &buf)
             
         
         case let .foundHeading(heading):
-            writeInt(&buf, Int32(14))
+            writeInt(&buf, Int32(15))
             FfiConverterTypeHeading.write(heading, into: &buf)
             
         
         case let .foundPlace(place):
-            writeInt(&buf, Int32(15))
+            writeInt(&buf, Int32(16))
             FfiConverterOptionTypePlace.write(place, into: &buf)
             
         
         case let .foundEntries(page):
-            writeInt(&buf, Int32(16))
+            writeInt(&buf, Int32(17))
             FfiConverterTypeEntryPage.write(page, into: &buf)
             
         
         case let .foundVersions(versions):
-            writeInt(&buf, Int32(17))
+            writeInt(&buf, Int32(18))
             FfiConverterTypeBlockVersions.write(versions, into: &buf)
             
         
         case let .foundHidden(epoch,seqs):
-            writeInt(&buf, Int32(18))
+            writeInt(&buf, Int32(19))
             FfiConverterUInt32.write(epoch, into: &buf)
             FfiConverterSequenceUInt64.write(seqs, into: &buf)
             
         
         case let .foundDraft(body):
-            writeInt(&buf, Int32(19))
+            writeInt(&buf, Int32(20))
             FfiConverterData.write(body, into: &buf)
             
         
         case let .foundExpansion(expansion,reactions):
-            writeInt(&buf, Int32(20))
+            writeInt(&buf, Int32(21))
             FfiConverterDictionaryStringString.write(expansion, into: &buf)
             FfiConverterSequenceTypeReaction.write(reactions, into: &buf)
             
         
         case let .foundNotifications(settings):
-            writeInt(&buf, Int32(21))
+            writeInt(&buf, Int32(22))
             FfiConverterTypeNotificationSettings.write(settings, into: &buf)
             
         
         case let .foundDevices(devices):
-            writeInt(&buf, Int32(22))
+            writeInt(&buf, Int32(23))
             FfiConverterSequenceTypeListedDevice.write(devices, into: &buf)
             
         
         case let .reviewed(obsolete,badge):
-            writeInt(&buf, Int32(23))
+            writeInt(&buf, Int32(24))
             FfiConverterSequenceUInt64.write(obsolete, into: &buf)
             FfiConverterUInt64.write(badge, into: &buf)
             
@@ -9785,6 +10084,102 @@ public func FfiConverterTypeSessionState_lower(_ value: SessionState) -> RustBuf
 // Note that we don't yet support `indirect` for enums.
 // See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
 /**
+ * The reason why an edge has skipped entries.
+ */
+
+public enum SkipReason: Equatable, Hashable {
+    
+    /**
+     * The channel is over its allowed rate.
+     */
+    case busy
+    /**
+     * This client has fallen too far behind.
+     */
+    case slow
+    /**
+     * The edge is overloaded.
+     */
+    case overload
+    /**
+     * A reason that this build does not know.
+     */
+    case other
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension SkipReason: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSkipReason: FfiConverterRustBuffer {
+    typealias SwiftType = SkipReason
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SkipReason {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+        
+        case 1: return .busy
+        
+        case 2: return .slow
+        
+        case 3: return .overload
+        
+        case 4: return .other
+        
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: SkipReason, into buf: inout [UInt8]) {
+        switch value {
+        
+        
+        case .busy:
+            writeInt(&buf, Int32(1))
+        
+        
+        case .slow:
+            writeInt(&buf, Int32(2))
+        
+        
+        case .overload:
+            writeInt(&buf, Int32(3))
+        
+        
+        case .other:
+            writeInt(&buf, Int32(4))
+        
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSkipReason_lift(_ buf: RustBuffer) throws -> SkipReason {
+    return try FfiConverterTypeSkipReason.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSkipReason_lower(_ value: SkipReason) -> RustBuffer {
+    return FfiConverterTypeSkipReason.lower(value)
+}
+
+
+// Note that we don't yet support `indirect` for enums.
+// See https://github.com/mozilla/uniffi-rs/issues/396 for further discussion.
+/**
  * The starting point of a subscription.
  */
 
@@ -9899,8 +10294,9 @@ public enum StreamEvent: Equatable, Hashable {
     )
     /**
      * A subscription skips a range. History has its entries, unless retention has removed them `for_good`.
+     * `skip` is set if the edge has skipped them.
      */
-    case skipped(after: Place, upTo: Place, forGood: Bool
+    case skipped(after: Place, upTo: Place, forGood: Bool, skip: Skip?
     )
     /**
      * A received signal.
@@ -9936,7 +10332,7 @@ public struct FfiConverterTypeStreamEvent: FfiConverterRustBuffer {
         case 1: return .delivered(entry: try FfiConverterTypeLogEntry.read(from: &buf)
         )
         
-        case 2: return .skipped(after: try FfiConverterTypePlace.read(from: &buf), upTo: try FfiConverterTypePlace.read(from: &buf), forGood: try FfiConverterBool.read(from: &buf)
+        case 2: return .skipped(after: try FfiConverterTypePlace.read(from: &buf), upTo: try FfiConverterTypePlace.read(from: &buf), forGood: try FfiConverterBool.read(from: &buf), skip: try FfiConverterOptionTypeSkip.read(from: &buf)
         )
         
         case 3: return .signalled(signal: try FfiConverterTypeSignal.read(from: &buf)
@@ -9958,11 +10354,12 @@ public struct FfiConverterTypeStreamEvent: FfiConverterRustBuffer {
             FfiConverterTypeLogEntry.write(entry, into: &buf)
             
         
-        case let .skipped(after,upTo,forGood):
+        case let .skipped(after,upTo,forGood,skip):
             writeInt(&buf, Int32(2))
             FfiConverterTypePlace.write(after, into: &buf)
             FfiConverterTypePlace.write(upTo, into: &buf)
             FfiConverterBool.write(forGood, into: &buf)
+            FfiConverterOptionTypeSkip.write(skip, into: &buf)
             
         
         case let .signalled(signal):
@@ -9995,6 +10392,30 @@ public func FfiConverterTypeStreamEvent_lower(_ value: StreamEvent) -> RustBuffe
     return FfiConverterTypeStreamEvent.lower(value)
 }
 
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionUInt32: FfiConverterRustBuffer {
+    typealias SwiftType = UInt32?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterUInt32.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterUInt32.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
 
 #if swift(>=5.8)
 @_documentation(visibility: private)
@@ -10087,6 +10508,30 @@ fileprivate struct FfiConverterOptionTypeEntries: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypeEntries.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeAudience: FfiConverterRustBuffer {
+    typealias SwiftType = Audience?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeAudience.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeAudience.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -10327,6 +10772,30 @@ fileprivate struct FfiConverterOptionTypeReceived: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypeReceived.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeSkip: FfiConverterRustBuffer {
+    typealias SwiftType = Skip?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeSkip.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeSkip.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }
@@ -10932,6 +11401,31 @@ fileprivate struct FfiConverterSequenceTypeChatRow: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeOnlineState: FfiConverterRustBuffer {
+    typealias SwiftType = [OnlineState]
+
+    public static func write(_ value: [OnlineState], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeOnlineState.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [OnlineState] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [OnlineState]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeOnlineState.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeRow: FfiConverterRustBuffer {
     typealias SwiftType = [Row]
 
@@ -11090,10 +11584,13 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_channels_rows() != 4213) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_throng_ffi_checksum_method_chat_audience() != 48708) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_throng_ffi_checksum_method_chat_changed() != 3226) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_chat_end() != 3569) {
+    if (uniffi_throng_ffi_checksum_method_chat_end() != 35543) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_chat_hide() != 30921) {
@@ -11121,6 +11618,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_chat() != 34448) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_throng_ffi_checksum_method_client_chat_with() != 30144) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_client_disconnect() != 50313) {
@@ -11162,9 +11662,6 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_client_subscribe() != 51493) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_client_subscribe_after_time() != 8031) {
-        return InitializationResult.apiChecksumMismatch
-    }
     if (uniffi_throng_ffi_checksum_method_client_unsent() != 25804) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -11204,7 +11701,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_method_subscriber_open() != 13427) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_method_subscriber_open_after_time() != 52839) {
+    if (uniffi_throng_ffi_checksum_method_subscriber_open_after_time() != 50432) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_throng_ffi_checksum_method_subscriber_take() != 61743) {
@@ -11228,7 +11725,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_throng_ffi_checksum_constructor_client_start_with_roots() != 25635) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_throng_ffi_checksum_constructor_subscriber_new() != 60104) {
+    if (uniffi_throng_ffi_checksum_constructor_subscriber_new() != 28605) {
         return InitializationResult.apiChecksumMismatch
     }
 

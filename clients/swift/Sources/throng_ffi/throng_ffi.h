@@ -324,6 +324,11 @@ uint64_t uniffi_throng_ffi_fn_clone_chat(uint64_t handle, RustCallStatus *_Nonnu
 void uniffi_throng_ffi_fn_free_chat(uint64_t handle, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_AUDIENCE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_AUDIENCE
+uint64_t uniffi_throng_ffi_fn_method_chat_audience(uint64_t ptr, RustBuffer last
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_CHANGED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CHAT_CHANGED
 uint64_t uniffi_throng_ffi_fn_method_chat_changed(uint64_t ptr, uint64_t version
@@ -399,6 +404,11 @@ uint64_t uniffi_throng_ffi_fn_method_client_channels(uint64_t ptr, RustCallStatu
 uint64_t uniffi_throng_ffi_fn_method_client_chat(uint64_t ptr, RustBuffer group, RustBuffer channel, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_CHAT_WITH
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_CHAT_WITH
+uint64_t uniffi_throng_ffi_fn_method_client_chat_with(uint64_t ptr, RustBuffer group, RustBuffer channel, int8_t allow_skip, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_DISCONNECT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_DISCONNECT
 uint64_t uniffi_throng_ffi_fn_method_client_disconnect(uint64_t ptr
@@ -462,11 +472,6 @@ uint64_t uniffi_throng_ffi_fn_method_client_submit(uint64_t ptr, RustBuffer comm
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_SUBSCRIBE
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_SUBSCRIBE
 uint64_t uniffi_throng_ffi_fn_method_client_subscribe(uint64_t ptr, RustBuffer group, RustBuffer channel, RustBuffer start
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_SUBSCRIBE_AFTER_TIME
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_SUBSCRIBE_AFTER_TIME
-uint64_t uniffi_throng_ffi_fn_method_client_subscribe_after_time(uint64_t ptr, RustBuffer group, RustBuffer channel, uint64_t ts_ms
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_CLIENT_UNSENT
@@ -586,7 +591,7 @@ void uniffi_throng_ffi_fn_free_subscriber(uint64_t handle, RustCallStatus *_Nonn
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_SUBSCRIBER_NEW
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_CONSTRUCTOR_SUBSCRIBER_NEW
-uint64_t uniffi_throng_ffi_fn_constructor_subscriber_new(uint64_t client, RustCallStatus *_Nonnull out_status
+uint64_t uniffi_throng_ffi_fn_constructor_subscriber_new(uint64_t client, int8_t allow_skip, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_FN_METHOD_SUBSCRIBER_OPEN
@@ -959,6 +964,12 @@ uint16_t uniffi_throng_ffi_checksum_method_channels_rows(void
     
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_AUDIENCE
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_AUDIENCE
+uint16_t uniffi_throng_ffi_checksum_method_chat_audience(void
+    
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_CHANGED
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CHAT_CHANGED
 uint16_t uniffi_throng_ffi_checksum_method_chat_changed(void
@@ -1022,6 +1033,12 @@ uint16_t uniffi_throng_ffi_checksum_method_client_channels(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_CHAT
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_CHAT
 uint16_t uniffi_throng_ffi_checksum_method_client_chat(void
+    
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_CHAT_WITH
+#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_CHAT_WITH
+uint16_t uniffi_throng_ffi_checksum_method_client_chat_with(void
     
 );
 #endif
@@ -1100,12 +1117,6 @@ uint16_t uniffi_throng_ffi_checksum_method_client_submit(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBSCRIBE
 #define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBSCRIBE
 uint16_t uniffi_throng_ffi_checksum_method_client_subscribe(void
-    
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBSCRIBE_AFTER_TIME
-#define UNIFFI_FFIDEF_UNIFFI_THRONG_FFI_CHECKSUM_METHOD_CLIENT_SUBSCRIBE_AFTER_TIME
-uint16_t uniffi_throng_ffi_checksum_method_client_subscribe_after_time(void
     
 );
 #endif
