@@ -1,4 +1,4 @@
-// The web app in a channel that skips: following, filling skipped ranges, the audience and presence.
+// The web app in a channel that skips: following, filling skipped ranges, and presence.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DESKTOP, Group, User, unique } from './app.ts';
@@ -14,7 +14,6 @@ test('a hot channel is followed, and its skips load on a click or by scrolling',
   t.after(() => browser.close());
   const skipsOnScreen = (): Promise<string[]> =>
     bob.page.$$eval('.skipped', (rows) => rows.filter((row) => row.getBoundingClientRect().top > 100).map((row) => row.textContent));
-  const isAbove = (seq: number): Promise<boolean> => viewOf(bob).then(({ last }) => last < seq);
 
   // The first entries of a burst arrive before the edge knows that the channel is hot, and may stop the following.
   let head = await fill(group, 'general', ann, 200);
@@ -33,6 +32,7 @@ test('a hot channel is followed, and its skips load on a click or by scrolling',
     const online = await bob.page.$$eval('.members li:has(.online) bdi', (names) => names.map((one) => one.textContent));
     assert.deepEqual(online, [name]);
     await bob.shoot('hot');
+    await bob.click('[title=Members]');
   });
   await t.test('a click loads the messages after the one above', async () => {
     const next = await bob.page.$$eval('.skipped', (rows) => {
@@ -41,10 +41,16 @@ test('a hot channel is followed, and its skips load on a click or by scrolling',
       row.querySelector('button')?.click();
       return Number(above?.dataset['seq']) + 1;
     });
-    await bob.page.waitForSelector(`[data-seq="${next}"]`);
+    await shows(bob, next);
   });
-  await t.test('scrolling reaches the first message', async () => {
-    while (!(await isAbove(30))) await wheel(bob, -1_000);
-    assert.deepEqual(await bob.page.$$eval('.log .empty', (rows) => rows.length), 0);
+  await t.test('scrolling up loads the skips before they come into view', async () => {
+    const { first } = await viewOf(bob);
+    await wheel(bob, -500);
+    // A notice has four messages, and a page 60.
+    const isFilled = (below: number): boolean => {
+      const seqs = [...document.querySelectorAll<HTMLElement>('.message')].map((one) => Number(one.dataset['seq']));
+      return seqs.some((seq, at) => seq < below && seqs[at - 5] === seq - 5);
+    };
+    await bob.until('a filled skip above the viewport', isFilled, first);
   });
 });

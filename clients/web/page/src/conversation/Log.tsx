@@ -1,5 +1,5 @@
 // The messages of a channel, as a virtual list.
-import type { Entry } from '@throng/client';
+import type { Entry, Gap } from '@throng/client';
 import { useChannelList, useChat, useClient } from '@throng/client/react';
 import { ArrowDown } from 'lucide-react';
 import {
@@ -55,12 +55,12 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
 
   const keys = keyboardOf({ scroller, list, rows, focused, setFocusedKey, scope, reader });
 
-  const render = (row: Row): ReactNode => {
+  const render = (row: Row, start: number): ReactNode => {
     if (row.kind === 'day') return <div className="day">{dayOf(row.time)}</div>;
     if (row.kind === 'skip') {
       return (
         <div className="day skipped">
-          <button type="button" title="Load them" onClick={() => chat.channel.loadNewer({ gap: row.gaps[0] })}>
+          <button type="button" title="Load them" onClick={() => reader.showSkipped((row.gaps[0] as Gap).from, start - (scroller.current?.scrollTop ?? 0))}>
             {plural(row.count, 'message')} skipped
           </button>
         </div>
@@ -92,7 +92,7 @@ export function Log({ scope, reader, linked, intro }: Props): ReactElement {
           {list.getVirtualItems().map(({ key, index, start }) => (
             <div key={key} ref={list.measureElement} className="item" data-index={index} style={{ top: start }}>
               {index === firstNew && <div className="unread">New</div>}
-              <Boundary fallback={<p className="empty">This message cannot be shown.</p>}>{render(rows[index] as Row)}</Boundary>
+              <Boundary fallback={<p className="empty">This message cannot be shown.</p>}>{render(rows[index] as Row, start)}</Boundary>
             </div>
           ))}
         </div>

@@ -170,6 +170,11 @@ export class Reader {
     void this.move({ epoch: this.epoch, seq: this.read + 1, offset: CONTEXT_PX }, { line: this.read, hold: undefined });
   }
 
+  /** Loads skipped messages, and shows the first one in place of their row. */
+  showSkipped(seq: number, offset: number): void {
+    void this.move({ epoch: this.epoch, seq, offset });
+  }
+
   /** Goes to the newest message, and so reads everything. */
   showEnd(): void {
     if (this.state.get().target) void this.move({ epoch: this.epoch, seq: this.head }, { hold: undefined });
