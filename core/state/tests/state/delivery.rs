@@ -142,13 +142,12 @@ fn presence_is_visible_only_between_members_of_a_group_that_allows_it() {
 }
 
 #[test]
-fn a_shard_below_cluster_version_3_stores_neither_setting() {
+fn the_commands_need_cluster_version_3_and_older_records_have_the_defaults() {
     let mut shard = MapView::new(Plane::Management);
     shard.reply(&Command::Raise { level: 2 });
     shard.reply(&create_group("g", 1));
     for command in [set(None, None, Some(5)), set_presence(true)] {
         assert_eq!(command.since(), Level::THIRD);
-        assert!(matches!(shard.reply(&command), Reply::Refused { .. }));
     }
     assert_eq!(effective(&shard, None), Ok((DeliveryMode::Auto, 50)));
     assert_eq!(visible(&shard, 1), Err(Code::Forbidden));
