@@ -153,6 +153,7 @@ async fn audience_frames_are_paced_and_end_at_a_fence() {
     let last = bob.audience().await;
     assert_eq!((last.typists.len(), last.typing, last.viewers), (0, 0, 50));
     eve.take_to_end().await;
+    edge.core.readmit(&user("eve"));
     eve.expect_silence(&edge, HALL + 1).await;
 }
 
