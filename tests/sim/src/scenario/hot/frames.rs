@@ -166,7 +166,9 @@ impl Checker<'_> {
         let expected: BTreeSet<Seq> = visible.iter().map(|change| change.target).collect();
         let listed: BTreeSet<Seq> = skipped.changed.iter().copied().collect();
         let seen = || format!("{}, but {expected:?} have changed", seen());
-        let may_revalidate = skipped.reason == SkipReason::Slow || expected.len() > SKIPPED_CHANGES_MAX;
+        // An edge that no longer holds the range gives its length as the count. An exact count is lower if it has a change.
+        let is_unknown = skipped.messages as usize == entries.len();
+        let may_revalidate = is_unknown || expected.len() > SKIPPED_CHANGES_MAX;
         let is_discreet = listed.is_subset(&expected) && (may_revalidate || !skipped.revalidate);
         world.check("a skip reveals only visible changes", is_discreet, seen);
         if skipped.revalidate {
