@@ -1,0 +1,121 @@
+//! The server in a hot channel: skips, and the reads that they cause.
+
+use super::*;
+
+impl World {
+    /// Stops deliveries until [`Self::release`].
+    pub fn hold(&self) {
+        self.is_held.store(true, Ordering::SeqCst);
+    }
+
+    /// Resumes deliveries, and skips from now on.
+    pub fn release(&self, reason: SkipReason) {
+        *self.skip_reason.lock().unwrap() = Some(reason);
+        self.is_held.store(false, Ordering::SeqCst);
+        self.changed.send_modify(|version| *version += 1);
+    }
+
+    /// Recalls a message of the first channel.
+    pub fn recall(&self, target: Seq) {
+        let number = ChannelNumber(1);
+        let seq = self.store(number, "somebody", ClientMessageId(0), Bytes::new());
+        let mut logs = self.logs.lock().unwrap();
+        let log = logs.logs.get_mut(&number).unwrap();
+        let message = &mut log[target.0 as usize - 1];
+        (message.hole, message.version, message.body) = (1, seq, Bytes::new());
+        let change = log.last_mut().unwrap();
+        (change.kind, change.hole, change.target) = (3, 1, target);
+    }
+
+    /// The skip of a backlog, and the entries that follow it.
+    fn skip(&self, channel: ChannelNumber, prev: Seq) -> Option<(Skipped, Vec<Entry>)> {
+        let reason = (*self.skip_reason.lock().unwrap())?;
+        let mut entries = Some(self.behind(channel, prev, usize::MAX)).filter(|all| all.len() > PAGE)?;
+        let is_slow = reason == SkipReason::Slow;
+        let newest = entries.split_off(entries.len() - if is_slow { 0 } else { 2 });
+        let changed: Vec<Seq> = entries
+            .iter()
+            .map(|entry| entry.target)
+            .filter(|target| target.0 > 0)
+            .collect();
+        let skipped = Skipped {
+            channel,
+            epoch: EPOCH,
+            prev,
+            seq: entries.last()?.seq,
+            reason,
+            messages: (entries.len() - changed.len()) as u32,
+            changed,
+            revalidate: is_slow,
+        };
+        Some((skipped, newest))
+    }
+}
+
+impl Connection {
+    /// Served only for a hot channel; other tests rely on the refusal.
+    pub(super) async fn messages(&mut self, read: ReadMessages) {
+        if self.world.skip_reason.lock().unwrap().is_none() {
+            return self.unavailable(read.request).await;
+        }
+        let wanted = |entry: &Entry| read.seqs.contains(&entry.seq);
+        self.selection(read.request, &read.group, &read.channel, wanted)
+            .await;
+    }
+
+    pub(super) async fn changes(&mut self, read: Changes) {
+        let wanted =
+            |entry: &Entry| (read.from.seq..=read.to).contains(&entry.seq) && entry.version > read.since;
+        self.selection(read.request, &read.group, &read.channel, wanted)
+            .await;
+    }
+
+    /// Responds with some messages of a channel.
+    async fn selection(
+        &mut self,
+        request: RequestId,
+        group: &GroupId,
+        channel: &ChannelId,
+        wanted: impl Fn(&Entry) -> bool,
+    ) {
+        let mut entries = self.world.log(group, channel);
+        let head = Seq(entries.len() as u64);
+        entries.retain(|entry| entry.kind == 1 && wanted(entry));
+        let channel = self.world.number(group, channel);
+        self.answer(Page {
+            oldest: Seq(1),
+            request,
+            channel,
+            epoch: EPOCH,
+            prev: Seq(0),
+            head,
+            entries,
+        })
+        .await;
+    }
+}
+
+/// Skips the backlog if the channel is hot, and returns the new cursor.
+pub(super) async fn write_skip(
+    world: &World,
+    lane: &mut FrameWriter,
+    channel: ChannelNumber,
+    cursor: Seq,
+) -> Option<Seq> {
+    let (skipped, entries) = world.skip(channel, cursor)?;
+    let prev = skipped.seq;
+    let last = entries.last().map_or(prev, |entry| entry.seq);
+    lane.write_one(Message::from(skipped).encode()).await.ok()?;
+    if !entries.is_empty() {
+        let newest = Deliver {
+            oldest: Seq(1),
+            channel,
+            epoch: EPOCH,
+            prev,
+            entries,
+        };
+        lane.write_one(Message::from(newest).encode()).await.ok()?;
+    }
+    world.skips.send_modify(|skips| *skips += 1);
+    Some(last)
+}
