@@ -317,6 +317,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn online_takes_a_list_of_users_or_none() {
+        assert_eq!(read("/online"), Line::Online(Vec::new()));
+        assert!(matches!(read("/online ann,bob"), Line::Online(users) if users.len() == 2));
+        assert!(matches!(read("/online ann bob"), Line::Wrong(_)));
+    }
+
+    #[test]
     fn a_line_with_a_slash_is_a_command_and_any_other_a_message() {
         let user = |name: &str| UserId::new(name).unwrap();
         assert_eq!(
@@ -387,9 +394,6 @@ mod tests {
         );
         assert_eq!(read("/mute  bob  0 "), Line::Mute(user("bob"), Duration::ZERO));
         assert_eq!(read("/typing"), Line::Typing);
-        assert_eq!(read("/online"), Line::Online(Vec::new()));
-        assert!(matches!(read("/online ann,bob"), Line::Online(users) if users.len() == 2));
-        assert!(matches!(read("/online ann bob"), Line::Wrong(_)));
         assert_eq!(read("/help"), Line::Help(None));
         assert_eq!(read("/help kick"), Line::Help(Some("kick".to_owned())));
     }
