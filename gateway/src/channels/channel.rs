@@ -413,7 +413,9 @@ impl Channel {
                 fanout.on_kept(epoch, oldest, effects);
                 fanout.on_batch(epoch, prev, &entries, effects);
                 self.pages.forget_changed(self.info.number, epoch, &entries);
-                self.policy.on_entries(fanout.subscribers());
+                let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
+                let rate = fanout.rate(self.clock.now_ms()).saturating_add(count);
+                self.policy.on_entries(fanout.subscribers(), rate);
             }
             FeedEvent::Kept { epoch, oldest, .. } => fanout.on_kept(epoch, oldest, effects),
             FeedEvent::Fence { after, fence, .. } => {

@@ -37,9 +37,10 @@ impl PolicyPoll {
         let _ = timeout_at(by.at_most(POLICY_WAIT).at(), attempted.wait_for(|done| *done)).await;
     }
 
-    /// Requests a read after entries have arrived, unless all policies would deliver them alike.
-    pub(super) fn on_entries(&self, subscribers: usize) {
-        if subscribers > COALESCE_SUBSCRIBERS || self.may_skip.load(Ordering::Relaxed) {
+    /// Requests a read after entries have arrived, unless all policies would deliver them alike. `rate` includes these entries.
+    pub(super) fn on_entries(&self, subscribers: usize, rate: u32) {
+        let is_affected = subscribers > COALESCE_SUBSCRIBERS || self.may_skip.load(Ordering::Relaxed);
+        if is_affected && rate > *DeliveryPolicy::RATES.start() {
             self.due.notify_one();
         }
     }
@@ -86,9 +87,19 @@ mod tests {
     #[test]
     fn entries_trigger_a_read_once_the_channel_could_be_coalesced() {
         let poll = PolicyPoll::default();
-        poll.on_entries(100);
+        poll.on_entries(100, 40);
         assert_eq!(poll.due.notified().now_or_never(), None);
-        poll.on_entries(101);
+        poll.on_entries(101, 40);
+        assert_eq!(poll.due.notified().now_or_never(), Some(()));
+    }
+
+    #[test]
+    fn a_calm_channel_triggers_no_read() {
+        let poll = PolicyPoll::default();
+        poll.may_skip.store(true, Ordering::Relaxed);
+        poll.on_entries(1_000, 2);
+        assert_eq!(poll.due.notified().now_or_never(), None);
+        poll.on_entries(1, 3);
         assert_eq!(poll.due.notified().now_or_never(), Some(()));
     }
 }
