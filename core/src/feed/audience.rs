@@ -94,7 +94,7 @@ impl Audiences {
     pub fn on_typing(&self, channel: Followed, fenced: u64, signals: Vec<(u16, Typing)>) -> Vec<FedSignal> {
         let mut forwarded = Vec::new();
         self.update(channel, |audience, now_ms| {
-            audience.fenced = fenced;
+            audience.fenced = audience.fenced.max(fenced);
             for (age_ms, typing) in signals {
                 (audience.typists).insert(now_ms.saturating_sub(age_ms.into()), typing);
             }
