@@ -275,7 +275,10 @@ fn save_page(
     if let Some(stale) = stale {
         // The page lacks the unchanged entries, so it does not restore a range that was evicted.
         for held in before.within(stale.from.max(oldest), stale.to) {
-            after.note(held.from, held.to, page.head.max(held.to));
+            // Skips advance `since` only in the timeline. The page then lacks changes that the stored messages lack too.
+            if held.since >= stale.since {
+                after.note(held.from, held.to, page.head.max(held.to));
+            }
         }
     } else if let Some(last) = page.entries.last() {
         after.note(page.prev.next().max(oldest), last.seq, page.head.max(last.seq));

@@ -440,3 +440,24 @@ fn a_channel_that_skips_keeps_a_bounded_number_of_ranges() {
     assert_eq!(kept.messages().count(), 256);
     assert_eq!(kept.gaps(Seq(1), Seq(50)), [(Seq(1), Seq(49))]);
 }
+
+#[test]
+fn changes_since_a_later_entry_do_not_make_a_stored_range_current() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let ((group, channel), store) = (place(), open(&folder.path().join("ann.db")));
+    let mut log = Log(vec![Write::Message; 10]);
+    store.save_page(&group, &channel, log.page(1, 10)).expect("kept");
+    // The recall is delivered between two skips, and the second one requires revalidation.
+    log.0.resize(20, Write::Message);
+    log.0.push(Write::Recall(3));
+    store.save_page(&group, &channel, log.page(21, 21)).expect("kept");
+    let (from, to, since) = (Seq(1), Seq(10), Seq(21));
+    let unchanged = page(0, Seq(40), Vec::new());
+    store
+        .save_changes(&group, &channel, Stale { from, to, since }, unchanged)
+        .expect("kept");
+    let mut kept = Timeline::default();
+    store.fill(&group, &channel, &mut kept, Seq(11)).expect("read");
+    let since = Seq(10);
+    assert_eq!(kept.stale(Seq(40)), [Stale { from, to, since }]);
+}
