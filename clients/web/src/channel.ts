@@ -65,7 +65,8 @@ export class Channel {
   private isRefreshing = false;
   /** Whether there was a skip since the last pause of `refresh`. */
   private isHot = false;
-  private areQuotesStale = false;
+  /** Whether quotes and messages may have changes that are not known. */
+  private mustRevalidate = false;
   private isKeeping = false;
 
   /** @internal */
@@ -162,7 +163,8 @@ export class Channel {
       isOver = true;
       stop();
     };
-    if (!from) void this.newest();
+    // A refresh stops when the channel is closed, and may have left stale messages.
+    void (from ? this.refresh() : this.newest());
   }
 
   /** Finds messages that were removed while the channel was not followed: a subscription that resumes reports none of them. */
@@ -380,7 +382,7 @@ export class Channel {
   /** Goes on at the head after a long absence, and learns what has changed in messages from before it. */
   private async comeBack(): Promise<void> {
     await this.newest();
-    this.areQuotesStale = true;
+    this.mustRevalidate = true;
     await this.refresh();
   }
 
@@ -390,15 +392,16 @@ export class Channel {
     this.isRefreshing = true;
     const { timeline } = this;
     try {
-      while (this.stop && (this.areQuotesStale || timeline.stale(this.prev).length > 0)) {
+      while (this.stop && (this.mustRevalidate || timeline.stale(this.prev).length > 0)) {
         if (this.isHot) {
           this.isHot = false;
           await new Promise<void>((resolve) => this.client.host.after(REFRESH_EVERY_MS * (1 + Math.random()), resolve));
         }
-        if (this.areQuotesStale) this.quotes.doubt();
-        this.areQuotesStale = false;
-        const long = this.nearestStale();
-        if (long && long.to - long.from >= SEQS_MAX) await this.readVersions(long);
+        if (this.mustRevalidate) {
+          this.mustRevalidate = false;
+          this.quotes.doubt();
+          await this.readVersions();
+        }
         await this.readChanges();
         this.tell();
       }
@@ -408,23 +411,24 @@ export class Channel {
     this.isRefreshing = false;
   }
 
-  /** The stale range that is next to the focus. */
-  private nearestStale(): Stretch | undefined {
+  /** Revalidates all stale ranges with one request, unless one request for changes covers them. */
+  private async readVersions(): Promise<void> {
     const stale = this.timeline.stale(this.prev);
-    return stale.find((one) => one.to >= this.focus) ?? stale.at(-1);
+    const from = stale[0]?.from ?? 0;
+    const to = stale.at(-1)?.to ?? 0;
+    if (to - from < SEQS_MAX) return;
+    const since = Math.min(...stale.map((one) => one.since));
+    const versions = await this.client.request('ReadVersions', { ...this.place, epoch: this.timeline.epoch, from, to, since }, Number.POSITIVE_INFINITY);
+    for (const one of stale) this.timeline.versions(one, versions);
   }
 
-  private async readVersions(of: Stretch): Promise<void> {
-    const asked = { ...this.place, epoch: this.timeline.epoch, ...of };
-    this.timeline.versions(of, await this.client.request('ReadVersions', asked, Number.POSITIVE_INFINITY));
-  }
-
-  /** Refetches the stale messages that fit into one request with the nearest one. */
+  /** Refetches the stale messages that fit into one request with those next to the focus. */
   private async readChanges(): Promise<void> {
-    const nearest = this.nearestStale();
+    const stale = this.timeline.stale(this.prev);
+    const nearest = stale.find((one) => one.to >= this.focus) ?? stale.at(-1);
     if (!nearest) return;
     const to = Math.min(nearest.to, Math.max(nearest.from, this.focus) + SEQS_MAX / 2);
-    const parts = this.timeline.stale(this.prev).filter((one) => one.from <= to && one.to > to - SEQS_MAX);
+    const parts = stale.filter((one) => one.from <= to && one.to > to - SEQS_MAX);
     const from = Math.max((parts[0] as Stretch).from, to - SEQS_MAX + 1);
     const since = Math.min(...parts.map((one) => one.since));
     this.timeline.changes({ from, to, since }, await changes(this.client, this.place, this.at(from), to, since, Number.POSITIVE_INFINITY));
@@ -486,7 +490,7 @@ export class Channel {
     if (this.timeline.evict(this.head, this.focus)) this.quotes.evicted();
     // No entries follow.
     if (skip.reason === 'slow') void this.newest();
-    this.areQuotesStale ||= skip.revalidate || skip.changed.some((seq) => this.quotes.isOriginal(seq));
+    this.mustRevalidate ||= skip.revalidate || skip.changed.some((seq) => this.quotes.isOriginal(seq));
     this.isHot = true;
     void this.refresh();
   }

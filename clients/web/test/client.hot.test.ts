@@ -168,6 +168,36 @@ test('changed messages and quotes are refetched after a pause, in one request ea
   assert.deepEqual(chat.channel.timeline.stale(chat.channel.head), []);
 });
 
+test('one request revalidates all the parts between skipped ranges', async (t) => {
+  const hot = new Hot(t);
+  const chat = await hot.chat();
+  for (let notices = 1; notices <= 20; notices += 1) {
+    hot.append(500);
+    hot.notice(2, { revalidate: notices === 20 });
+  }
+  await hot.settle();
+  await hot.resume();
+  await shows(chat, () => chat.channel.timeline.stale(chat.channel.head).length === 0);
+  assert.deepEqual([hot.sent('ReadVersions').length, hot.sent('Changes').length], [1, 0]);
+});
+
+test('messages that were stale when the chat closed are refetched when it reopens', async (t) => {
+  const hot = new Hot(t);
+  const chat = await hot.chat();
+  hot.append(500);
+  hot.notice(1);
+  hot.edit(2, 'edit 2');
+  hot.edit(503, 'edit 503');
+  hot.append(1);
+  hot.notice(1, { changed: [2, 503] });
+  await hot.settle();
+  chat.close();
+  await hot.resume();
+  const again = await hot.chat();
+  await hot.resume();
+  assert.deepEqual([textAt(again, 2), textAt(again, 503)], ['edit 2', 'edit 503']);
+});
+
 test('memory stays bounded in a hot channel, and the messages around the focus stay', async (t) => {
   const hot = new Hot(t);
   const chat = await hot.chat();
