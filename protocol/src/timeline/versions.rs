@@ -17,10 +17,10 @@ impl Timeline {
         stale.retain(|stale| stale.to > after);
         let (first, last) = (stale.first()?, stale.last()?);
         let (from, to) = (first.from.max(after.next()), last.to);
-        let entries = |stale: &Stale| stale.to.next().0.saturating_sub(stale.from.max(from).0);
-        let count = stale.iter().map(entries).fold(0, u64::saturating_add);
+        // Gaps count too: small stale ranges that are far apart would take a request each.
+        let span = to.next().0.saturating_sub(from.0);
         let since = stale.iter().map(|stale| stale.since).min()?;
-        (count > CHANGES_RANGE_MAX).then_some(Stale { from, to, since })
+        (span > CHANGES_RANGE_MAX).then_some(Stale { from, to, since })
     }
 
     /// Applies the response for such a range: entries in blocks that have not changed since they were cached

@@ -111,6 +111,23 @@ fn versions_are_wanted_only_for_more_than_one_request_brings() {
 }
 
 #[test]
+fn small_stale_ranges_that_are_far_apart_are_revalidated_by_one_request() {
+    let log = Long {
+        messages: 2_000,
+        changes: vec![505],
+    };
+    let mut timeline = Timeline::new(EPOCH);
+    for prev in [0, 500, 1_000, 1_500] {
+        let island = log.page(prev + 1, prev + 25, 2_000);
+        timeline.page(EPOCH, Seq(prev), Seq(2_000), &island);
+    }
+    assert_eq!(narrow(&mut timeline, &log, VERSIONS_MAX), (1, Seq(1_525)));
+    let stale = timeline.stale(Seq(log.head()));
+    let ranges: Vec<_> = stale.iter().map(|stale| (stale.from.0, stale.to.0)).collect();
+    assert_eq!(ranges, [(501, 525)]);
+}
+
+#[test]
 fn an_answer_says_nothing_of_another_epoch_or_of_what_was_loaded_since_and_knows_less() {
     let log = Long {
         messages: 1_000,
