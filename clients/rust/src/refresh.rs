@@ -10,6 +10,40 @@ use crate::client::{Client, Page};
 use crate::error::RequestError;
 use crate::held::Held;
 
+/// Stale ranges that share one request for changes.
+struct Batch {
+    /// From the first part to the last, with the lowest `since`.
+    span: Stale,
+    parts: Vec<Stale>,
+}
+
+/// Splits and groups ascending stale ranges into the fewest requests: at most one per block that they touch.
+fn batches(ranges: &[Stale]) -> Vec<Batch> {
+    let limit = |from: Seq| Seq(from.0.saturating_add(CHANGES_RANGE_MAX - 1));
+    let mut all: Vec<Batch> = Vec::new();
+    for stale in ranges {
+        let mut from = stale.from;
+        while from <= stale.to {
+            let open = all.last_mut().filter(|batch| from <= limit(batch.span.from));
+            let first = open.as_ref().map_or(from, |batch| batch.span.from);
+            let to = stale.to.min(limit(first));
+            let part = Stale { from, to, ..*stale };
+            if let Some(batch) = open {
+                batch.span.to = to;
+                batch.span.since = batch.span.since.min(part.since);
+                batch.parts.push(part);
+            } else {
+                all.push(Batch {
+                    span: part,
+                    parts: vec![part],
+                });
+            }
+            from = to.next();
+        }
+    }
+    all
+}
+
 impl Client {
     /// Returns the blocks of 300 entries in `from..=to` that have changed after the entry `since`. The range may have
     /// any length; the response covers it up to `through`, so continue after that for the rest.
@@ -32,9 +66,9 @@ impl Client {
         Ok(self.ask(read).await?.found)
     }
 
-    /// Revalidates a timeline's messages up to the entry `head`, after time offline or a skip. For a large stale range
-    /// it first reads the block versions, and then fetches only the changed blocks. After an error, the next call
-    /// continues with the ranges that are still stale.
+    /// Revalidates a timeline's messages up to the entry `head`, after time offline or a skip. For large or scattered
+    /// stale ranges it first reads the block versions, and then fetches only the changed blocks. After an error, the
+    /// next call continues with the ranges that are still stale.
     pub async fn refresh(
         &self,
         group: &GroupId,
@@ -69,14 +103,9 @@ impl Client {
             }
             after = found.through;
         }
-        for stale in timeline.with(|timeline| timeline.stale(head)) {
-            let mut from = stale.from;
-            while from <= stale.to {
-                let to = stale.to.min(Seq(from.0.saturating_add(CHANGES_RANGE_MAX - 1)));
-                let part = Stale { from, to, ..stale };
-                self.refresh_part(group, channel, timeline, part).await?;
-                from = to.next();
-            }
+        let stale = timeline.with(|timeline| timeline.stale(head));
+        for batch in batches(&stale) {
+            self.refresh_batch(group, channel, timeline, batch).await?;
         }
         Ok(())
     }
@@ -112,27 +141,32 @@ impl Client {
         Ok(())
     }
 
-    /// Asks for the changes of a part that one request may name.
-    async fn refresh_part(
+    /// Fetches the changes of a batch, and applies them to each of its parts.
+    async fn refresh_batch(
         &self,
         group: &GroupId,
         channel: &ChannelId,
         timeline: &mut impl Held,
-        part: Stale,
+        Batch { span, parts }: Batch,
     ) -> Result<(), RequestError> {
         let epoch = timeline.with(|timeline| timeline.epoch());
-        let (mut seq, mut entries) = (part.from, Vec::new());
+        let (mut seq, mut entries) = (span.from, Vec::new());
         // A page ends early; the head of the first one is what is known when all were read.
         let mut known = None;
-        while seq <= part.to {
+        while seq <= span.to {
             let from = Position { epoch, seq };
-            let page = self.changes(group, channel, from, part.to, part.since).await?;
+            let page = self.changes(group, channel, from, span.to, span.since).await?;
             known.get_or_insert((page.channel, page.head, page.oldest));
             let Some(last) = page.entries.last() else { break };
             seq = last.seq.max(seq).next();
             entries.extend(page.entries);
         }
-        if let Some((channel_number, head, oldest)) = known {
+        let Some((channel_number, head, oldest)) = known else {
+            return Ok(());
+        };
+        for part in parts {
+            let is_inside = |entry: &&Entry| (part.from..=part.to).contains(&entry.seq);
+            let entries: Vec<Entry> = entries.iter().filter(is_inside).cloned().collect();
             timeline.with(|timeline| {
                 timeline.changes(epoch, part, head, &entries);
                 timeline.kept_from(epoch, oldest);
@@ -148,5 +182,31 @@ impl Client {
             self.keep_changes(group, channel, part, page);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stale(from: u64, to: u64, since: u64) -> Stale {
+        Stale {
+            from: Seq(from),
+            to: Seq(to),
+            since: Seq(since),
+        }
+    }
+
+    #[test]
+    fn neighbouring_stale_ranges_share_a_request_and_long_ones_are_split() {
+        let ranges = [stale(1, 25, 900), stale(51, 75, 800), stale(290, 610, 950)];
+        let all = batches(&ranges);
+        let spans: Vec<Stale> = all.iter().map(|batch| batch.span).collect();
+        assert_eq!(
+            spans,
+            [stale(1, 300, 800), stale(301, 600, 950), stale(601, 610, 950)]
+        );
+        assert_eq!(all[0].parts, [ranges[0], ranges[1], stale(290, 300, 950)]);
+        assert_eq!(all[2].parts, [stale(601, 610, 950)]);
     }
 }
