@@ -318,10 +318,6 @@ impl Screen {
     async fn refresh(&self) -> Result<(), RequestError> {
         let mut held = &self.timeline;
         let head = held.lock().head();
-        // No entries have followed the last skip: they were lost with the connection, or removed.
-        if held.lock().get(head) == Shown::NotLoaded && self.missing.lock().newest.is_none() {
-            self.load(head.next(), Direction::Before).await?;
-        }
         self.client
             .refresh_held(&self.group, &self.channel, &mut held, head)
             .await

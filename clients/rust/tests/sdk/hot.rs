@@ -79,6 +79,30 @@ async fn a_chat_shows_skipped_changes_and_own_messages_and_scrolling_fills_the_r
 }
 
 #[tokio::test]
+async fn a_chat_loads_no_page_while_the_entries_after_a_skip_are_late() {
+    let ((world, client), (group, channel)) = (connected().await, names());
+    let chat = client.chat(&group, &channel).unwrap();
+    until_current(&chat, 5).await;
+    world.hold();
+    world.recall(Seq(2));
+    world.append(&group, &channel, 22, 10);
+    world.release(SkipReason::Overload);
+    // The recall shows once a refresh has run.
+    let refreshed = async {
+        while !chat.show(|timeline| matches!(timeline.get(Seq(2)), Shown::Message(entry) if entry.hole != 0))
+        {
+            chat.changed().await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), refreshed)
+        .await
+        .expect("refreshed in time");
+    world.release(SkipReason::Busy);
+    until_current(&chat, 28).await;
+    assert_eq!(rows(&chat), "1 2 3 4 5 (20) 27 28");
+}
+
+#[tokio::test]
 async fn one_chat_that_opts_out_stops_the_skipping_for_all() {
     let ((world, client), (group, channel)) = (connected().await, names());
     let first = client.chat(&group, &channel).unwrap();

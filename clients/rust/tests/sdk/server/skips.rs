@@ -95,14 +95,19 @@ impl Connection {
     }
 }
 
-/// Skips the backlog if the channel is hot, and returns the new cursor.
+/// Skips the backlog if the channel is hot, and returns the new cursor. An overloaded edge then stalls until the
+/// next [`World::release`].
 pub(super) async fn write_skip(
     world: &World,
     lane: &mut FrameWriter,
     channel: ChannelNumber,
     cursor: Seq,
 ) -> Option<Seq> {
-    let (skipped, entries) = world.skip(channel, cursor)?;
+    let (skipped, mut entries) = world.skip(channel, cursor)?;
+    if skipped.reason == SkipReason::Overload {
+        world.hold();
+        entries.clear();
+    }
     let prev = skipped.seq;
     let last = entries.last().map_or(prev, |entry| entry.seq);
     lane.write_one(Message::from(skipped).encode()).await.ok()?;
