@@ -129,7 +129,7 @@ impl Talk {
         for entry in &history.entries {
             self.shown.follow(entry);
         }
-        self.hidden.clone_from(&history.hidden);
+        self.hidden.extend(&history.hidden);
         for entry in history.shown() {
             self.show(entry);
         }
@@ -216,7 +216,7 @@ impl Talk {
             tokio::select! {
                 update = self.live.recv_update() => match update {
                     Some(Update::Event(event)) => self.happen(event).await?,
-                    Some(Update::Skipped(skip)) => self.skip(&skip).await?,
+                    Some(Update::Skipped(skip)) => self.skip(&skip).await,
                     Some(_) => {}
                     None => {
                         if self.live.ended().is_none() {
@@ -300,6 +300,7 @@ impl Talk {
                 note("the channel was recreated; its log starts again here");
                 self.epoch = to.epoch;
                 self.on_screen.clear();
+                self.hidden.clear();
                 self.outdated.clear();
                 self.shown.forget_before(Seq(u64::MAX));
                 self.show_history(to, Early::default()).await?;
@@ -312,7 +313,7 @@ impl Talk {
         Ok(())
     }
 
-    async fn skip(&mut self, skip: &Skip) -> Result<(), Failure> {
+    async fn skip(&mut self, skip: &Skip) {
         note(skips::label(skip));
         // Within the range, only the user's own acknowledged entries count as on the screen.
         let own = self.on_screen.range(skip.from.seq.next()..=skip.to.seq);
@@ -320,9 +321,12 @@ impl Talk {
         for seq in changed.chain(own) {
             self.outdated.add(*seq);
         }
-        match skip.reason {
-            SkipReason::Busy | SkipReason::Overload => Ok(()),
-            _ => self.show_history(skip.to, Early::default()).await,
+        // Deliveries continue even if the history is unavailable.
+        if !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload)
+            && let Err(failure) = self.show_history(skip.to, Early::default()).await
+        {
+            let why = failure.why.unwrap_or(failure.what);
+            note(format_args!("cannot load the newest messages: {why}"));
         }
     }
 
