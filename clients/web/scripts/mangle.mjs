@@ -11,7 +11,7 @@ const MEMBER = /^(?: {2}| +readonly )(?:readonly |static |async |get )*(\w+)[(<:
  * with a variable or a property of the DOM. None may be in a released or stored type, a message to the worker, or used on a built-in object.
  */
 const LISTED = `acknowledged addOrDrop admit advance alive applyRows attempt begin calls carrier complete confirmed connected convert deliver delivered
-  evict evicted firstHeardAt follower follows greet hasGap heading heard hold hooks invalidate isInTransit isOriginal isOver isReceiving isRestart keep
+  evict evicted firstHeardAt follower follows greet hasGap hasLost heading heard hold hooks invalidate isInTransit isOriginal isOver isReceiving isRestart keep
   keepFrom keepOnly latest limited load lost mark outgoingChanged over pipe processed queue received release removes report restored resume retain retry
   rowQuestion run setAudience settings slot stale stop transferMs typedAt typingState unanswered`.split(/\s+/);
 const OTHER_ENTRY = /^(notifications|push|react)\b/;

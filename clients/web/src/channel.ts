@@ -61,6 +61,8 @@ export class Channel {
   private readonly quotes: Quotes;
   private stop: (() => void) | undefined;
   private loading: Promise<void> | undefined;
+  /** The pages in flight. Eviction waits for them: it would drop the buffered changes that they may lack. */
+  private pages = 0;
   private prev = 0;
   private isRefreshing = false;
   /** Whether there was a skip since the last pause of `refresh`. */
@@ -440,6 +442,7 @@ export class Channel {
     const next = direction === 'Before' ? from - 1 : from + 1;
     // A channel that is closed to the user refuses everything.
     if (from > 0 && (this.error || next < this.timeline.oldest || this.timeline.isLoaded(next))) return;
+    this.pages += 1;
     this.loading = (async () => {
       const asked = { ...this.place, anchor: from, direction, limit: PAGE };
       const page = await this.removed.load(this.client.request('History', asked, Number.POSITIVE_INFINITY));
@@ -460,6 +463,8 @@ export class Channel {
       if (why.code === 'closed') return;
       this.error = why;
       this.tell();
+    } finally {
+      this.pages -= 1;
     }
   }
 
@@ -487,9 +492,9 @@ export class Channel {
     this.timeline.skip(epoch, skip);
     this.prev = skip.to;
     this.head = Math.max(this.head, this.prev);
-    if (this.timeline.evict(this.head, this.focus)) this.quotes.evicted();
-    // No entries follow.
-    if (skip.reason === 'slow') void this.newest();
+    if (!this.pages && this.timeline.evict(this.head, this.focus)) this.quotes.evicted();
+    // Entries are sure to follow only after `busy` and `overload`.
+    if (skip.reason === 'slow' || skip.reason === 'other') void this.newest();
     this.mustRevalidate ||= skip.revalidate || skip.changed.some((seq) => this.quotes.isOriginal(seq));
     this.isHot = true;
     void this.refresh();

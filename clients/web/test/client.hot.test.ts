@@ -17,6 +17,8 @@ class Hot {
   subscription = 0n;
   /** Called before each `Subscribed`. */
   overtake = (): void => {};
+  /** While set, collects the responses to `History` instead of sending them. */
+  delayed: (() => void)[] | undefined;
   private readonly requests: Message[] = [];
   /** The last entry that was delivered or skipped. */
   private cursor = 0;
@@ -94,7 +96,10 @@ class Hot {
     if (name === 'ReadMessages') some(({ seq }) => fields.seqs.includes(seq));
     if (name === 'History') {
       const to = fields.anchor ? Number(fields.anchor) - 1 : head;
-      page(Math.max(0, to - fields.limit), to);
+      const prev = Math.max(0, to - fields.limit);
+      const read = { ...reply, head, prev, entries: this.entries.slice(prev, to).map((one) => ({ ...one })) };
+      if (this.delayed) this.delayed.push(() => this.say('Page', read));
+      else this.say('Page', read);
     }
     if (name === 'Send') {
       this.append(1, { sender: 'ann', sender_number: ANN, client_message_id: fields.client_message_id, body: fields.body });
@@ -227,6 +232,40 @@ test('the last messages stay while only changes arrive', async (t) => {
   await shows(chat, () => chat.channel.head === 203);
   assert.ok(chat.gaps.length <= 41);
   assert.equal(chat.messages.length, 3);
+});
+
+test('a change survives eviction while a page from before it is in flight', async (t) => {
+  const hot = new Hot(t, 200);
+  const chat = await hot.chat();
+  const burst = async (notices: number): Promise<void> => {
+    for (let left = notices; left > 0; left -= 1) {
+      hot.append(30);
+      hot.notice(10);
+    }
+    await hot.settle();
+  };
+  hot.delayed = [];
+  const loaded = chat.loadOlder();
+  await hot.settle();
+  hot.edit(100, 'edit 100');
+  hot.notice(1);
+  await burst(45);
+  for (const send of hot.delayed) send();
+  await loaded;
+  await hot.resume();
+  await hot.resume();
+  assert.equal(textAt(chat, 100), 'edit 100');
+  await burst(1);
+  assert.ok(chat.gaps.length <= 41);
+});
+
+test('after a skip with an unknown reason the newest page is loaded', async (t) => {
+  const hot = new Hot(t);
+  const chat = await hot.chat();
+  hot.append(100);
+  hot.notice(0, { reason: 200 });
+  await hot.settle();
+  assert.equal(chat.messages.at(-1)?.seq, 103);
 });
 
 test('an own message in a skipped range is shown and no longer pending', async (t) => {
