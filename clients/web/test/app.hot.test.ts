@@ -15,10 +15,8 @@ test('a hot channel is followed, and its skips load on a click or by scrolling',
   const skipsOnScreen = (): Promise<string[]> =>
     bob.page.$$eval('.skipped', (rows) => rows.filter((row) => row.getBoundingClientRect().top > 100).map((row) => row.textContent));
 
-  // The first entries of a burst arrive before the edge knows that the channel is hot, and may stop the following.
+  // The first entries of a burst arrive before the edge knows that the channel is hot. The log must follow all the same.
   let head = await fill(group, 'general', ann, 200);
-  await bob.page.focus('.log');
-  await bob.page.keyboard.press('End');
   await shows(bob, head);
   while ((await skipsOnScreen()).length === 0 || head < 400) {
     head = await fill(group, 'general', ann, 200);

@@ -36,6 +36,8 @@ export class Viewport {
   private shown = Number.POSITIVE_INFINITY;
   /** Whether the user has seen the end since the "New" line was drawn. */
   private isCaughtUp = false;
+  /** The message at which a burst has stopped the following, while it is in view. A burst's first entries arrive before its first skip. */
+  private pausedAt: Row['key'] | undefined;
   private scrollTop = 0;
   /** The row that the list is still scrolling to. The list knows it by its index, which changes when history arrives. */
   readonly aim = new Store<{ key: Row['key'] | undefined; index: number } | undefined>(undefined);
@@ -85,6 +87,7 @@ export class Viewport {
     if (after && roomBelow(element) < innerHeight + LOAD_WITHIN_PX) void channel.loadNewer({ gap: after });
     // On its way to a row, the list passes positions that the user has not chosen.
     if (this.aim.get()) return;
+    if (this.isFollowing.get() || !visible.some(({ seq }) => seq === this.pausedAt)) this.pausedAt = undefined;
     if (this.isFollowing.get()) {
       channel.focus = Number.POSITIVE_INFINITY;
       reader.remember(undefined);
@@ -119,6 +122,7 @@ export class Viewport {
   private place(layout: Layout, to: Spot): void {
     const index = to.offset === undefined ? -1 : indexAfter(layout.segment.rows, to.seq - 1);
     this.placed = to;
+    this.pausedAt = undefined;
     this.shown = Math.max(this.reader.read, index < 0 ? to.seq : 0);
     this.isFollowing.set(index < 0);
     this.aim.set(undefined);
@@ -130,14 +134,22 @@ export class Viewport {
   private follow(layout: Layout): void {
     const { element, list } = layout;
     const { rows, after } = layout.segment;
-    // After a long absence, the first missed messages are still being loaded.
-    if (this.isFollowing.get() && after?.from === this.shown + 1) return;
     const unseen = indexAfter(rows, this.shown, (entry) => isCounted(entry, this.client));
+    // With a high allowed rate, one notice has more than `HOT_ROWS` rows.
+    const recent = Math.min(rows.length - HOT_ROWS, unseen < 0 ? rows.length : unseen - 1);
+    const isLive = rows.slice(Math.max(0, recent)).some(({ kind }) => kind === 'skip') && isWatched(element);
+    if (isLive && this.pausedAt !== undefined) {
+      this.pausedAt = undefined;
+      this.aim.set(undefined);
+      this.isFollowing.set(true);
+    }
+    // After a long absence, the first missed messages are still being loaded. In a hot channel, the next notice covers them.
+    if (this.isFollowing.get() && after && (isLive || after.from === this.shown + 1)) return;
     if (unseen >= 0 && roomBelow(element) > AT_END_PX && hasSelection(element)) this.isFollowing.set(false);
     const isOverflowing = unseen >= 0 && (list.measurementsCache[unseen]?.start ?? 0) - CONTEXT_PX < list.getTotalSize() - element.clientHeight;
-    const isLive = rows.slice(-HOT_ROWS).some(({ kind }) => kind === 'skip') && isWatched(element);
     if (this.isFollowing.get() && ((isOverflowing && !isLive) || after)) {
       this.isFollowing.set(false);
+      if (isWatched(element)) this.pausedAt = rows[unseen]?.key;
       // A hidden page is not sampled.
       this.channel.focus = this.shown;
       if (unseen >= 0) this.scrollToRow(layout, unseen, CONTEXT_PX);
