@@ -341,6 +341,32 @@ impl Metrics {
         );
     }
 
+    fn register_deliveries(&self, r: &mut Registry) {
+        let m = self;
+        r.register("deliveries", "Frames written to live lanes", m.deliveries.clone());
+        r.register(
+            "subscriptions_ended",
+            "Subscriptions ended by a revocation",
+            m.ended.clone(),
+        );
+        r.register(
+            "delivered_bytes",
+            "Bytes written to live lanes",
+            m.delivered_bytes.clone(),
+        );
+        r.register(
+            "catch_up_pages",
+            "Pages read for subscribers behind the ring",
+            m.catch_up_pages.clone(),
+        );
+        r.register(
+            "catch_up_bytes",
+            "Bytes written to bulk streams",
+            m.catch_up_bytes.clone(),
+        );
+        m.modes.register(r);
+    }
+
     /// A registry with everything in it.
     pub fn registry(&self) -> Registry {
         let mut registry = Registry::default();
@@ -376,28 +402,7 @@ impl Metrics {
             "Requests and connections refused, by code",
             m.refusals.clone(),
         );
-        r.register("deliveries", "Frames written to live lanes", m.deliveries.clone());
-        r.register(
-            "subscriptions_ended",
-            "Subscriptions ended by a revocation",
-            m.ended.clone(),
-        );
-        r.register(
-            "delivered_bytes",
-            "Bytes written to live lanes",
-            m.delivered_bytes.clone(),
-        );
-        r.register(
-            "catch_up_pages",
-            "Pages read for subscribers behind the ring",
-            m.catch_up_pages.clone(),
-        );
-        r.register(
-            "catch_up_bytes",
-            "Bytes written to bulk streams",
-            m.catch_up_bytes.clone(),
-        );
-        m.modes.register(r);
+        m.register_deliveries(r);
         m.pages.register(r);
         m.rate_limits.register(r);
         r.register("encodes", "Entries encoded into deliveries", m.encodes.clone());

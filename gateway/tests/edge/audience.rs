@@ -20,8 +20,10 @@ fn user(name: &str) -> UserId {
 
 async fn subscriber(edge: &Edge, name: &str, audience: bool) -> Client {
     let mut client = Client::open(edge, name).await;
-    let mut options = SubscribeOptions::default();
-    options.audience = audience;
+    let options = SubscribeOptions {
+        allow_skip: false,
+        audience,
+    };
     let subscribe = Subscribe {
         request: client.next_request(),
         group: group(),

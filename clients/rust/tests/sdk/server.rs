@@ -427,11 +427,8 @@ impl Connection {
                 self.answer(Done { request }).await;
             }
             Message::Ping(m) => {
-                self.answer(Pong {
-                    nonce: m.nonce,
-                    time_ms: 0,
-                })
-                .await
+                let nonce = m.nonce;
+                self.answer(Pong { nonce, time_ms: 0 }).await;
             }
             Message::CreateGroup(CreateGroup { request, .. })
             | Message::CreateChannel(CreateChannel { request, .. })

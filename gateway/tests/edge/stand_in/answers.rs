@@ -193,19 +193,7 @@ impl State {
                     reads.into_iter().map(|read| self.take_read(read)).collect(),
                 ))
             }
-            ShardRequest::Unread { groups } => {
-                let mut counts = Vec::new();
-                for GroupAsk { grant, channels } in groups {
-                    self.judge(&grant, false)?;
-                    for ask in &channels {
-                        counts.push(match self.lets_in(ask.channel, Some(&grant)) {
-                            Ok(()) => Counted::Unread(Box::new(self.unread_of(ask))),
-                            Err(_) => Counted::Closed,
-                        });
-                    }
-                }
-                Ok(Reply::Unread { index: 1, counts })
-            }
+            ShardRequest::Unread { groups } => self.count_unread(groups),
             ShardRequest::News { .. } => Ok(Reply::News {
                 index: 1,
                 groups: Some(Vec::new()),
@@ -239,6 +227,20 @@ impl State {
             } => self.list(shard, &app, number),
             ShardRequest::Memberships { after, limit, .. } => self.memberships(shard, after.as_ref(), limit),
         }
+    }
+
+    fn count_unread(&self, groups: Vec<GroupAsk>) -> Answer {
+        let mut counts = Vec::new();
+        for GroupAsk { grant, channels } in groups {
+            self.judge(&grant, false)?;
+            for ask in &channels {
+                counts.push(match self.lets_in(ask.channel, Some(&grant)) {
+                    Ok(()) => Counted::Unread(Box::new(self.unread_of(ask))),
+                    Err(_) => Counted::Closed,
+                });
+            }
+        }
+        Ok(Reply::Unread { index: 1, counts })
     }
 
     /// The later one of two places counts.
