@@ -23,18 +23,36 @@ pub(crate) struct PolicyPoll {
     may_skip: AtomicBool,
     /// Holds a permit while a read is due.
     due: Notify,
-    /// Whether the first read has ended, successfully or not.
-    attempted: watch::Sender<bool>,
+    last_read: watch::Sender<LastRead>,
+}
+
+/// The age of the last read, successful or not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+enum LastRead {
+    #[default]
+    Never,
+    /// Within [`POLICY_INTERVAL`].
+    Recent,
+    Old,
 }
 
 impl PolicyPoll {
-    /// Prepares for a subscriber that allows skipping. It waits briefly for the first read, because the policy may forbid the skip
-    /// with which a subscription far behind the head begins.
+    /// Requests a read for a subscriber that allows skipping, and waits briefly for the channel's first one.
     pub async fn before_skipping(&self, by: Deadline) {
         self.may_skip.store(true, Ordering::Relaxed);
         self.due.notify_one();
-        let mut attempted = self.attempted.subscribe();
-        let _ = timeout_at(by.at_most(POLICY_WAIT).at(), attempted.wait_for(|done| *done)).await;
+        self.wait(by, |read| *read != LastRead::Never).await;
+    }
+
+    /// Waits briefly for a recent read, after [`Self::before_skipping`]. The policy may forbid the skip with which a subscription
+    /// with a long backlog begins.
+    pub async fn refreshed(&self, by: Deadline) {
+        self.wait(by, |read| *read == LastRead::Recent).await;
+    }
+
+    async fn wait(&self, by: Deadline, is_enough: fn(&LastRead) -> bool) {
+        let mut last_read = self.last_read.subscribe();
+        let _ = timeout_at(by.at_most(POLICY_WAIT).at(), last_read.wait_for(is_enough)).await;
     }
 
     /// Requests a read after entries have arrived, unless all policies would deliver them alike. `rate` includes these entries.
@@ -57,8 +75,9 @@ pub(super) async fn run(channels: Arc<Channels>, channel: Arc<Channel>) {
                 tracing::debug!(channel = %channel.info().number, %error, "cannot read the delivery policy");
             }
         }
-        channel.policy.attempted.send_replace(true);
+        channel.policy.last_read.send_replace(LastRead::Recent);
         sleep(POLICY_INTERVAL).await;
+        channel.policy.last_read.send_replace(LastRead::Old);
     }
 }
 

@@ -115,6 +115,9 @@ impl Requests {
             if channel.is_private() && judged.is_none() {
                 judged = Some(self.let_in(&info, &mut granted, by).await?);
             }
+            if options.allow_skip && channel.has_long_backlog(&place) {
+                channel.policy.refreshed(by).await;
+            }
             match self.member.reserve(&channel) {
                 Reserved::Full => {
                     let text = "the session has reached its subscription limit";

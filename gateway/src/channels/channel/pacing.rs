@@ -3,6 +3,9 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use throng_protocol::ids::Ts;
+use throng_protocol::limits::ABSENCE_ENTRIES_MAX;
+use throng_protocol::message::Place;
 use throng_protocol::model::DeliveryPolicy;
 use tokio::time::timeout_at;
 
@@ -14,6 +17,13 @@ impl Channel {
         let mut inner = self.inner.lock();
         inner.fanout.set_policy(policy);
         self.settle(&mut inner);
+    }
+
+    /// Whether a subscription from `place` may begin with a skip.
+    pub fn has_long_backlog(&self, place: &Place) -> bool {
+        let head = self.inner.lock().fanout.position().unwrap_or_default();
+        let backlog = head.seq.0.saturating_sub(place.position.seq.0);
+        place.ts != Ts(0) || (place.position.epoch == head.epoch && backlog > ABSENCE_ENTRIES_MAX)
     }
 
     /// A round of this channel is late, which overloads the whole edge.
