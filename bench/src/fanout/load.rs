@@ -110,9 +110,6 @@ pub fn run(args: &LoadArgs) -> Result<()> {
         let sent_s = offer(&order.scenario, &meter, &mut publishers).await?;
         // The report counts the deliveries that are missing after this.
         let _ = tokio::time::timeout(GRACE, meter.complete()).await;
-        for publisher in &mut publishers {
-            publisher.finish().await?;
-        }
         say(&serde_json::to_string(&Seen {
             sent_s,
             ..meter.seen()
@@ -190,7 +187,7 @@ async fn ready(order: &Order, meter: &Arc<Meter>) -> Result<Vec<Publisher>> {
     Ok(publishers)
 }
 
-/// Publishes every message when it is due, and returns the seconds that this took.
+/// Publishes every message when it is due, and returns the seconds until the last ack.
 async fn offer(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher]) -> Result<f64> {
     let began = meter.begin();
     for message in 0..scenario.messages() {
@@ -198,6 +195,9 @@ async fn offer(scenario: &Scenario, meter: &Meter, publishers: &mut [Publisher])
         let turn = message as usize % publishers.len();
         let group = scenario.group_of(message as usize);
         publishers[turn].publish(group, meter.body(message)).await?;
+    }
+    for publisher in publishers {
+        publisher.finish().await?;
     }
     Ok(began.elapsed().as_secs_f64())
 }

@@ -33,7 +33,7 @@ pub struct Seen {
     pub max_ms: f64,
     /// Milliseconds until the last subscriber had a message, the median of the messages.
     pub last_ms: f64,
-    /// Seconds until the last message was published.
+    /// Seconds until the last message was published, and with throng acked.
     pub sent_s: f64,
     /// `Deliver` frames. This and the following are measured for throng only.
     pub frames: u64,

@@ -24,6 +24,13 @@ pub const SOCKETS: usize = 16;
 /// Clients of one socket at most: fewer than the handshakes an edge takes from one network at once.
 const SOCKET_CLIENTS: usize = 900;
 
+/// Messages/s of one publishing session in a channel that coalesces. The SDK has one send per channel in flight, so a single session
+/// would turn the load into a closed loop, which a slow ack keeps below the rate at which coalescing starts.
+const SESSION_RATE_MAX: u32 = 5;
+
+/// As many as `--publishers` allows.
+const SESSIONS_MAX: u32 = 1_000;
+
 /// Longer than any run.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3_600);
 
@@ -112,7 +119,13 @@ pub async fn connect(scenario: &Scenario, cluster: &Path, meter: &Arc<Meter>) ->
         }
     })
     .await?;
-    in_turns(scenario.publishers, |number| {
+    let sessions = match scenario.coalesces() {
+        true => scenario
+            .publishers
+            .max(scenario.rate.div_ceil(SESSION_RATE_MAX).min(SESSIONS_MAX) as usize),
+        false => scenario.publishers,
+    };
+    in_turns(sessions, |number| {
         let (factory, groups, channel) = (factory.clone(), groups.clone(), channel.clone());
         let meter = meter.clone();
         async move {
