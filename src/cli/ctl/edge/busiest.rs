@@ -31,7 +31,8 @@ impl BusyChannel {
             subscribers,
             mode,
         } = self;
-        format!("{app}/{group}/{channel}: {rate} entries/s, {subscribers} subscribers, {mode}")
+        let plural = if *subscribers == 1 { "" } else { "s" };
+        format!("{app}/{group}/{channel}: {rate} entries/s, {subscribers} subscriber{plural}, {mode}")
     }
 }
 
@@ -83,7 +84,7 @@ throng_gateway_busy_channel_rate{app="a",group="x\",mode=\"y} 1",channel="\\",mo
 throng_gateway_busy_channel_rate{app="a",group="news",channel="live",mode="notice"} 60
 throng_gateway_busy_channel_rate{app="a",group="unterminated} 7
 throng_gateway_busy_channel_subscribers{app="a",group="news",channel="live",mode="notice"} 2000
-throng_gateway_busy_channel_subscribers{app="a",group="x\",mode=\"y} 1",channel="\\",mode="direct"} 2
+throng_gateway_busy_channel_subscribers{app="a",group="x\",mode=\"y} 1",channel="\\",mode="direct"} 1
 throng_gateway_busy_channel_subscribers{app="a",group="unterminated} 7
 "#;
         let channels = busiest(&Figures::of(metrics.to_owned()));
@@ -91,7 +92,7 @@ throng_gateway_busy_channel_subscribers{app="a",group="unterminated} 7
             channels.iter().map(BusyChannel::line).collect::<Vec<_>>(),
             [
                 "a/news/live: 60 entries/s, 2000 subscribers, notice",
-                r#"a/x",mode="y} 1/\: 90 entries/s, 2 subscribers, direct"#
+                r#"a/x",mode="y} 1/\: 90 entries/s, 1 subscriber, direct"#
             ]
         );
         assert_eq!(busiest(&Figures::of(String::new())), []);
