@@ -56,6 +56,9 @@ pub struct ChatArgs {
     /// Use this token instead of signing one with the app secret
     #[arg(long)]
     token: Option<String>,
+    /// Print every message of a busy channel. Default: skip some in a terminal
+    #[arg(long)]
+    no_skip: bool,
 }
 
 /// Where one talks.
@@ -74,9 +77,10 @@ pub async fn run(args: ChatArgs) -> Result<Exit, Failure> {
     let sdk = Sdk::new(&args.cluster, &file, PATIENCE)?;
     let client = sdk.start(user.as_str(), args.token.as_deref(), &device_name())?;
     let mut waiting = Waiting::new(&client, &file.edges);
+    let allow_skip = is_interactive() && !args.no_skip;
     let arrived = async {
         // What is asked for goes out as soon as there is a session; if there never is one, the reason for that is told.
-        let entered = async { Ok::<_, Failure>(enter(&client, &group, named).await) };
+        let entered = async { Ok::<_, Failure>(enter(&client, &group, named, allow_skip).await) };
         let ((), entered) = tokio::try_join!(open(&client, &sdk, &file.edges), entered)?;
         Talk::begin(&client, entered?).await
     };

@@ -28,6 +28,7 @@ pub(super) async fn enter(
     client: &Client,
     group: &GroupId,
     named: Option<ChannelId>,
+    allow_skip: bool,
 ) -> Result<Entered, Failure> {
     let likely = match &named {
         Some(channel) => Some(channel.clone()),
@@ -44,13 +45,13 @@ pub(super) async fn enter(
         },
     };
     if let Some(channel) = likely {
-        match look(client, group, &channel).await {
+        match look(client, group, &channel, allow_skip).await {
             Err(error) if is_absent(&error) => {}
             entered => return entered.map_err(|error| unreadable(&channel, &error)),
         }
     }
     let channel = make(client, group, named).await?;
-    let entered = look(client, group, &channel).await;
+    let entered = look(client, group, &channel, allow_skip).await;
     entered.map_err(|error| unreadable(&channel, &error))
 }
 
@@ -112,11 +113,15 @@ fn default_of(group: &GroupId, channels: Channels) -> Result<ChannelId, Failure>
 }
 
 /// Subscribes to a channel, and reads its end and what the user has hidden of it meanwhile.
-async fn look(client: &Client, group: &GroupId, channel: &ChannelId) -> Result<Entered, RequestError> {
-    let options = match is_interactive() {
-        true => SubscribeOptions::interactive(),
-        false => SubscribeOptions::default(),
-    };
+async fn look(
+    client: &Client,
+    group: &GroupId,
+    channel: &ChannelId,
+    allow_skip: bool,
+) -> Result<Entered, RequestError> {
+    let options = SubscribeOptions::default()
+        .allow_skip(allow_skip)
+        .audience(is_interactive());
     let live = client.subscribe_with(group, channel, From::Head, options);
     let newest = client.history(group, channel, Seq(0), Direction::Before, PAGE);
     let hidden = pin!(client.hidden(group, channel, Seq(0)));

@@ -1,6 +1,6 @@
 //! Presence in the terminal: viewers, crowds of typists, and `/online`.
 
-use throng_client::{Audience, Client, GroupId, MemberQuery, OnlineState, RequestError, UserId};
+use throng_client::{Audience, Client, Code, GroupId, MemberQuery, OnlineState, RequestError, UserId};
 
 use super::names::piece;
 
@@ -48,7 +48,10 @@ pub(super) async fn online(
 ) -> Result<String, RequestError> {
     let mut has_more = false;
     if users.is_empty() {
-        let page = client.members(group, MemberQuery::default()).await?;
+        let page = client
+            .members(group, MemberQuery::default())
+            .await
+            .map_err(with_hint)?;
         has_more = page.next.is_some();
         users.extend(page.members.into_iter().map(|member| member.user));
     }
@@ -69,6 +72,16 @@ pub(super) async fn online(
         lines.push("the group has more members: name them, as in /online ann,bob".to_owned());
     }
     Ok(lines.join("\n"))
+}
+
+/// Adds the alternative for a user who may not list the members.
+fn with_hint(mut error: RequestError) -> RequestError {
+    if error.code == Some(Code::Forbidden) {
+        error
+            .text
+            .push_str("; naming the users, as in /online ann,bob, needs no permission");
+    }
+    error
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ use super::names::{Names, piece};
 pub(super) struct Shown {
     names: Names,
     reactions: Reactions,
-    /// Messages that have another text than they were sent with, as far as their log was followed.
+    /// Messages that have another text than they were sent with, as far as their log was followed, or that skipped
+    /// entries have changed.
     modified: BTreeSet<Seq>,
 }
 
@@ -27,6 +28,13 @@ impl Shown {
         self.reactions.follow(entry);
         if entry.kind == EntryKind::Modify.number() {
             self.modified.insert(entry.target);
+        }
+    }
+
+    /// Takes a message that was read again after a skip. Its version does not distinguish an edit from a reaction, so both mark it.
+    pub(super) fn refetched(&mut self, entry: &Entry) {
+        if is_message(entry) && entry.version != Seq(0) {
+            self.modified.insert(entry.seq);
         }
     }
 
@@ -287,6 +295,17 @@ mod tests {
             shown.line_of(&marked),
             "ann (for some) [to 7 in hall, @Bob Lee, changed, pinned=\"yes] (the app)\"]: hello"
         );
+    }
+
+    #[test]
+    fn a_message_that_was_edited_in_a_skipped_range_is_marked() {
+        let mut shown = Shown::default();
+        let mut message = entry(1, ("ann", 1), "hello");
+        shown.refetched(&message);
+        assert_eq!(shown.line_of(&message), "ann: hello");
+        message.version = Seq(9);
+        shown.refetched(&message);
+        assert_eq!(shown.line_of(&message), "ann [changed]: hello");
     }
 
     #[test]

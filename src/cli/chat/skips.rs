@@ -14,8 +14,8 @@ const OUTDATED_MAX: usize = 300;
 /// The delay before they are read, in milliseconds. It is random, because all viewers get a skip at once.
 const DELAY_MS: std::ops::Range<u64> = 500..1_500;
 
-/// The line that stands for a skipped range.
-pub(super) fn label(skip: &Skip) -> String {
+/// The line that stands for a skipped range. The first one also names the flag that turns skipping off.
+pub(super) fn label(skip: &Skip, is_first: bool) -> String {
     let why = match skip.reason {
         SkipReason::Busy => ": the channel is busy",
         SkipReason::Slow => ": chat fell behind",
@@ -27,7 +27,11 @@ pub(super) fn label(skip: &Skip) -> String {
         true => "; earlier messages may have changed",
         false => "",
     };
-    format!("{} message{plural} skipped{why}{changes}", skip.messages)
+    let hint = match is_first {
+        true => " (start chat with --no-skip to get every message)",
+        false => "",
+    };
+    format!("{} message{plural} skipped{why}{changes}{hint}", skip.messages)
 }
 
 /// Messages that skipped entries have changed, and the user's own messages in skipped ranges.

@@ -75,6 +75,7 @@ pub(super) struct Talk {
     hidden: BTreeSet<Seq>,
     shown: Shown,
     outdated: Outdated,
+    has_skipped: bool,
     reads: JoinSet<Read>,
     lines: VecDeque<Waits>,
     /// The line that has its turn.
@@ -100,6 +101,7 @@ impl Talk {
             hidden: BTreeSet::new(),
             shown,
             outdated: Outdated::default(),
+            has_skipped: false,
             reads: JoinSet::new(),
             lines: VecDeque::new(),
             under_way: None,
@@ -314,7 +316,8 @@ impl Talk {
     }
 
     async fn skip(&mut self, skip: &Skip) {
-        note(skips::label(skip));
+        note(skips::label(skip, !self.has_skipped));
+        self.has_skipped = true;
         // Within the range, only the user's own acknowledged entries count as on the screen.
         let own = self.on_screen.range(skip.from.seq.next()..=skip.to.seq);
         let changed = skip.changed.iter().filter(|seq| self.on_screen.contains(seq));
@@ -496,7 +499,10 @@ impl Talk {
             Read::Current(epoch, entries) => {
                 self.outdated.is_reading = false;
                 if epoch == self.epoch {
-                    entries.iter().for_each(|entry| self.show(entry));
+                    for entry in &entries {
+                        self.shown.refetched(entry);
+                        self.show(entry);
+                    }
                 }
             }
             Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),
