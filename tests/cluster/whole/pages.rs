@@ -85,10 +85,6 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "many minutes of load on a machine that does nothing else",
     ),
     (
-        "throng replay docs/sample-trace.jsonl --embedded --rate max --skipping",
-        "too long for CI; `.ci/release skipping` runs it",
-    ),
-    (
         "throng-cluster",
         "many minutes; tests/cluster/whole/crashes.rs runs some rounds",
     ),
