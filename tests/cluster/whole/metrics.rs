@@ -29,8 +29,6 @@ const GAUGES: &[&str] = &[
     "throng_core_stalled_shards",
     "throng_core_store_size_bytes",
     "throng_core_store_size_max_bytes",
-    "throng_gateway_busy_channel_rate",
-    "throng_gateway_busy_channel_subscribers",
     "throng_gateway_certificate_end_timestamp_seconds",
     "throng_gateway_channels",
     "throng_gateway_connections",
@@ -52,6 +50,12 @@ const GAUGES: &[&str] = &[
     "throng_gateway_unreached_shards",
     "throng_gateway_worker_connections",
     "throng_level",
+];
+
+/// Gauges that exist only while a channel has traffic.
+const BUSY_GAUGES: &[&str] = &[
+    "throng_gateway_busy_channel_rate",
+    "throng_gateway_busy_channel_subscribers",
 ];
 
 /// The gauges of a core node with a `[push]` section.
@@ -188,7 +192,7 @@ fn faults(families: &BTreeMap<String, Family>) -> Vec<String> {
                 "is a counter, and its samples do not end with _total",
             ),
             "gauge" => must(
-                GAUGES.contains(&&**name) || PUSH_GAUGES.contains(&&**name),
+                [GAUGES, PUSH_GAUGES, BUSY_GAUGES].concat().contains(&&**name),
                 "is a gauge, and nobody says that it may fall",
             ),
             "histogram" => must(
