@@ -27,8 +27,9 @@ const SIGNAL_INTERVAL: Duration = Duration::from_secs(3);
 /// The typists start evenly within this time.
 const RAMP: Duration = Duration::from_secs(1);
 
-/// The time without a frame or a Raft entry before a phase: longer than the interval of `Audience`.
-const QUIET: Duration = Duration::from_secs(3);
+/// The time without a frame or a Raft entry before a phase: longer than the 10 s between retention passes, the first of
+/// which store the clock of a new shard.
+const QUIET: Duration = Duration::from_secs(12);
 
 /// How long the cluster may take to become quiet.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(60);
