@@ -115,9 +115,7 @@ impl Requests {
             if channel.is_private() && judged.is_none() {
                 judged = Some(self.let_in(&info, &mut granted, by).await?);
             }
-            if options.allow_skip && channel.has_long_backlog(&place) {
-                channel.policy.refreshed(by).await;
-            }
+            refresh_policy(&channel, &place, options, by).await;
             match self.member.reserve(&channel) {
                 Reserved::Full => {
                     let text = "the session has reached its subscription limit";
@@ -268,6 +266,13 @@ impl Requests {
             }),
             ahead: seq == page.head && at < ts,
         })
+    }
+}
+
+/// Waits for a recent delivery policy if the subscription may begin with a skip.
+async fn refresh_policy(channel: &Channel, place: &Place, options: SubscribeOptions, by: Deadline) {
+    if options.allow_skip && channel.has_long_backlog(place) {
+        channel.policy.refreshed(by).await;
     }
 }
 
