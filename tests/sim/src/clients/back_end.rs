@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_protocol::cluster::{
-    self, AccessChange, FenceRequest, GroupRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request,
-    UserRequest,
+    self, AccessChange, FenceRequest, GroupRequest, NodeRequest, PeerId, REQUEST_LANE, Refusal, Reply,
+    Request, UserRequest,
 };
 use throng_protocol::code::{Class, Code};
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, NodeId, UserId, UserNumber};
@@ -128,6 +128,16 @@ impl BackEnd {
             match self.ask(request).await {
                 Ok(reply) => return reply,
                 Err(_) => sleep(INSIST_PAUSE).await,
+            }
+        }
+    }
+
+    /// Replaces the connections that faults have broken unnoticed, each of which would lose one more request.
+    pub async fn reconnect(&self) {
+        let status = NodeRequest::Status.into();
+        for node in 1..=CORES {
+            while self.ask_node(node, &status).await.is_none() {
+                sleep(INSIST_PAUSE).await;
             }
         }
     }

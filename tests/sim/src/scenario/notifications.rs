@@ -141,6 +141,7 @@ fn run_phases(
     let (world, settings, devices) = recovered.context("a client hangs after the faults")??;
     let without_faults = simulation.spawn(async move {
         world.wait(LATE_US).await;
+        world.back_end.reconnect().await;
         try_join!(settings.without_faults(), async {
             sign_out::without_faults(&world, &devices).await?;
             devices.without_faults().await
