@@ -65,8 +65,20 @@ pub const QUORUM_STALLS_AFTER: Duration = Duration::from_millis(4);
 /// catching up.
 pub const PACED_BYTES_MAX: usize = 32 * 1024;
 
-/// The longest that a proposal waits for the append in flight, whose followers may be far away.
+/// The longest that a proposal waits for the append in flight, whose followers may be far away, or for other deferrable proposals.
 pub const GROUP_COMMIT_DELAY_MAX: Duration = Duration::from_millis(10);
+
+/// Deferrable proposals that are appended without further delay. A larger batch saves little more.
+pub const DEFERRED_PROPOSALS_MAX: usize = 16;
+
+/// A channel has a crowd of senders from [`CROWD_MESSAGES_MIN`] messages in this time: 200 a second, or two per commit delay.
+pub const CROWD_WINDOW: Duration = Duration::from_millis(80);
+
+/// See [`CROWD_WINDOW`].
+pub const CROWD_MESSAGES_MIN: usize = 16;
+
+/// The latest messages of a shard in which crowds are detected. A sender among them is not deferred.
+pub const CROWD_HISTORY: usize = 64;
 
 /// Bytes of commands after which a batch is split, to keep the log writes that others wait for short.
 pub const GROUP_COMMIT_BYTES_MAX: usize = 1024 * 1024;

@@ -24,6 +24,7 @@ mod ticks;
 mod transport;
 mod watchdog;
 
+pub(crate) use group_commit::Urgency;
 pub(crate) use handle::{GroupParts, Leadership, ProposeError, ShardHandle};
 pub(crate) use lanes::{NODE_HEARTBEAT_LANE, VOTE_LANE, is_raft_lane};
 pub(crate) use liveness::leaderless_timeout;

@@ -5,6 +5,7 @@
 
 pub(crate) mod change_log;
 mod compaction;
+mod crowd;
 mod drafts;
 mod host;
 mod leader_task;

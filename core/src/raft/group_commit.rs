@@ -3,7 +3,7 @@
 //! An append has a nearly fixed cost: a log write, a message to each follower, and the group's bookkeeping. Proposals that arrive
 //! while one is in flight therefore wait and share the next. Proposers that were answered together are likely to propose together
 //! again, so the next append waits for a batch of that size, at most as long as the last append took. A lone proposal does not
-//! wait.
+//! wait, unless its proposer has marked it as deferrable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +19,32 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Raft;
-use crate::limits::{GROUP_COMMIT_BYTES_MAX, GROUP_COMMIT_DELAY_MAX};
+use crate::limits::{DEFERRED_PROPOSALS_MAX, GROUP_COMMIT_BYTES_MAX, GROUP_COMMIT_DELAY_MAX};
 
 /// The result of a proposal.
 pub(super) type Outcome = Result<ReplyBytes, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-/// The receiver of a queued proposal's result. The first proposal of a batch also gets the turn that it waits for.
-type Enqueued = (Option<u64>, oneshot::Receiver<Outcome>);
+/// Whether a proposal may wait for others while no append is in flight.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// It goes out with the next append, and takes the deferred proposals along.
+    Immediate,
+    /// It waits up to [`GROUP_COMMIT_DELAY_MAX`] for a batch of [`DEFERRED_PROPOSALS_MAX`].
+    Deferrable,
+}
+
+/// The duty of a proposer whose proposal was queued.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Duty {
+    None,
+    /// Its proposal is the first of this turn's batch.
+    StartTimer(u64),
+    /// Its proposal has ended the deferral of this turn's batch.
+    Flush(u64),
+}
+
+/// A proposer's duty, and the receiver of its result.
+type Enqueued = (Duty, oneshot::Receiver<Outcome>);
 
 /// The proposals that wait for the append in flight.
 #[derive(Default)]
@@ -35,8 +54,12 @@ pub(super) struct GroupCommit {
 
 #[derive(Default)]
 struct Queue {
-    /// Whether an append is in flight, so that new proposals are queued.
+    /// Whether an append is in flight or deferred, so that new proposals are queued.
     is_busy: bool,
+    /// Whether the waiting proposals wait only for others, and for no append.
+    is_deferred: bool,
+    /// Whether one of the waiting proposals is [`Urgency::Immediate`].
+    is_urgent: bool,
     waiting: Vec<Pending>,
     /// The turn of the newest append. Only its end starts the next one. Otherwise each slow append that was overtaken would leave one
     /// more chain of small appends.
@@ -45,6 +68,12 @@ struct Queue {
     target_batch: usize,
     /// Notified when the batch reaches its target size.
     batch_full: Option<oneshot::Sender<()>>,
+}
+
+impl Queue {
+    fn may_defer(&self) -> bool {
+        !self.is_urgent && (1..DEFERRED_PROPOSALS_MAX).contains(&self.waiting.len())
+    }
 }
 
 struct Pending {
@@ -61,18 +90,24 @@ struct BatchGuard {
 
 impl Drop for BatchGuard {
     fn drop(&mut self) {
-        self.proposals.flush(&self.raft, self.number);
+        if !self.proposals.defer(self.number) {
+            self.proposals.flush(&self.raft, self.number);
+        }
     }
 }
 
 impl GroupCommit {
     /// Commits and applies a command.
-    pub async fn propose(self: &Arc<Self>, raft: &Raft, command: CommandBytes) -> Outcome {
-        match self.enqueue(command) {
-            Ok((first_of, answered)) => {
-                if let Some(turn) = first_of {
-                    // In a task of its own: others wait as well if this caller gives up.
-                    tokio::spawn(Arc::clone(self).schedule_flush(raft.clone(), turn));
+    pub async fn propose(self: &Arc<Self>, raft: &Raft, command: CommandBytes, urgency: Urgency) -> Outcome {
+        match self.enqueue(command, urgency) {
+            Ok((duty, answered)) => {
+                match duty {
+                    Duty::None => {}
+                    Duty::StartTimer(turn) => {
+                        // In a task of its own: others wait as well if this caller gives up.
+                        tokio::spawn(Arc::clone(self).schedule_flush(raft.clone(), turn));
+                    }
+                    Duty::Flush(turn) => self.flush(raft, turn),
                 }
                 answered.await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped)))
             }
@@ -95,12 +130,16 @@ impl GroupCommit {
         self.flush(&raft, turn);
     }
 
-    /// Queues a command, or returns it with its turn if no append is in flight.
-    fn enqueue(&self, command: CommandBytes) -> Result<Enqueued, (u64, CommandBytes)> {
+    /// Queues a command, or returns it with its turn if it is to be appended alone at once.
+    fn enqueue(&self, command: CommandBytes, urgency: Urgency) -> Result<Enqueued, (u64, CommandBytes)> {
         let mut queue = self.queue.lock();
         if !std::mem::replace(&mut queue.is_busy, true) {
-            return Err((queue.turn, command));
+            match urgency {
+                Urgency::Immediate => return Err((queue.turn, command)),
+                Urgency::Deferrable => queue.is_deferred = true,
+            }
         }
+        queue.is_urgent |= urgency == Urgency::Immediate;
         let (answer, answered) = oneshot::channel();
         queue.waiting.push(Pending { command, answer });
         let count = queue.waiting.len();
@@ -109,7 +148,20 @@ impl GroupCommit {
         {
             let _ = batch_full.send(());
         }
-        Ok(((count == 1).then_some(queue.turn), answered))
+        let duty = match count {
+            1 => Duty::StartTimer(queue.turn),
+            _ if queue.is_deferred && !queue.may_defer() => Duty::Flush(queue.turn),
+            _ => Duty::None,
+        };
+        Ok((duty, answered))
+    }
+
+    /// At the end of an append: leaves the queued proposals to their timer if all are deferrable.
+    fn defer(&self, after: u64) -> bool {
+        let mut queue = self.queue.lock();
+        let defers = queue.turn == after && queue.may_defer();
+        queue.is_deferred |= defers;
+        defers
     }
 
     /// Takes the queued proposals as batches, usually one. With none, the next proposal goes out at once. Only the first call
@@ -120,6 +172,7 @@ impl GroupCommit {
             return Vec::new();
         }
         queue.turn += 1;
+        (queue.is_deferred, queue.is_urgent) = (false, false);
         let mut batches: Vec<Vec<Pending>> = Vec::new();
         let mut bytes = 0;
         for waiting in queue.waiting.drain(..) {
@@ -232,6 +285,7 @@ mod tests {
     use bytes::Bytes;
     use futures_util::stream::unfold;
 
+    use super::Urgency::{Deferrable, Immediate};
     use super::*;
 
     fn command(bytes: usize) -> CommandBytes {
@@ -247,28 +301,31 @@ mod tests {
     #[test]
     fn who_comes_alone_waits_for_nothing_and_others_share_an_append() {
         let proposals = GroupCommit::default();
-        assert!(proposals.enqueue(command(1)).is_err(), "nothing is under way");
+        assert!(
+            proposals.enqueue(command(1), Immediate).is_err(),
+            "nothing is under way"
+        );
         let waiting: Vec<_> = (2..6)
-            .map(|bytes| proposals.enqueue(command(bytes)).unwrap())
+            .map(|bytes| proposals.enqueue(command(bytes), Immediate).unwrap())
             .collect();
-        let first: Vec<_> = waiting.iter().map(|(first_of, _)| *first_of).collect();
-        assert_eq!(first, [Some(0), None, None, None]);
+        let duties: Vec<_> = waiting.iter().map(|(duty, _)| *duty).collect();
+        assert_eq!(duties, [Duty::StartTimer(0), Duty::None, Duty::None, Duty::None]);
         assert_eq!(lengths(proposals.take(0)), [[2, 3, 4, 5]], "in their order");
-        let (first_of, answered) = proposals.enqueue(command(1)).unwrap();
-        assert_eq!(first_of, Some(1), "that append is under way");
+        let (duty, answered) = proposals.enqueue(command(1), Immediate).unwrap();
+        assert_eq!(duty, Duty::StartTimer(1), "that append is under way");
         assert_eq!(lengths(proposals.take(1)), [[1]]);
         drop(answered);
         assert!(proposals.take(2).is_empty());
-        assert!(proposals.enqueue(command(1)).is_err());
+        assert!(proposals.enqueue(command(1), Immediate).is_err());
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_end_of_an_append_that_was_overtaken_begins_no_other() {
         let proposals = GroupCommit::default();
-        let (slow, _) = proposals.enqueue(command(1)).unwrap_err();
-        let _second = proposals.enqueue(command(2)).unwrap();
+        let (slow, _) = proposals.enqueue(command(1), Immediate).unwrap_err();
+        let _second = proposals.enqueue(command(2), Immediate).unwrap();
         assert_eq!(lengths(proposals.take(slow)), [[2]], "it has waited long enough");
-        let _third = proposals.enqueue(command(3)).unwrap();
+        let _third = proposals.enqueue(command(3), Immediate).unwrap();
         assert!(
             proposals
                 .await_target_batch(slow, 8, GROUP_COMMIT_DELAY_MAX)
@@ -276,16 +333,41 @@ mod tests {
                 .is_some()
         );
         assert!(proposals.take(slow).is_empty(), "the slow append ends");
-        let _fourth = proposals.enqueue(command(4)).unwrap();
+        let _fourth = proposals.enqueue(command(4), Immediate).unwrap();
         assert_eq!(lengths(proposals.take(slow + 1)), [[3, 4]]);
+    }
+
+    #[test]
+    fn deferrable_proposals_wait_for_a_full_batch_or_an_immediate_one() {
+        let proposals = GroupCommit::default();
+        let enqueue = |urgency| proposals.enqueue(command(1), urgency).unwrap();
+        let full = [Deferrable; DEFERRED_PROPOSALS_MAX].map(enqueue);
+        let mut duties = vec![Duty::None; DEFERRED_PROPOSALS_MAX];
+        (duties[0], duties[DEFERRED_PROPOSALS_MAX - 1]) = (Duty::StartTimer(0), Duty::Flush(0));
+        assert!(full.iter().map(|(duty, _)| *duty).eq(duties));
+        assert_eq!(lengths(proposals.take(0)), [[1; DEFERRED_PROPOSALS_MAX]]);
+
+        let deferred = enqueue(Deferrable);
+        assert_eq!(deferred.0, Duty::StartTimer(1));
+        assert!(!proposals.defer(0), "an overtaken append ends");
+        assert!(proposals.defer(1), "the newest append ends");
+        let immediate = enqueue(Immediate);
+        assert_eq!(immediate.0, Duty::Flush(1));
+        assert_eq!(lengths(proposals.take(1)), [[1, 1]]);
+
+        let behind_an_append = [Deferrable, Immediate].map(enqueue);
+        assert_eq!(behind_an_append[1].0, Duty::None);
+        assert!(!proposals.defer(2));
+        assert_eq!(lengths(proposals.take(2)), [[1, 1]]);
+        assert!(!proposals.defer(3), "nothing is queued");
     }
 
     #[test]
     fn who_has_given_up_is_left_out() {
         let proposals = GroupCommit::default();
-        assert!(proposals.enqueue(command(1)).is_err());
-        drop(proposals.enqueue(command(2)).unwrap());
-        let waiting = proposals.enqueue(command(3)).unwrap();
+        assert!(proposals.enqueue(command(1), Immediate).is_err());
+        drop(proposals.enqueue(command(2), Immediate).unwrap());
+        let waiting = proposals.enqueue(command(3), Immediate).unwrap();
         assert_eq!(lengths(proposals.take(0)), [[3]]);
         drop(waiting);
     }
@@ -293,9 +375,9 @@ mod tests {
     #[test]
     fn an_append_ends_with_the_command_that_fills_it() {
         let proposals = GroupCommit::default();
-        assert!(proposals.enqueue(command(1)).is_err());
+        assert!(proposals.enqueue(command(1), Immediate).is_err());
         let half = GROUP_COMMIT_BYTES_MAX / 2 + 1;
-        let waiting = [(); 3].map(|()| proposals.enqueue(command(half)).unwrap());
+        let waiting = [(); 3].map(|()| proposals.enqueue(command(half), Immediate).unwrap());
         assert_eq!(lengths(proposals.take(0)), [vec![half, half], vec![half]]);
         drop(waiting);
     }
@@ -321,11 +403,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_crowd_is_waited_for_until_it_is_there_or_its_time_is_over() {
         let (proposals, time) = (GroupCommit::default(), Duration::from_millis(4));
-        assert!(proposals.enqueue(command(1)).is_err());
+        assert!(proposals.enqueue(command(1), Immediate).is_err());
         let begun = Instant::now();
         let others = async {
             sleep(time / 4).await;
-            [(); 3].map(|()| proposals.enqueue(command(1)).unwrap())
+            [(); 3].map(|()| proposals.enqueue(command(1), Immediate).unwrap())
         };
         let (_, answers) = tokio::join!(proposals.await_target_batch(0, 3, time), others);
         assert!(begun.elapsed() < time / 2, "all three are there");

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::group_commit::GroupCommit;
+use super::group_commit::{GroupCommit, Urgency};
 use super::liveness::Liveness;
 use super::network::NetworkFactory;
 use super::pre_vote::TieBreaker;
@@ -456,14 +456,18 @@ impl ShardHandle {
     }
 
     /// Commits and applies a command, and returns the state machine's reply. The caller bounds the proposals in flight.
-    pub async fn propose(&self, command: Bytes) -> Result<Bytes, ProposeError> {
+    pub async fn propose(&self, command: Bytes, urgency: Urgency) -> Result<Bytes, ProposeError> {
         self.must_lead()?;
         let raft = &self.group().map_err(ProposeError::Stopped)?.raft;
         // Passed on at once: every variable that held it would make the futures of messages larger.
         let proposed = timeout(PROPOSE_TIMEOUT, async {
             let mut pause = LEASE_RETRY_PAUSE;
             loop {
-                match self.proposals.propose(raft, CommandBytes(command.clone())).await {
+                match self
+                    .proposals
+                    .propose(raft, CommandBytes(command.clone()), urgency)
+                    .await
+                {
                     Ok(reply) => return Ok(reply.0),
                     Err(RaftError::Fatal(fatal)) => return Err(stopped(&fatal)),
                     Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))

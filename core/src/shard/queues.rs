@@ -14,11 +14,13 @@ use throng_state::devices::DeviceChange;
 use throng_transport::{FairGate, Permit};
 use tokio::time::Instant;
 
+use super::crowd::{Crowds, Source};
 use crate::counters::Counters;
 use crate::limits::{
     COMMIT_QUEUE, COMMIT_UNIT_BYTES, QUEUE_WAIT_MAX, READ_QUEUE, SHARED_COMMIT_CAPACITY_MIN,
     SHARED_COMMIT_CAPACITY_PER_MS, SHARED_COMMIT_PERIOD,
 };
+use crate::raft::Urgency;
 use crate::refusal::refused;
 
 /// The queues of one replica.
@@ -27,6 +29,7 @@ pub(crate) struct Queues {
     shard: ShardId,
     commits: FairGate,
     writers: Mutex<Writers>,
+    crowds: Mutex<Crowds>,
     reads: FairGate,
     counters: Counters,
 }
@@ -37,6 +40,7 @@ impl Queues {
             shard,
             commits: FairGate::new(COMMIT_QUEUE),
             writers: Mutex::default(),
+            crowds: Mutex::default(),
             reads: FairGate::new(READ_QUEUE),
             counters,
         }
@@ -50,6 +54,15 @@ impl Queues {
         let cost = 1 + bytes / COMMIT_UNIT_BYTES;
         let turn = self.commits.enter(cost, QUEUE_WAIT_MAX, || flow).await;
         turn.map_err(|reason| self.shed("commit", reason))
+    }
+
+    /// Whether a proposal that has its turn may wait for a larger batch. Large ones may not: a few of them would hold the commit
+    /// queue's whole capacity meanwhile.
+    pub(super) fn urgency(&self, bytes: usize, source: Option<Source>) -> Urgency {
+        match source.filter(|_| bytes < COMMIT_UNIT_BYTES) {
+            Some(source) => self.crowds.lock().classify(Instant::now(), source),
+            None => Urgency::Immediate,
+        }
     }
 
     /// Sizes the commit queue; called with each round of heartbeats. Commit latency is no input, because it includes the queuing

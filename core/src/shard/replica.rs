@@ -11,9 +11,11 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_protocol::placement::{Plane, ShardInfo};
 use throng_raft_store::{DigestOutcome, StateReader};
+use throng_state::command::MessageCommand;
 use throng_state::{ApplyError, Command, Reply, View, query};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 
+use super::crowd::Source;
 use super::observer::Observed;
 use super::queues::{Queues, flow_of};
 use crate::counters::Counters;
@@ -51,6 +53,8 @@ pub(crate) struct ReplicaGauges {
 pub(crate) struct Encoded {
     bytes: Bytes,
     flow: Option<Flow>,
+    /// Set for a message.
+    source: Option<Source>,
 }
 
 impl Encoded {
@@ -183,6 +187,12 @@ impl Replica {
         Ok(Encoded {
             bytes: command.encode(level),
             flow: flow_of(command),
+            source: match command {
+                Command::Message(MessageCommand::Append(message)) => {
+                    Some((message.channel, message.claims.number))
+                }
+                _ => None,
+            },
         })
     }
 
@@ -190,7 +200,8 @@ impl Replica {
     pub async fn commit(&self, command: Encoded) -> Result<Reply, Refusal> {
         self.counters.proposals.inc();
         let _turn = self.queues.commit_turn(command.bytes.len(), command.flow).await?;
-        let reply = self.handle.propose(command.bytes).await;
+        let urgency = self.queues.urgency(command.bytes.len(), command.source);
+        let reply = self.handle.propose(command.bytes, urgency).await;
         let reply = reply.map_err(|error| self.refusal(error))?;
         match Reply::decode(&reply) {
             Ok(reply) => accepted(reply),
