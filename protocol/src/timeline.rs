@@ -88,6 +88,8 @@ pub struct Timeline {
     skipped: Vec<SkippedRange>,
     /// Spans the entries that were evicted between skipped ranges, with the highest version among them.
     evicted: Option<Held>,
+    /// The first and last seq of the pages that scrolling has loaded, newest last; at most `RECENT_PAGES_MAX`.
+    recent_pages: Vec<(Seq, Seq)>,
 }
 
 impl Timeline {
@@ -119,6 +121,7 @@ impl Timeline {
         let Some(last) = entries.last() else { return };
         if !self.predates_eviction(prev.next(), last.seq, head) {
             self.take(prev, last.seq, head, entries);
+            self.note_page(prev.next(), last.seq);
         }
     }
 

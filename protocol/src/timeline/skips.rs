@@ -7,7 +7,8 @@
 //!
 //! A skipped range is not loaded, like any other gap, but the client knows which earlier messages it has
 //! changed, so the others stay current. A hot channel adds two ranges a second: beyond
-//! [`SKIPPED_RANGES_MAX`], old islands are evicted and their neighbouring ranges merge.
+//! [`SKIPPED_RANGES_MAX`], old islands are evicted and their neighbouring ranges merge. The timeline does not
+//! know the scroll position, so it spares the islands at the most recently loaded pages.
 
 use super::{Held, NotLoaded, Timeline};
 use crate::ids::{Position, Seq};
@@ -15,6 +16,9 @@ use crate::message::{SkipReason, Skipped};
 
 /// Most skipped ranges that a timeline keeps apart: half a minute of a hot channel.
 pub(super) const SKIPPED_RANGES_MAX: usize = 64;
+
+/// Pages that eviction spares. Each protects at most three islands, so the older half always has another.
+const RECENT_PAGES_MAX: usize = 8;
 
 /// The longest stale range whose messages are fetched by position. A longer one is cheaper to fetch as
 /// changes, which leave out the unchanged messages.
@@ -59,6 +63,8 @@ pub(super) struct SkippedRange {
     from: Seq,
     to: Seq,
     messages: u64,
+    /// Whether the client pulls the page that ends at `to` by itself, which is not scrolling.
+    is_pulled: bool,
 }
 
 fn length((from, to): (Seq, Seq)) -> u64 {
@@ -69,7 +75,8 @@ impl Timeline {
     /// Applies a skip: its range stays not loaded, and the messages that it has changed become
     /// [stale](Self::stale). A skip of another epoch clears the cache.
     ///
-    /// At most 64 skipped ranges are kept. Beyond that, the messages between two old ones are evicted.
+    /// At most 64 skipped ranges are kept. Beyond that, the messages between two old ones are evicted,
+    /// except at the last eight pages that scrolling has loaded ([`Self::page`]).
     pub fn skip(&mut self, skip: &Skip) {
         let (prev, seq) = (skip.from.seq, skip.to.seq);
         self.enter(skip.to.epoch);
@@ -85,6 +92,7 @@ impl Timeline {
             from: prev.next(),
             to: seq,
             messages: u64::from(skip.messages),
+            is_pulled: !matches!(skip.reason, SkipReason::Busy | SkipReason::Overload),
         });
         self.skipped = ranges;
         if self.skipped.len() > SKIPPED_RANGES_MAX {
@@ -144,13 +152,37 @@ impl Timeline {
         self.messages.range(from..=to).count() as u64
     }
 
-    /// Merges two neighbouring ranges of the older half. An island next to which entries were loaded is
-    /// probably on the screen, so it is evicted only if all are.
+    /// Records a loaded page as the probable scroll position.
+    pub(super) fn note_page(&mut self, from: Seq, to: Seq) {
+        if self.skipped.iter().any(|range| range.is_pulled && range.to == to) {
+            return;
+        }
+        if self.recent_pages.len() == RECENT_PAGES_MAX {
+            self.recent_pages.remove(0);
+        }
+        self.recent_pages.push((from, to));
+    }
+
+    fn overlaps_recent_page(&self, from: Seq, to: Seq) -> bool {
+        let mut pages = self.recent_pages.iter();
+        pages.any(|&(first, last)| first <= to && from <= last)
+    }
+
+    /// Merges two neighbouring ranges of the older half, away from the recent pages. An island next to
+    /// which entries were loaded is evicted only if there is no other.
     fn evict_island(&mut self) {
-        let pairs = self.skipped.windows(2).take(SKIPPED_RANGES_MAX / 2);
-        let mut is_untouched = pairs.map(|pair| !self.holds(pair[0].to) && !self.holds(pair[1].from));
-        let untouched = is_untouched.position(|is_untouched| is_untouched);
-        let index = untouched.unwrap_or(0);
+        let (mut oldest, mut untouched) = (None, None);
+        for (index, pair) in self.skipped.windows(2).take(SKIPPED_RANGES_MAX / 2).enumerate() {
+            if self.overlaps_recent_page(pair[0].from, pair[1].to) {
+                continue;
+            }
+            oldest = oldest.or(Some(index));
+            if !self.holds(pair[0].to) && !self.holds(pair[1].from) {
+                untouched = Some(index);
+                break;
+            }
+        }
+        let index = untouched.or(oldest).unwrap_or(0);
         let (older, newer) = (self.skipped[index], self.skipped.remove(index + 1));
         let mut messages = older.messages.saturating_add(newer.messages);
         let island = (older.to.next(), Seq(newer.from.0 - 1));
@@ -159,8 +191,8 @@ impl Timeline {
         }
         self.skipped[index] = SkippedRange {
             from: older.from,
-            to: newer.to,
             messages,
+            ..newer
         };
         match untouched {
             Some(_) => self.evict(island.0, island.1),

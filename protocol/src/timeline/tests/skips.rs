@@ -151,6 +151,76 @@ fn a_channel_that_skips_for_hours_keeps_a_bounded_cache() {
     );
 }
 
+/// A timeline whose skipped ranges are 11 to 13, 16 to 18 and so on: as many as it keeps.
+fn at_the_limit() -> (Timeline, Log) {
+    let (mut timeline, mut log) = ten();
+    for _ in 0..SKIPPED_RANGES_MAX {
+        grow(&mut log, 5);
+        notice(&mut timeline, &log, false);
+    }
+    (timeline, log)
+}
+
+#[test]
+fn a_range_that_scrolling_has_filled_survives_further_skips() {
+    for is_slow in [false, true] {
+        let (mut timeline, mut log) = at_the_limit();
+        load(&mut timeline, &log, 21, 23);
+        for _ in 0..3 * SKIPPED_RANGES_MAX {
+            grow(&mut log, 5);
+            if is_slow {
+                // The client pulls the newest page, which is not scrolling.
+                let head = log.head();
+                let mut skip = skip_of(&log, head - 5, head, false);
+                skip.reason = SkipReason::Slow;
+                timeline.skip(&skip);
+                load(&mut timeline, &log, head - 1, head);
+            } else {
+                notice(&mut timeline, &log, false);
+            }
+        }
+        assert_eq!(
+            timeline.gaps(Seq(11), Seq(30)),
+            [(Seq(11), Seq(18)), (Seq(26), Seq(30))]
+        );
+        assert_eq!(timeline.skipped.len(), SKIPPED_RANGES_MAX);
+    }
+}
+
+#[test]
+fn a_pulled_page_that_arrives_after_the_next_skip_is_not_scrolling() {
+    let (mut timeline, mut log) = ten();
+    for _ in 0..2 {
+        grow(&mut log, 5);
+        let mut skip = skip_of(&log, log.head() - 5, log.head(), false);
+        skip.reason = SkipReason::Slow;
+        timeline.skip(&skip);
+    }
+    let scrolled = timeline.recent_pages.clone();
+    load(&mut timeline, &log, 14, 15);
+    load(&mut timeline, &log, 19, 20);
+    assert_eq!(timeline.recent_pages, scrolled);
+}
+
+#[test]
+fn scrolling_up_through_all_ranges_keeps_the_pages_that_were_loaded_last() {
+    let (mut timeline, mut log) = at_the_limit();
+    for range in (0..SKIPPED_RANGES_MAX as u64).rev() {
+        load(&mut timeline, &log, 13 + 5 * range, 13 + 5 * range);
+    }
+    for _ in 0..3 * SKIPPED_RANGES_MAX {
+        grow(&mut log, 5);
+        notice(&mut timeline, &log, false);
+    }
+    assert!(timeline.gaps(Seq(13), Seq(15)).is_empty(), "it is being read");
+    assert_eq!(
+        timeline.get(Seq(58)),
+        Shown::NotLoaded,
+        "an earlier page is evicted"
+    );
+    assert_eq!(timeline.skipped.len(), SKIPPED_RANGES_MAX);
+}
+
 #[test]
 fn late_responses_do_not_restore_an_evicted_island_wrongly() {
     let (mut timeline, mut log) = ten();
