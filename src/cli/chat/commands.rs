@@ -67,6 +67,11 @@ const COMMANDS: &[Command] = &[
     ),
     command("typing", &[""], "send a typing indicator"),
     command("online", &["[USER,USER]"], "show which members are online"),
+    command(
+        "history",
+        &["N"],
+        "show the 20 messages before N, including skipped ones",
+    ),
     command("mentions", &[""], "list your mentions"),
     command("channels", &[""], "list the group's channels"),
     command("groups", &[""], "list your groups"),

@@ -1,4 +1,4 @@
-//! Loads the initial history: the newest messages visible to the user.
+//! Loads history, at the start and for `/history`: the newest messages up to a position that are visible to the user.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,8 +10,8 @@ use super::shown::is_message;
 use crate::cli::failure::Failure;
 use crate::cli::sdk;
 
-/// Messages shown at the start: a terminal's worth.
-const MESSAGES: usize = 20;
+/// Messages shown at once: a terminal's worth.
+pub(super) const MESSAGES: usize = 20;
 
 /// Entries looked through for them: ten of the largest pages. Behind more reactions than that, or more messages that are
 /// not for the user, nobody waits for the rest.
@@ -75,7 +75,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Reads back from where deliveries begin until there are enough messages to see.
+    /// Reads back from `start` until there are enough messages to see.
     pub(super) async fn read(
         client: &Client,
         group: &GroupId,

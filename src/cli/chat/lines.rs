@@ -60,6 +60,8 @@ pub(super) enum Line {
     Online(Vec<UserId>),
     /// Where the user was mentioned.
     Mentions,
+    /// The messages before a position.
+    History(Seq),
     /// Hides a message from the user.
     Hide(Seq),
     /// The commands, or one of them.
@@ -101,6 +103,10 @@ fn read_command(command: &str) -> Read {
         }
         TYPING => alone(Line::Typing),
         "online" => read_online(rest),
+        "history" => match rest.trim().parse() {
+            Ok(before) => Ok(Line::History(Seq(before))),
+            Err(_) => Err(usage(name)),
+        },
         "mentions" => alone(Line::Mentions),
         "channels" => alone(Line::Channels),
         "groups" => alone(Line::Groups),
@@ -536,6 +542,14 @@ mod tests {
         assert_eq!(read("/silent //etc"), Line::Silent("/etc".to_owned()));
         for combined in ["/silent /mention bob hi", "/push a poll | /all tea?"] {
             assert!(matches!(read(combined), Line::Wrong(why) if why.contains("cannot be combined")));
+        }
+    }
+
+    #[test]
+    fn history_takes_one_number() {
+        assert_eq!(read("/history 516"), Line::History(Seq(516)));
+        for wrong in ["/history", "/history -1", "/history 5 6"] {
+            assert_eq!(read(wrong), Line::Wrong("usage: /history N".to_owned()));
         }
     }
 }

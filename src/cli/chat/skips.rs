@@ -14,7 +14,8 @@ const OUTDATED_MAX: usize = 300;
 /// The delay before they are read, in milliseconds. It is random, because all viewers get a skip at once.
 const DELAY_MS: std::ops::Range<u64> = 500..1_500;
 
-/// The line that stands for a skipped range. The first one also names the flag that turns skipping off.
+/// The line that stands for a skipped range, with the command that loads it. The first one also names the flag that
+/// turns skipping off.
 pub(super) fn label(skip: &Skip, is_first: bool) -> String {
     let why = match skip.reason {
         SkipReason::Busy => ": the channel is busy",
@@ -31,7 +32,8 @@ pub(super) fn label(skip: &Skip, is_first: bool) -> String {
         true => " (start chat with --no-skip to get every message)",
         false => "",
     };
-    format!("{} message{plural} skipped{why}{changes}{hint}", skip.messages)
+    let (count, before) = (skip.messages, skip.to.seq.next());
+    format!("{count} message{plural} skipped{why}{changes}; read with /history {before}{hint}")
 }
 
 /// Messages that skipped entries have changed, and the user's own messages in skipped ranges.

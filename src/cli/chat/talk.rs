@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  stdin ─► queue (at most LINES_MAX) ─► one at a time ─► the cluster
-//!              └─ reads run concurrently: /mentions, /channels, /groups, /unread, quoted messages
+//!              └─ reads run concurrently: /history, /mentions, /channels, /groups, /unread, quoted messages
 //! ```
 
 use std::collections::{BTreeSet, VecDeque};
@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::entering::Entered;
-use super::history::{Early, History};
+use super::history::{Early, History, MESSAGES};
 use super::input::{Input, Typed};
 use super::lines::{Line, read};
 use super::names::piece;
@@ -128,6 +128,11 @@ impl Talk {
     async fn show_history(&mut self, start: Position, early: Early) -> Result<(), Failure> {
         let Room { group, channel } = &self.place;
         let history = History::read(&self.client, group, channel, start, early).await?;
+        self.print_history(&history);
+        Ok(())
+    }
+
+    fn print_history(&mut self, history: &History) {
         for entry in &history.entries {
             self.shown.follow(entry);
         }
@@ -135,7 +140,25 @@ impl Talk {
         for entry in history.shown() {
             self.show(entry);
         }
-        Ok(())
+    }
+
+    /// Prints the response to `/history` between two notes, which set it apart from deliveries.
+    fn print_earlier(&mut self, before: Seq, history: &History) {
+        let messages = history.shown();
+        let Some(first) = messages.first() else {
+            note(format_args!("no messages found before {before}"));
+            return;
+        };
+        // Their changes may lie in a skipped range.
+        for entry in &messages {
+            self.shown.refetched(entry);
+        }
+        note(format_args!("history before {before}:"));
+        self.print_history(history);
+        match messages.len() < MESSAGES {
+            true => note("end of history"),
+            false => note(format_args!("for earlier messages: /history {}", first.seq)),
+        }
     }
 
     /// Shows an entry, and reads the message it speaks of if that is not on the screen.
@@ -345,6 +368,13 @@ impl Talk {
         let (client, place) = (self.client.clone(), self.place.clone());
         match read(&line) {
             _ if line.is_empty() => {}
+            Line::History(before) => {
+                // Later entries are still to be delivered.
+                let seq = Seq(before.0.saturating_sub(1)).min(self.live.position().seq);
+                let epoch = self.epoch;
+                self.reads
+                    .spawn(work::history_up_to(client, place, Position { epoch, seq }));
+            }
             Line::Mentions => drop(self.reads.spawn(work::mentions(client, place))),
             Line::Channels => drop(self.reads.spawn(work::channels(client, place))),
             Line::Groups => drop(self.reads.spawn(work::groups(client, place))),
@@ -483,7 +513,7 @@ impl Talk {
             Line::Read => Asked::Read,
             Line::Notifications(command) => Asked::Notifications(command),
             Line::Wrong(why) => return Err(why),
-            Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
+            Line::History(_) | Line::Mentions | Line::Channels | Line::Groups | Line::Help(_) => {
                 return Err("this command is not queued".to_owned());
             }
         })
@@ -503,6 +533,11 @@ impl Talk {
                         self.shown.refetched(entry);
                         self.show(entry);
                     }
+                }
+            }
+            Read::History(last, history) => {
+                if last.epoch == self.epoch {
+                    self.print_earlier(last.seq.next(), &history);
                 }
             }
             Read::Mentions(mentions) if mentions.is_empty() => note("no mentions"),

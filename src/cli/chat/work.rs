@@ -10,6 +10,7 @@ use throng_client::{
     UnreadChannel, UserId,
 };
 
+use super::history::{Early, History};
 use super::names::piece;
 use super::{Room, history, listed, notifications, presence};
 use crate::cli::when;
@@ -196,6 +197,19 @@ pub(super) enum Read {
     Mentions(Vec<Mention>),
     /// Messages that are printed again, or late, because of a skip.
     Current(Epoch, Vec<throng_client::Entry>),
+    /// The response to `/history`: the messages up to a position.
+    History(Position, History),
+}
+
+/// Reads the messages up to a position, for `/history`.
+pub(super) async fn history_up_to(client: Client, place: Room, last: Position) -> Read {
+    match History::read(&client, &place.group, &place.channel, last, Early::default()).await {
+        Ok(history) => Read::History(last, history),
+        Err(failure) => {
+            let why = failure.why.unwrap_or(failure.what);
+            Read::Told(vec![format!("not done: /history\n     why: {why}")])
+        }
+    }
 }
 
 /// What the user has not read of all channels of the group.

@@ -420,8 +420,17 @@ fn a_terminal_skips_and_shows_presence_while_a_pipe_gets_everything(town: Town<'
     let lines: String = (1..=40).map(|number| format!("line {number}\n")).collect();
     let piped = chat(town, "ann", "hall", &lines);
     assert_eq!(text(&piped.stdout).matches("ann: line ").count(), 40, "{piped:?}");
-    heard.wait_for(" skipped");
+    let notice = heard.wait_for(" skipped");
     heard.wait_for("ann: line 40");
+    // The command in the notice prints the end of the skipped range. Line N has the position N.
+    let (_, rest) = notice
+        .split_once("/history ")
+        .expect("the notice names the command");
+    let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
+    let before: u64 = digits.parse().expect("a position");
+    writeln!(typed, "/history {before}").expect("typed");
+    heard.wait_for(&format!("history before {before}:"));
+    heard.wait_for(&format!("ann: line {}", before - 1));
     typed.write_all(&[4]).expect("Ctrl-D");
     assert!(running.wait().expect("it ends").success());
 }
