@@ -68,15 +68,21 @@ impl From<AllowedDelivery> for DeliveryMode {
 #[serde(deny_unknown_fields)]
 pub struct NewDelivery {
     /// The allowed modes; by default `auto`.
-    mode: Option<AllowedDelivery>,
+    #[schema(value_type = Option<AllowedDelivery>)]
+    mode: Option<serde_json::Value>,
     /// The most entries per second for a subscriber that allows skipping; by default 50.
     #[schema(value_type = Option<u32>, minimum = 2, maximum = 10_000, example = 20)]
     max_rate: Option<serde_json::Number>,
 }
 
 impl NewDelivery {
-    /// Reports the valid range for any invalid rate, also a negative, fractional or huge one.
+    /// Reports the valid values for a mode of any type, and for any invalid rate, also a negative, fractional or huge one.
     fn checked(self) -> Result<DeliverySettings, ApiError> {
+        let mode = self
+            .mode
+            .map(serde_json::from_value::<AllowedDelivery>)
+            .transpose();
+        let mode = mode.map_err(|_| ApiError::invalid("`mode` is `auto`, `complete` or `direct`"))?;
         let check = |given: serde_json::Number| {
             let rate = given.as_u64().and_then(|rate| u32::try_from(rate).ok());
             rate.filter(|rate| DeliveryPolicy::RATES.contains(rate))
@@ -88,7 +94,7 @@ impl NewDelivery {
                 })
         };
         Ok(DeliverySettings {
-            mode: self.mode.map(DeliveryMode::from),
+            mode: mode.map(DeliveryMode::from),
             max_rate: self.max_rate.map(check).transpose()?,
         })
     }

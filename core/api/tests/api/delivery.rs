@@ -75,8 +75,10 @@ async fn invalid_policies(world: &World) {
                 format!("`max_rate` is an integer from 2 to 10000, not {rate}")
             );
         }
-        let text = world.invalid("PUT", path, json!({"mode": "lossy"})).await;
-        assert!(text.contains("`mode`") && text.contains("`complete`"), "{text}");
+        for mode in [json!("lossy"), json!(1), json!(true), json!(["auto"]), json!({})] {
+            let text = world.invalid("PUT", path, json!({"mode": mode})).await;
+            assert_eq!(text, "`mode` is `auto`, `complete` or `direct`", "{mode}");
+        }
         let text = world.invalid("PUT", path, json!({"rate": 5})).await;
         assert!(text.contains("`max_rate`"), "{text}");
     }
