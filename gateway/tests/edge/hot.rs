@@ -7,6 +7,7 @@ use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq, Ts, UserId};
 use throng_protocol::message::{Deliver, Message, SkipReason, Skipped, Subscribe, SubscribeOptions};
 use throng_protocol::session::STREAM_LIVE;
 use throng_transport::FrameReader;
+use tokio::time::{Duration, advance, sleep};
 
 use crate::client::{Client, in_time};
 use crate::metrics::figure;
@@ -247,4 +248,35 @@ async fn a_screen_that_stops_reading_is_moved_to_the_head_without_pages() {
         1.0
     );
     assert_eq!(figure(&metrics, "throng_gateway_catch_up_pages_total"), 0.0);
+}
+
+#[tokio::test]
+async fn a_late_round_halves_the_allowed_rate_until_the_edge_has_caught_up() {
+    let edge = Edge::start().await;
+    let others = CHANNEL + 1..=CHANNEL + 100;
+    let mut bot = Client::open(&edge, "bot").await;
+    for other in others.clone() {
+        bot.subscribe(other, None).await;
+    }
+    let mut screen = Screen::open(&edge, "ann").await;
+
+    // The worker serves one round per turn of the scheduler, so most are still queued when the first delivery arrives.
+    for other in others.clone() {
+        edge.core.append(other, 1, Bytes::from_static(b"x"));
+    }
+    bot.delivery().await;
+    advance(Duration::from_secs(1)).await;
+    for _ in others.skip(1) {
+        bot.delivery().await;
+    }
+
+    // Between the halved rate of 25 entries per second, of which a notice carries 12, and the allowed rate of 50.
+    burst(&edge, 40);
+    let skipped = screen.notice(0, 40).await;
+    assert_eq!((skipped.seq, skipped.reason), (Seq(28), SkipReason::Overload));
+
+    // The overload and the window of the rate both last a second.
+    sleep(Duration::from_millis(1_100)).await;
+    burst(&edge, 40);
+    assert_eq!(screen.read(40, 80).await, []);
 }
