@@ -370,8 +370,11 @@ pub(crate) const FOLLOW_TIMEOUT: ByDistance = ByDistance {
     most: Duration::from_secs(4),
 };
 
-/// The least time between two reads of a channel's delivery policy, and so the time in which a change reaches a busy channel.
+/// How long a channel's delivery policy is valid after a read, and so the time in which a change reaches a busy channel.
 pub(crate) const POLICY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The least time between a failed read of a delivery policy and the next one.
+pub(crate) const POLICY_RETRY: Duration = Duration::from_secs(1);
 
 /// The longest wait of a subscription for a channel's first policy read: half of [`REQUEST_BUDGET`].
 pub(crate) const POLICY_WAIT: Duration = Duration::from_millis(750);

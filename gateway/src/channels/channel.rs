@@ -342,7 +342,11 @@ impl Channel {
 
     /// Where a session stands that must be served from pages.
     pub fn behind(&self, seat: Seat) -> Option<(Epoch, Seq)> {
-        self.inner.lock().fanout.behind(seat)
+        let behind = self.inner.lock().fanout.behind(seat);
+        if behind.is_some() {
+            self.policy.on_behind();
+        }
+        behind
     }
 
     /// Bytes that the ring holds for a session, up to an entry.

@@ -1,18 +1,18 @@
 //! Lazy polling of a channel's delivery policy. It is read only where it can make a difference, and only while the channel is in use,
-//! so idle channels cost nothing.
+//! so idle channels cost nothing. A skip cannot be undone, so nothing is skipped while the policy is unknown or has expired.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use throng_fanout::COALESCE_SUBSCRIBERS;
 use throng_protocol::cluster::{ChannelInfo, GroupRequest, Reply};
-use throng_protocol::model::DeliveryPolicy;
+use throng_protocol::model::{DeliveryMode, DeliveryPolicy};
 use throng_protocol::placement::PlacementKey;
 use tokio::sync::{Notify, watch};
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Channel, Channels};
-use crate::limits::{POLICY_INTERVAL, POLICY_WAIT};
+use crate::limits::{POLICY_INTERVAL, POLICY_RETRY, POLICY_WAIT};
 use crate::refused::Refused;
 use crate::upstream::Deadline;
 
@@ -31,7 +31,7 @@ pub(crate) struct PolicyPoll {
 enum LastRead {
     #[default]
     Never,
-    /// Within [`POLICY_INTERVAL`].
+    /// Within [`POLICY_INTERVAL`], or within [`POLICY_RETRY`] if it failed.
     Recent,
     Old,
 }
@@ -62,23 +62,55 @@ impl PolicyPoll {
             self.due.notify_one();
         }
     }
+
+    /// Requests a read for a subscriber behind the ring, which a current policy may move to the head even in a calm channel.
+    pub(super) fn on_behind(&self) {
+        if self.may_skip.load(Ordering::Relaxed) {
+            self.due.notify_one();
+        }
+    }
 }
 
-/// Reads the policy whenever that is due, with a minimum interval. After a failure the previous policy stays. Never returns.
+/// Reads the policy whenever that is due, with a minimum interval. It expires if no read is due within [`POLICY_INTERVAL`] of the
+/// last one, so a busy channel keeps its mode during a read. After a failure the last known policy applies, if any. Never returns.
 pub(super) async fn run(channels: Arc<Channels>, channel: Arc<Channel>) {
+    let poll = &channel.policy;
+    let mut known: Option<DeliveryPolicy> = None;
     loop {
-        channel.policy.due.notified().await;
-        // Boxed to keep the task of an idle channel small.
-        match Box::pin(read(&channels, channel.info())).await {
-            Ok(policy) => channel.set_policy(policy),
-            Err(error) => {
-                tracing::debug!(channel = %channel.info().number, %error, "cannot read the delivery policy");
+        channel.set_policy(without_skipping(known.unwrap_or_default()));
+        poll.due.notified().await;
+        loop {
+            // Boxed to keep the task of an idle channel small.
+            let pause = match Box::pin(read(&channels, channel.info())).await {
+                Ok(policy) => {
+                    known = Some(policy);
+                    POLICY_INTERVAL
+                }
+                Err(error) => {
+                    tracing::debug!(channel = %channel.info().number, %error, "cannot read the delivery policy");
+                    POLICY_RETRY
+                }
+            };
+            if let Some(policy) = known {
+                channel.set_policy(policy);
+            }
+            let expiry = Instant::now() + POLICY_INTERVAL;
+            poll.last_read.send_replace(LastRead::Recent);
+            sleep(pause).await;
+            poll.last_read.send_replace(LastRead::Old);
+            if timeout_at(expiry, poll.due.notified()).await.is_err() {
+                break;
             }
         }
-        channel.policy.last_read.send_replace(LastRead::Recent);
-        sleep(POLICY_INTERVAL).await;
-        channel.policy.last_read.send_replace(LastRead::Old);
     }
+}
+
+fn without_skipping(policy: DeliveryPolicy) -> DeliveryPolicy {
+    let mode = match policy.mode {
+        DeliveryMode::Auto | DeliveryMode::Complete => DeliveryMode::Complete,
+        DeliveryMode::Direct => DeliveryMode::Direct,
+    };
+    DeliveryPolicy { mode, ..policy }
 }
 
 async fn read(channels: &Channels, info: &ChannelInfo) -> Result<DeliveryPolicy, Refused> {
@@ -90,10 +122,13 @@ async fn read(channels: &Channels, info: &ChannelInfo) -> Result<DeliveryPolicy,
     match channels
         .upstream
         .call_key(placed, &request, Deadline::start())
-        .await?
+        .await
     {
-        Reply::Delivery { effective, .. } => Ok(effective),
-        other => Err(Refused::unexpected(&other)),
+        Ok(Reply::Delivery { effective, .. }) => Ok(effective),
+        Ok(other) => Err(Refused::unexpected(&other)),
+        // A cluster with core nodes of an older release has no policies.
+        Err(refused) if refused.older => Ok(DeliveryPolicy::default()),
+        Err(refused) => Err(refused),
     }
 }
 

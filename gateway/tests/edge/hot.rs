@@ -16,13 +16,13 @@ use crate::stand_in::{EPOCH, Edge, channel, group};
 const CHANNEL: u64 = 1;
 
 /// A client that allows skipping, and reads its live lane only when the test does.
-struct Screen {
+pub struct Screen {
     client: Client,
     lane: Option<FrameReader>,
 }
 
 impl Screen {
-    async fn open(edge: &Edge, user: &str) -> Self {
+    pub async fn open(edge: &Edge, user: &str) -> Self {
         let mut client = Client::silent(edge, user).await;
         let subscribe = Subscribe {
             request: client.next_request(),
@@ -40,7 +40,7 @@ impl Screen {
         Self { client, lane: None }
     }
 
-    async fn next(&mut self) -> Message {
+    pub async fn next(&mut self) -> Message {
         if self.lane.is_none() {
             let mut half = in_time("a lane", self.client.link.accept_uni()).await.unwrap();
             assert_eq!(half.read_chunk(1).await.unwrap().unwrap()[0], STREAM_LIVE);
@@ -58,7 +58,7 @@ impl Screen {
     }
 
     /// Reads the entries in (`position`, `last`] and returns the skips among them. The frames must tile that range.
-    async fn read(&mut self, mut position: u64, last: u64) -> Vec<Skipped> {
+    pub async fn read(&mut self, mut position: u64, last: u64) -> Vec<Skipped> {
         let mut skips = Vec::new();
         while position < last {
             let (prev, end) = match self.next().await {
@@ -83,14 +83,14 @@ impl Screen {
     }
 }
 
-fn burst(edge: &Edge, count: u64) {
+pub fn burst(edge: &Edge, count: u64) {
     for key in 0..count {
         edge.core.append(CHANNEL, key, Bytes::from_static(b"x"));
     }
 }
 
 /// Makes the channel hot: the screens have had their first notice, up to entry 100.
-async fn heat(edge: &Edge, screens: &mut [&mut Screen]) {
+pub async fn heat(edge: &Edge, screens: &mut [&mut Screen]) {
     burst(edge, 100);
     for screen in screens {
         let skipped = screen.notice(0, 100).await;

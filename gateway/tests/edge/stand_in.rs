@@ -24,7 +24,7 @@ use throng_protocol::ids::{
     AppId, ChannelId, ChannelNumber, ClientMessageId, EdgeId, Epoch, GroupId, NodeId, Position, Region, Seq,
     ShardId, Ts, UserId, UserNumber,
 };
-use throng_protocol::model::{KeptQualities, Level};
+use throng_protocol::model::{DeliveryPolicy, KeptQualities, Level};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_transport::cluster::{LaneReader, LaneWriter};
 use throng_transport::dev_ca::DevCa;
@@ -159,6 +159,8 @@ pub struct State {
     pub no_extent: AtomicBool,
     /// The reads of delivery policies: the channel and the time of each.
     pub policy_reads: watch::Sender<Vec<(Option<ChannelId>, tokio::time::Instant)>>,
+    /// The delivery policy of all channels. Reads fail while it is `None`.
+    pub delivery: Mutex<Option<DeliveryPolicy>>,
     /// While set, the list of erased users is unavailable.
     pub no_erasures: AtomicBool,
     /// Signals to users, wherever they are online.
@@ -233,6 +235,7 @@ impl State {
             upgrading: Mutex::default(),
             no_extent: AtomicBool::new(false),
             policy_reads: watch::Sender::default(),
+            delivery: Mutex::new(Some(DeliveryPolicy::default())),
             no_erasures: AtomicBool::new(false),
             presence: Presence::default(),
             hidden: Mutex::default(),

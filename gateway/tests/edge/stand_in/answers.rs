@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use throng_protocol::cluster::{
     Answer, AppKey, AppsReply, AppsRequest, By, ChannelInfo, ChannelPlace, ChannelRead, ChannelRequest,
-    ChannelUnread, Counted, ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant, GroupAsk,
-    GroupRequest, Membership, Memberships, MetaRequest, NodeRequest, OpenGroup, ReadUpTo, Refusal, Reply,
-    Request, ShardRequest, TokenAlgorithm, UnreadAsk, UpgradeReply, UserRead, UserReads, UserRequest,
+    ChannelUnread, Counted, DeliverySettings, ErasureNotices, ErasureReply, FenceKind, FenceRequest, Grant,
+    GroupAsk, GroupRequest, Membership, Memberships, MetaRequest, NodeRequest, OpenGroup, ReadUpTo, Refusal,
+    Reply, Request, ShardRequest, TokenAlgorithm, UnreadAsk, UpgradeReply, UserRead, UserReads, UserRequest,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelNumber, GroupId, Seq, ShardId, UserNumber};
@@ -88,7 +88,8 @@ impl State {
             GroupRequest::Delivery { channel } => {
                 let read = (channel, tokio::time::Instant::now());
                 self.policy_reads.send_modify(|reads| reads.push(read));
-                let (own, effective) = Default::default();
+                let effective = self.delivery.lock().ok_or_else(|| no(Code::StoreFailed))?;
+                let own = DeliverySettings::default();
                 Ok(Reply::Delivery { own, effective })
             }
             GroupRequest::MembersAmong { users } | GroupRequest::VisibleMembers { users, .. } => {
