@@ -38,7 +38,7 @@ pub struct FirehoseArgs {
     /// Clients that send, in turns
     #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..=20_000))]
     senders: u32,
-    /// Messages/s of each phase; the lowest is the reference for the bytes
+    /// Messages/s of each phase. 40 is the reference for the bytes, and is appended if it is missing
     #[arg(long, value_delimiter = ',', default_value = "40,1000", value_parser = value_parser!(u32).range(1..=20_000))]
     rate: Vec<u32>,
     /// Duration of each phase
@@ -74,9 +74,9 @@ pub fn run(args: &FirehoseArgs) -> Result<bool> {
     let phases = on_own_runtime(async {
         let crowd = Crowd::connect(args, &server).await?;
         let mut phases = Vec::new();
-        for rate in &args.rate {
+        for rate in report::with_reference(&args.rate) {
             sleep(PAUSE).await;
-            let phase = crowd.play(args, *rate, &server).await?;
+            let phase = crowd.play(args, rate, &server).await?;
             eprintln!("{phase}");
             phases.push(phase);
         }

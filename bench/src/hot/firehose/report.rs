@@ -15,7 +15,7 @@ use crate::hot::Refusals;
 /// Bytes per subscriber at any rate, over those at `REFERENCE_RATE`.
 const BYTES_RATIO_MAX: f64 = 1.5;
 
-/// If the lowest rate of a run is below this, its bytes are scaled up to it.
+/// Every run has a phase at this rate, which is below the default limit for screens.
 const REFERENCE_RATE: u32 = 40;
 
 const AGE_P99_MAX_MS: u64 = 1_500;
@@ -186,12 +186,10 @@ impl Phase {
                 "the load reached {reached:.0} messages/s; refusals: {refused:?}"
             ));
         }
-        let scale = f64::from(REFERENCE_RATE.max(reference.rate)) / f64::from(reference.rate);
-        let ratio = self.bytes_per_subscriber / (scale * reference.bytes_per_subscriber);
+        let ratio = self.bytes_per_subscriber / reference.bytes_per_subscriber;
         if ratio > BYTES_RATIO_MAX {
-            let rate = REFERENCE_RATE.max(reference.rate);
             failures.push(format!(
-                "a subscriber gets {ratio:.2} times the bytes of {rate}/s, over {BYTES_RATIO_MAX}"
+                "a subscriber gets {ratio:.2} times the bytes of {REFERENCE_RATE}/s, over {BYTES_RATIO_MAX}"
             ));
         }
         if self.age_p99_ms > AGE_P99_MAX_MS {
@@ -217,10 +215,19 @@ impl Phase {
     }
 }
 
+/// The rates of a run: the requested ones, then the reference if it is not among them.
+pub fn with_reference(requested: &[u32]) -> Vec<u32> {
+    let mut rates = requested.to_vec();
+    if !rates.contains(&REFERENCE_RATE) {
+        rates.push(REFERENCE_RATE);
+    }
+    rates
+}
+
 /// The thresholds that the phases miss.
 pub fn failures(phases: &[Phase]) -> Vec<String> {
-    let Some(reference) = phases.iter().min_by_key(|phase| phase.rate) else {
-        return Vec::new();
+    let Some(reference) = phases.iter().find(|phase| phase.rate == REFERENCE_RATE) else {
+        return vec![format!("no phase ran at {REFERENCE_RATE}/s")];
     };
     let of_phase = |phase: &Phase| {
         let (rate, failures) = (phase.rate, phase.failures(reference).into_iter());
@@ -311,12 +318,18 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_compared_with_the_lowest_rate_scaled_up_to_the_reference() {
+    fn bytes_are_compared_with_the_reference_rate_whichever_rates_are_requested() {
         assert!(
             verdict(|run| run.skipping.bytes = 1_510).contains("at 1000/s: a subscriber gets 1.51 times")
         );
-        let against_10 = |bytes| failures(&[phase(10, 250, |_| ()), phase(1_000, bytes, |_| ())]).len();
-        assert_eq!((against_10(1_500), against_10(1_510)), (0, 1));
+        // Without skipping, the bytes grow with the rate.
+        let unskipped = |rate: u32| phase(rate, rate.into(), |_| ());
+        for requested in [&[1_000][..], &[10, 1_000], &[800, 50], &[40, 1_000]] {
+            let phases: Vec<Phase> = with_reference(requested).into_iter().map(unskipped).collect();
+            let missed = failures(&phases);
+            assert_eq!(missed.len(), 1, "{missed:?}");
+            assert!(missed[0].contains("times the bytes of 40/s"), "{missed:?}");
+        }
     }
 
     #[test]
