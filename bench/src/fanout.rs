@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 
 use self::load::Order;
 use self::machine::{Halves, Totals};
-use self::meter::Seen;
+pub use self::meter::Seen;
 use self::report::{Report, Sample, Skipped};
 use self::scenario::Scenario;
 use self::systems::{Kind, Server};

@@ -19,6 +19,7 @@ use crate::fanout::machine::Halves;
 use crate::fanout::report::{Report, Row, Sample, spread};
 use crate::fanout::scenario::Scenario;
 use crate::fanout::systems::Kind;
+use crate::fanout::verdict;
 
 /// Of its processors, what a load may use: above it the load is what is late, and its point is told but
 /// no law is fitted to it.
@@ -196,7 +197,7 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
     for (&point, samples) in points.iter().zip(samples) {
         let scenario = point.scenario(args.size as usize, args.seconds);
         let report = Report::new(&scenario, &[Kind::Throng], samples);
-        failures.extend(report.failures);
+        failures.extend(samples.iter().filter_map(verdict::of_deliveries));
         let row = report
             .rows
             .into_iter()
@@ -342,7 +343,46 @@ fn print(growth: &Growth, json: bool) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+    use crate::fanout::Seen;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: GrowthArgs,
+    }
+
+    #[test]
+    fn a_point_may_be_hot_or_late_but_must_make_every_delivery() {
+        let args = Cli::parse_from(["growth", "--hold-out", "1000@50"]).args;
+        let points: Vec<Point> = args.points.iter().copied().chain([args.hold_out]).collect();
+        let run = |point: &Point| Sample {
+            system: Kind::Throng,
+            round: 0,
+            cpu_us_per_delivery: 20.0,
+            core_us_per_delivery: 4.0,
+            busy_cpus: 0.1 + 0.003 * f64::from(point.rate),
+            load_share: 0.5,
+            wall_s: 12.0,
+            rss_per_conn: 1.0,
+            packets_per_delivery: 2.0,
+            foreign_cpu: 0.0,
+            seen: Seen {
+                sent_s: 12.0,
+                ..Seen::default()
+            },
+        };
+        let mut samples: Vec<Vec<Sample>> = points.iter().map(|point| vec![run(point)]).collect();
+        samples[0][0].seen.expected = 1;
+        let failures = judge(&args, &points, &samples).unwrap().failures.join("\n");
+        assert!(failures.contains("0 of 1 deliveries"), "{failures}");
+        assert!(
+            !failures.contains("peer") && !failures.contains("to publish"),
+            "{failures}"
+        );
+    }
 
     #[test]
     fn a_point_is_read_and_what_is_none_is_refused() {

@@ -35,26 +35,32 @@ const DOCUMENTED_RATIOS: [(Kind, f64); 5] = [
 /// Runs differ by 10 %, on both sides of a ratio.
 const SPREAD: f64 = 1.2;
 
-/// The failure of a run that missed deliveries or its rate.
-pub fn of_run(scenario: &Scenario, sample: &Sample) -> Option<String> {
+/// The failure of a run that did not make each delivery exactly once.
+pub fn of_deliveries(sample: &Sample) -> Option<String> {
     let Seen {
         expected,
         delivered,
         uneven,
-        sent_s,
         ..
     } = sample.seen;
-    let failure = if delivered != expected || uneven > 0 {
-        format!("{delivered} of {expected} deliveries, {uneven} messages not once for everybody")
-    } else if sent_s * RATE_SHARE_MIN > f64::from(scenario.seconds) {
+    (delivered != expected || uneven > 0).then(|| {
         format!(
-            "the load took {sent_s:.1} s to publish, instead of {}",
-            scenario.seconds
+            "{}, round {}: {delivered} of {expected} deliveries, {uneven} messages not once for everybody",
+            sample.system, sample.round
         )
-    } else {
-        return None;
-    };
-    Some(format!("{}, round {}: {failure}", sample.system, sample.round))
+    })
+}
+
+/// The failure of a run that missed deliveries or its rate.
+pub fn of_run(scenario: &Scenario, sample: &Sample) -> Option<String> {
+    let (sent_s, seconds) = (sample.seen.sent_s, scenario.seconds);
+    let late = (sent_s * RATE_SHARE_MIN > f64::from(seconds)).then(|| {
+        format!(
+            "{}, round {}: the load took {sent_s:.1} s to publish, instead of {seconds}",
+            sample.system, sample.round
+        )
+    });
+    of_deliveries(sample).or(late)
 }
 
 /// The thresholds that throng's medians miss.
