@@ -2,7 +2,7 @@
 //!
 //! Servers and load are processes of their own on processors of their own. Messages are due by the
 //! clock, whatever became of those before them. Ours runs as it ships: tokens, acks of clients, three
-//! replicas that sync to disk. Subscribers do not allow skipping. A run in which a delivery is missing fails; one in which
+//! replicas that sync to disk. Subscribers do not allow skipping. [`verdict`] has the thresholds. A run in which
 //! others took the machine is done again.
 
 pub mod bare;

@@ -130,8 +130,7 @@ impl Report {
         let ours = rows.iter().find(|row| row.system == Kind::Throng);
         let peers: Vec<&Row> = rows.iter().filter(|row| row.system != Kind::Throng).collect();
         let batching = Batching::of(samples);
-        let incomplete = |sample: &Sample| verdict::of_run(scenario, sample);
-        let mut failures: Vec<String> = samples.iter().filter_map(incomplete).collect();
+        let mut failures = verdict::of_runs(scenario, samples, &peers);
         let mut ratios = std::collections::BTreeMap::new();
         if let Some((ours, batching)) = ours.zip(batching) {
             failures.extend(verdict::of_medians(scenario, ours, &batching, &peers));
@@ -283,6 +282,25 @@ mod tests {
         };
         let alone = Report::new(&hot, &[Kind::Throng], &[sample(Kind::Throng, 1.0, 1.0)]);
         assert!(alone.failures[0].contains("no peer"), "{:?}", alone.failures);
+    }
+
+    #[test]
+    fn an_overloaded_peer_fails_a_hot_run_only_if_no_peer_keeps_up() {
+        let hot = Scenario {
+            subscribers: 1_000,
+            rate: 100,
+            ..SCENARIO
+        };
+        let systems = [Kind::Throng, Kind::Quinn, Kind::Nats];
+        let count = |delivered: [u64; 3]| {
+            let mut samples = systems.map(|system| sample(system, 20.0, 1.0));
+            samples[0].cpu_us_per_delivery = 1.0;
+            for (run, made) in samples.iter_mut().zip(delivered) {
+                run.seen.delivered = made;
+            }
+            Report::new(&hot, &systems, &samples).failures.len()
+        };
+        assert_eq!([[10, 10, 9], [10, 9, 9], [9, 10, 10]].map(count), [0, 2, 1]);
     }
 
     #[test]

@@ -52,7 +52,7 @@ pub fn of_deliveries(sample: &Sample) -> Option<String> {
 }
 
 /// The failure of a run that missed deliveries or its rate.
-pub fn of_run(scenario: &Scenario, sample: &Sample) -> Option<String> {
+fn of_run(scenario: &Scenario, sample: &Sample) -> Option<String> {
     let (sent_s, seconds) = (sample.seen.sent_s, scenario.seconds);
     let late = (sent_s * RATE_SHARE_MIN > f64::from(seconds)).then(|| {
         format!(
@@ -61,6 +61,20 @@ pub fn of_run(scenario: &Scenario, sample: &Sample) -> Option<String> {
         )
     });
     of_deliveries(sample).or(late)
+}
+
+/// The failures of single runs. A hot channel may overload a peer, which is a failure only if no peer keeps up.
+pub fn of_runs(scenario: &Scenario, samples: &[Sample], peers: &[&Row]) -> Vec<String> {
+    let keeps_up = |peer: &&Row| {
+        let mut runs = samples.iter().filter(|sample| sample.system == peer.system);
+        runs.all(|sample| of_run(scenario, sample).is_none())
+    };
+    let only_ours = scenario.coalesces() && peers.iter().any(keeps_up);
+    samples
+        .iter()
+        .filter(|sample| sample.system == Kind::Throng || !only_ours)
+        .filter_map(|sample| of_run(scenario, sample))
+        .collect()
 }
 
 /// The thresholds that throng's medians miss.
