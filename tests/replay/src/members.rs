@@ -24,6 +24,9 @@ pub const DEVICES: usize = 2;
 /// The index of the further device that `--skipping` gives some members.
 pub const SCREEN: usize = DEVICES;
 
+/// The progress of an absent screen: it is ahead of every stay, so nothing waits for it.
+const ABSENT: (usize, usize) = (usize::MAX, usize::MAX);
+
 /// The name of a member's device with this index.
 pub fn device_name(device: usize) -> String {
     format!("device-{}", device + 1)
@@ -57,7 +60,7 @@ pub struct Member {
     sending: watch::Sender<Sending>,
     /// How often the user has been let in: the number of the stay that devices are in, or begin.
     stay: watch::Sender<usize>,
-    /// Per device: stays begun and stays ended. An absent screen is ahead of every stay, so nothing waits for it.
+    /// Per device: stays begun and stays ended.
     progress: [watch::Sender<(usize, usize)>; DEVICES + 1],
 }
 
@@ -73,7 +76,7 @@ impl Member {
             }),
             stay: watch::Sender::new(1),
             progress: std::array::from_fn(|device| match device {
-                SCREEN => watch::Sender::new((usize::MAX, usize::MAX)),
+                SCREEN => watch::Sender::new(ABSENT),
                 _ => watch::Sender::new((0, 0)),
             }),
         }
@@ -82,6 +85,11 @@ impl Member {
     /// From now on kicks also wait for the device [`SCREEN`].
     pub fn add_screen(&self) {
         self.progress[SCREEN].send_replace((0, 0));
+    }
+
+    /// The device [`SCREEN`] has failed, so kicks must not wait for it.
+    pub fn remove_screen(&self) {
+        self.progress[SCREEN].send_replace(ABSENT);
     }
 
     /// A device has subscribed for the stay with this number.

@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{TryFutureExt as _, try_join_all};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use throng_client::{ChannelId, Chat, Class, Client, Code, RequestError, Seq, Timeline};
@@ -87,7 +87,13 @@ impl Screens {
         let mut tasks = JoinSet::new();
         for (number, user) in users.into_iter().enumerate() {
             let screen = Screen::connect(context, user, number).await?;
-            tasks.spawn(screen.run(StdRng::seed_from_u64(seed ^ 0x5c2e_0000 ^ number as u64)));
+            let member = screen.member.clone();
+            let running = screen.run(StdRng::seed_from_u64(seed ^ 0x5c2e_0000 ^ number as u64));
+            tasks.spawn(running.inspect_err(move |_| {
+                if let Some(member) = member {
+                    member.remove_screen();
+                }
+            }));
         }
         Ok(Self {
             tasks,
