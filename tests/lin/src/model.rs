@@ -29,6 +29,10 @@ pub(crate) struct Member {
     joins: u32,
     leaves: u32,
     kicks: u32,
+    /// The start of the latest request that will be refused.
+    requested: Option<u64>,
+    /// The value of `requested` when the user last was in a state that explains a refusal.
+    explained: Option<u64>,
 }
 
 impl Member {
@@ -39,6 +43,8 @@ impl Member {
             joins: 0,
             leaves: 0,
             kicks: 0,
+            requested: None,
+            explained: None,
         }
     }
 
@@ -46,8 +52,17 @@ impl Member {
         self.standing != Standing::Out
     }
 
-    fn refused(self) -> bool {
-        self.standing != Standing::Member
+    /// A moment outside the group explains the refusals of all requests in flight.
+    fn explain_refusals(mut self) -> Self {
+        if self.standing != Standing::Member {
+            self.explained = self.requested;
+        }
+        self
+    }
+
+    fn with_request(mut self, start: u64) -> Self {
+        self.requested = self.requested.max(Some(start));
+        self.explain_refusals()
     }
 
     /// After something happened to the user; `None` if it could not have.
@@ -63,11 +78,12 @@ impl Member {
             Change::KickEnds => self.open_kicks.checked_sub(1)?,
             Change::Join | Change::Leave => self.open_kicks,
         };
-        Some(Self {
+        let changed = Self {
             standing,
             open_kicks,
             ..self
-        })
+        };
+        Some(changed.explain_refusals())
     }
 
     /// How often a change may still happen that nobody got an answer to.
@@ -99,6 +115,7 @@ impl Member {
             && self.joins >= other.joins
             && self.leaves >= other.leaves
             && self.kicks >= other.kicks
+            && self.explained >= other.explained
     }
 }
 
@@ -136,8 +153,11 @@ pub(crate) enum Step {
     Sent { user: User, seq: u64 },
     /// The log ended at `head`.
     Read { user: Option<User>, head: u64 },
-    /// Something was refused because the user was no member.
-    Refused { user: User },
+    /// A request starts that will be refused because the user is no member.
+    Requested { user: User, start: u64 },
+    /// That request is refused. As one step with a duration, each of n overlapping refusals would double
+    /// the orders to search; two instants have only one.
+    Refused { user: User, start: u64 },
     /// Something happened to a user.
     Changed { user: User, change: Change },
     /// Something may happen to a user from now on: nobody got an answer.
@@ -199,7 +219,13 @@ impl Channel {
             Step::Read { head, .. } if *head != self.head => None,
             Step::Read { user: None, .. } => Some(self.clone()),
             Step::Read { user: Some(user), .. } => self.where_user(*user, Member::admitted),
-            Step::Refused { user } => self.where_user(*user, Member::refused),
+            Step::Requested { user, start } => {
+                let before = self.of(*user).into_iter();
+                self.with(*user, before.map(|member| member.with_request(*start)).collect())
+            }
+            Step::Refused { user, start } => {
+                self.where_user(*user, |member| member.explained >= Some(*start))
+            }
             Step::Changed { user, change } => {
                 let before = self.of(*user).into_iter();
                 self.with(*user, before.filter_map(|member| member.after(*change)).collect())

@@ -248,8 +248,7 @@ impl<'a> Translation<'a> {
         }
     }
 
-    /// Drops answers that say no more than another one within their time: whatever explains that one explains them at the same moment. Who
-    /// asks again and again while they are no member would have the search try every order of it.
+    /// Drops a read if an identical one lies within its interval: the moment that explains that one explains both.
     fn drop_implied(&mut self) {
         let all = &self.intervals;
         let is_implied = |(at, one): (usize, &Interval)| {
@@ -259,8 +258,7 @@ impl<'a> Translation<'a> {
                 let is_other = place < at || (one.start, one.end) != (other.start, other.end);
                 one.step == other.step && lies_within && is_other
             };
-            matches!(one.step, Step::Read { .. } | Step::Refused { .. })
-                && all.iter().enumerate().any(says_less)
+            matches!(one.step, Step::Read { .. }) && all.iter().enumerate().any(says_less)
         };
         let mut implied = all
             .iter()
@@ -309,6 +307,28 @@ impl<'a> Translation<'a> {
         });
     }
 
+    /// Adds a step without a duration, once: identical ones would be searched in every order.
+    fn refusal_step(&mut self, at: u64, step: Step) {
+        let is_same = |other: &Interval| other.start == at && other.step == step;
+        if !self.intervals.iter().any(is_same) {
+            self.instant(at, step);
+        }
+    }
+
+    fn instant(&mut self, at: u64, step: Step) {
+        self.intervals.push(Interval {
+            start: at,
+            end: at,
+            step,
+        });
+    }
+
+    fn refusal(&mut self, timed: &Timed, user: User) {
+        let start = timed.start;
+        self.refusal_step(start, Step::Requested { user, start });
+        self.refusal_step(timed.end, Step::Refused { user, start });
+    }
+
     fn send(&mut self, timed: &Timed, entry: Entry, outcome: &Outcome<u64>) {
         let user = entry.user;
         let place = self.places.get(&(user, entry.key)).copied();
@@ -316,7 +336,7 @@ impl<'a> Translation<'a> {
         let end = match outcome {
             Outcome::Done(seq) if stored == Some(*seq) => timed.end,
             Outcome::Done(_) => return self.push(timed, Step::Impossible),
-            Outcome::NotMember => return self.push(timed, Step::Refused { user }),
+            Outcome::NotMember => return self.refusal(timed, user),
             Outcome::Refused => return,
             Outcome::Unknown => u64::MAX,
         };
@@ -338,7 +358,7 @@ impl<'a> Translation<'a> {
                 };
                 self.push(timed, step);
             }
-            (Outcome::NotMember, Some(user)) => self.push(timed, Step::Refused { user }),
+            (Outcome::NotMember, Some(user)) => self.refusal(timed, user),
             _ => {}
         }
     }
@@ -348,11 +368,7 @@ impl<'a> Translation<'a> {
             Outcome::Done(_) => self.push(timed, Step::Changed { user, change }),
             // It may happen at any moment from the question on, which the model keeps in mind: as a step
             // that may come anywhere it would double the orders to search.
-            Outcome::Unknown => self.intervals.push(Interval {
-                start: timed.start,
-                end: timed.start,
-                step: Step::Possible { user, change },
-            }),
+            Outcome::Unknown => self.instant(timed.start, Step::Possible { user, change }),
             // That one who is no member cannot leave or be kicked is judged elsewhere.
             Outcome::NotMember | Outcome::Refused => {}
         }

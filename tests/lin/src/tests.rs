@@ -91,6 +91,30 @@ fn whoever_asks_in_vain_again_and_again_costs_no_search() {
 }
 
 #[test]
+fn staggered_refusals_of_several_users_cost_no_search() {
+    // The last refusal of each user lasts from 70 to 170 or later.
+    for (joined, is_explained) in [(100, true), (60, false)] {
+        let users = (10..16).map(User);
+        let mut operations = vec![join(joined - 1, joined, User(15), Outcome::Done(()))];
+        for (user, offset) in users.clone().zip(0..) {
+            for start in (0..8).map(|step| 10 * step + offset) {
+                operations.push(send(start, start + 100, entry(user, start), Outcome::NotMember));
+            }
+        }
+        let history = ChannelHistory {
+            members: users.map(|user| (user, false)).collect(),
+            operations,
+            ..ChannelHistory::default()
+        };
+        match check_within(&history, 10_000) {
+            Verdict::Linearizable => assert!(is_explained),
+            Verdict::Violated(why) => assert!(!is_explained, "{why}"),
+            Verdict::Unknown(why) => panic!("{why}"),
+        }
+    }
+}
+
+#[test]
 fn a_send_acked_before_another_began_lies_before_it() {
     let log = [entry(BOB, 7), entry(ANN, 1)];
     let sends = vec![
