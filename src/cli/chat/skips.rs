@@ -15,8 +15,13 @@ const OUTDATED_MAX: usize = 300;
 const DELAY_MS: std::ops::Range<u64> = 500..1_500;
 
 /// The line that stands for a skipped range, with the command that loads it. The first one also names the flag that
-/// turns skipping off.
-pub(super) fn label(skip: &Skip, is_first: bool) -> String {
+/// turns skipping off. A range without messages needs no line, unless it leaves the screen out of date.
+pub(super) fn label(skip: &Skip, is_first: bool) -> Option<String> {
+    if skip.messages == 0 {
+        return skip
+            .revalidate
+            .then(|| "changes were skipped; earlier messages may have changed".to_owned());
+    }
     let why = match skip.reason {
         SkipReason::Busy => ": the channel is busy",
         SkipReason::Slow => ": chat fell behind",
@@ -33,7 +38,9 @@ pub(super) fn label(skip: &Skip, is_first: bool) -> String {
         false => "",
     };
     let (count, before) = (skip.messages, skip.to.seq.next());
-    format!("{count} message{plural} skipped{why}{changes}; read with /history {before}{hint}")
+    Some(format!(
+        "{count} message{plural} skipped{why}{changes}; read with /history {before}{hint}"
+    ))
 }
 
 /// Messages that skipped entries have changed, and the user's own messages in skipped ranges.
@@ -81,4 +88,35 @@ pub(super) async fn reread(client: Client, place: Room, epoch: Epoch, mut seqs: 
         entries.extend(page.entries);
     }
     Read::Current(epoch, entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::{ChannelNumber, Epoch};
+    use throng_protocol::message::Skipped;
+
+    use super::*;
+
+    #[test]
+    fn a_range_without_messages_has_no_count() {
+        let label = |messages, revalidate| {
+            let skipped = Skipped {
+                channel: ChannelNumber(1),
+                epoch: Epoch(1),
+                prev: Seq(4),
+                seq: Seq(9),
+                reason: SkipReason::Busy,
+                messages,
+                changed: Vec::new(),
+                revalidate,
+            };
+            label(&Skip::from(&skipped), false)
+        };
+        assert_eq!(label(0, false), None);
+        assert!(label(0, true).unwrap().starts_with("changes were skipped"));
+        assert_eq!(
+            label(1, false).unwrap(),
+            "1 message skipped: the channel is busy; read with /history 10"
+        );
+    }
 }

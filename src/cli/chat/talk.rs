@@ -155,7 +155,7 @@ impl Talk {
         }
         note(format_args!("history before {before}:"));
         self.print_history(history);
-        match messages.len() < MESSAGES {
+        match messages.len() < MESSAGES || first.seq == Seq(1) {
             true => note("end of history"),
             false => note(format_args!("for earlier messages: /history {}", first.seq)),
         }
@@ -339,8 +339,10 @@ impl Talk {
     }
 
     async fn skip(&mut self, skip: &Skip) {
-        note(skips::label(skip, !self.has_skipped));
-        self.has_skipped = true;
+        if let Some(label) = skips::label(skip, !self.has_skipped) {
+            note(label);
+        }
+        self.has_skipped |= skip.messages > 0;
         // Within the range, only the user's own acknowledged entries count as on the screen.
         let own = self.on_screen.range(skip.from.seq.next()..=skip.to.seq);
         let changed = skip.changed.iter().filter(|seq| self.on_screen.contains(seq));
