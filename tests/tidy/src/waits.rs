@@ -33,6 +33,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "lets the checks of shown notifications run, also where none must follow; the clock is paused",
     ),
     (
+        "gateway/tests/edge/hot.rs",
+        "lets the window of an overload pass, which any traffic would prolong",
+    ),
+    (
+        "gateway/tests/edge/policy_reads.rs",
+        "the expiry of a cached policy and the rate of entries are what is tested",
+    ),
+    (
         "protocol/transport/src/hedge.rs",
         "a slow call is what is tested; the clock is paused",
     ),
