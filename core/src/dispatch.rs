@@ -155,7 +155,9 @@ fn is_for_users(request: &Request) -> bool {
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => false,
             ShardRequest::Deletion { .. } => false,
         },
-        Request::User(request) => !matches!(request, UserRequest::Online { .. }),
+        Request::User(request) => {
+            !matches!(request, UserRequest::Online { .. } | UserRequest::Numbers { .. })
+        }
         Request::Node(_)
         | Request::Erasure(_)
         | Request::Profile(_)

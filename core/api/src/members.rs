@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::State;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::{FenceRequest, GroupRequest, MEMBERS_PAGE_MAX, MemberInfo, Reply};
 use throng_protocol::code::Code;
@@ -13,8 +12,8 @@ use crate::answers::{Fenced, fenced};
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
 use crate::input::{Input, Names, Parameters, limit};
-use crate::limits::{LOOKUPS_AT_ONCE, MUTE_SECONDS_MAX};
-use crate::people::{known_number, number};
+use crate::limits::MUTE_SECONDS_MAX;
+use crate::people::{known_number, numbers};
 use crate::{Api, now_ms, unexpected};
 
 /// Users to add.
@@ -131,14 +130,8 @@ pub async fn add_members(
         Reply::Group(_) => {}
         other => return Err(unexpected(&other)),
     }
-    let numbered = new.users.into_iter().map(|user| async move {
-        let number = number(api, app, &user).await?;
-        Ok::<_, ApiError>((user, number))
-    });
-    let members = stream::iter(numbered)
-        .buffered(LOOKUPS_AT_ONCE)
-        .try_collect()
-        .await?;
+    let numbers = numbers(api, app, new.users.clone()).await?;
+    let members = new.users.into_iter().zip(numbers).collect();
     let request = GroupRequest::JoinAll { members }.of(app, &group);
     match api.ask(request).await? {
         Reply::Joined { joined } => Ok(Json(Joined { joined })),

@@ -19,6 +19,18 @@ pub async fn number(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber,
     }
 }
 
+/// The numbers of users in their order, allocated for those who are new.
+pub async fn numbers(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<UserNumber>, ApiError> {
+    let app = app.clone();
+    match api
+        .ask(Request::User(UserRequest::Numbers { app, users }))
+        .await?
+    {
+        Reply::Users(numbers) => Ok(numbers),
+        other => Err(unexpected(&other)),
+    }
+}
+
 /// A user's number, or the reserved number of no user if the name is unknown.
 pub async fn number_or_nobody(api: &Api, app: &AppId, user: &UserId) -> Result<UserNumber, ApiError> {
     let request = Request::User(UserRequest::KnownNumber {

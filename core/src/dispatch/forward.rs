@@ -66,7 +66,16 @@ pub(crate) async fn call(ctx: &Context, shard: ShardId, request: &Request) -> Re
 
 /// Executes a request of an app's back end at the leader of its shard.
 pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
-    let shard = shard_for(ctx, request)?;
+    if let Request::User(UserRequest::Numbers { app, users }) = request {
+        return super::user_numbers::gather(ctx, app, users)
+            .await
+            .map(Reply::Users);
+    }
+    call_for_back_end(ctx, shard_for(ctx, request)?, request).await
+}
+
+/// Executes a request of an app's back end at the leader of `shard`.
+pub(super) async fn call_for_back_end(ctx: &Context, shard: ShardId, request: &Request) -> Answer {
     call_as(ctx, Caller::BackEnd, shard, request).await
 }
 

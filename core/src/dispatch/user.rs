@@ -9,6 +9,7 @@ use super::{hidden, login, online, preferences, unread, user_numbers};
 pub(super) async fn execute(ctx: &Context, request: UserRequest) -> Answer {
     match request {
         UserRequest::Number { app, user } => Ok(Reply::User(user_numbers::user(ctx, app, user).await?)),
+        UserRequest::Numbers { app, users } => Ok(Reply::Users(user_numbers::users(ctx, app, users).await?)),
         UserRequest::KnownNumber { app, user } => {
             Ok(Reply::KnownUser(user_numbers::known(ctx, &app, &user).await?))
         }

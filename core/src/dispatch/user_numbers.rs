@@ -1,8 +1,11 @@
 //! User number allocation: a user's management shard issues numbers from ranges that it leases from the meta shard.
 
-use throng_protocol::cluster::{NodeRequest, Refusal, Reply, Request};
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use throng_protocol::cluster::{NodeRequest, Refusal, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, UserId, UserNumber};
+use throng_protocol::ids::{AppId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::{META_SHARD, PlacementKey};
 use throng_state::command::{Command, ManagementCommand};
 use throng_state::{Reply as StateReply, query};
@@ -17,6 +20,9 @@ use crate::shard::replica::Replica;
 /// may use up a range before the second comes to it, but not several ranges of this size.
 const ATTEMPTS_MAX: usize = 4;
 
+/// Concurrent requests of one [`gather`].
+const CALLS_AT_ONCE: usize = 32;
+
 /// A user's number, issued at the first call.
 pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<UserNumber, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(&app, &user))?;
@@ -25,14 +31,112 @@ pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<User
     if let Some(number) = replica.read(|view| query::user_number(view, &app, &user))? {
         return Ok(number);
     }
-    let command = Command::Management(ManagementCommand::RegisterUser { app, user });
-    for _ in 0..ATTEMPTS_MAX {
-        match replica.propose(command.clone()).await? {
-            StateReply::User(number) => return Ok(number),
-            StateReply::NumbersExhausted => lease(ctx, &replica).await?,
-            other => return Err(unexpected(&other)),
+    match register(ctx, &replica, ManagementCommand::RegisterUser { app, user }, 1).await? {
+        StateReply::User(number) => Ok(number),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The numbers of users of any shards, in their order, with one request per shard. Older clusters take one per user.
+pub(super) async fn gather(ctx: &Context, app: &AppId, users: &[UserId]) -> Result<Vec<UserNumber>, Refusal> {
+    let is_batched = ctx.cluster.level().registers_in_batches();
+    let mut by_shard: BTreeMap<ShardId, Vec<UserId>> = BTreeMap::new();
+    for user in users {
+        let shard = ctx.cluster.shard_of(PlacementKey::Directory(app, user))?;
+        by_shard.entry(shard).or_default().push(user.clone());
+    }
+    let mut calls = Vec::new();
+    for (shard, users) in by_shard {
+        match is_batched {
+            true => calls.push(call(ctx, shard, app, users, true)),
+            false => calls.extend(
+                users
+                    .into_iter()
+                    .map(|user| call(ctx, shard, app, vec![user], false)),
+            ),
         }
     }
+    let found: Vec<_> = stream::iter(calls).buffered(CALLS_AT_ONCE).try_concat().await?;
+    let found: BTreeMap<UserId, UserNumber> = found.into_iter().collect();
+    let numbers: Option<_> = users.iter().map(|user| found.get(user).copied()).collect();
+    numbers.ok_or_else(|| refused(Code::Internal, "a reply lacks user numbers"))
+}
+
+/// Requests the numbers of users from their shard's leader. Unless `is_batched`, there is one user.
+async fn call(
+    ctx: &Context,
+    shard: ShardId,
+    app: &AppId,
+    users: Vec<UserId>,
+    is_batched: bool,
+) -> Result<Vec<(UserId, UserNumber)>, Refusal> {
+    let app = app.clone();
+    let request = match users.as_slice() {
+        [user] if !is_batched => UserRequest::Number {
+            app,
+            user: user.clone(),
+        },
+        _ => UserRequest::Numbers {
+            app,
+            users: users.clone(),
+        },
+    };
+    let numbers = match forward::call_for_back_end(ctx, shard, &Request::User(request)).await? {
+        Reply::User(number) => vec![number],
+        Reply::Users(numbers) => numbers,
+        _ => Vec::new(),
+    };
+    Ok(users.into_iter().zip(numbers).collect())
+}
+
+/// The numbers of users of one shard, in their order. The new ones are registered by one command.
+pub(super) async fn users(ctx: &Context, app: AppId, users: Vec<UserId>) -> Result<Vec<UserNumber>, Refusal> {
+    let shard_of = |user| ctx.cluster.shard_of(PlacementKey::Directory(&app, user));
+    let shards: BTreeSet<ShardId> = users.iter().map(shard_of).collect::<Result<_, _>>()?;
+    let Some(&shard) = shards.first().filter(|_| shards.len() == 1) else {
+        return Err(refused(Code::InvalidField, "the users must belong to one shard"));
+    };
+    let replica = ctx.cluster.replica(shard)?;
+    require_current(&replica).await?;
+    // Stops at the first new user: `apply` looks all of them up anyway.
+    let known = replica.read(|view| {
+        let numbers = users.iter().map(|user| query::user_number(view, &app, user));
+        numbers
+            .map(Result::transpose)
+            .collect::<Option<Result<_, _>>>()
+            .transpose()
+    })?;
+    if let Some(numbers) = known {
+        return Ok(numbers);
+    }
+    let count = users.len() as u64;
+    match register(
+        ctx,
+        &replica,
+        ManagementCommand::RegisterUsers { app, users },
+        count,
+    )
+    .await?
+    {
+        StateReply::Users(numbers) => Ok(numbers),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Proposes a registration of up to `count` users, and leases numbers if the stock is too small.
+async fn register(
+    ctx: &Context,
+    replica: &Replica,
+    command: ManagementCommand,
+    count: u64,
+) -> Result<StateReply, Refusal> {
+    for _ in 0..ATTEMPTS_MAX {
+        match replica.propose(Command::Management(command.clone())).await? {
+            StateReply::NumbersExhausted => lease(ctx, replica, count).await?,
+            reply => return Ok(reply),
+        }
+    }
+    let shard = replica.shard();
     Err(refused(
         Code::Unavailable,
         format!("shard {shard} ran out of user numbers {ATTEMPTS_MAX} times in a row"),
@@ -61,12 +165,12 @@ async fn require_current(replica: &Replica) -> Result<(), Refusal> {
     }
 }
 
-/// Adds a range to a shard's stock, unless somebody else just has.
-async fn lease(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
+/// Adds a range to a shard's stock, unless it has `count` numbers by now.
+async fn lease(ctx: &Context, replica: &Replica, count: u64) -> Result<(), Refusal> {
     // One at a time: who waits here finds the stock filled.
     let _turn = replica.lock_number_lease().await;
     let stock = replica.read(query::number_stock)?;
-    if stock.left > 0 {
+    if stock.left >= count {
         return Ok(());
     }
     let request = Request::Node(NodeRequest::LeaseNumbers {

@@ -177,7 +177,7 @@ fn management_flow(command: &ManagementCommand) -> Option<Flow> {
         C::SetHeading(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetNotifyDefault(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetProfile(set) => Some(Flow::app(&set.app)),
-        C::RegisterUser { app, .. } => Some(Flow::app(app)),
+        C::RegisterUser { app, .. } | C::RegisterUsers { app, .. } => Some(Flow::app(app)),
         C::AddNumberRange { .. }
         | C::OutboxAcked { .. }
         | C::Purge

@@ -89,6 +89,7 @@ impl Command {
             }
             Self::Management(
                 ManagementCommand::SetListInterval { .. }
+                | ManagementCommand::RegisterUsers { .. }
                 | ManagementCommand::SetDelivery(_)
                 | ManagementCommand::SetPresence { .. },
             ) => Level::THIRD,
@@ -466,6 +467,13 @@ pub enum ManagementCommand {
         group: GroupId,
         /// Whether they may.
         visible: bool,
+    },
+    /// `RegisterUser` for many users: all get a number, or none. Answer: [`Users`](crate::reply::Reply::Users).
+    RegisterUsers {
+        /// The app.
+        app: AppId,
+        /// The users, at most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX).
+        users: Vec<UserId>,
     },
 }
 

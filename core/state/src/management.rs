@@ -42,6 +42,7 @@ use crate::{View, level, outbox, purge};
 pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects: &mut Effects) -> Outcome {
     match command {
         Command::RegisterUser { app, user } => directory::register_user(view, app, user, effects),
+        Command::RegisterUsers { app, users } => directory::register_users(view, app, users, effects),
         Command::AddNumberRange { start, end } => directory::add_number_range(view, *start, *end, effects),
         Command::CreateGroup {
             app,

@@ -148,6 +148,8 @@ pub enum Reply {
     Profile(throng_protocol::cluster::ProfileReply),
     /// To `Push` and `ChangePush`.
     Push(Box<throng_protocol::cluster::push::PushReply>),
+    /// To `RegisterUsers`, in its order.
+    Users(Vec<UserNumber>),
 }
 
 impl Reply {

@@ -116,6 +116,7 @@ pub(super) fn flow_of(request: &Request) -> Option<Flow> {
         },
         Request::User(request) => match request {
             UserRequest::Number { app, .. }
+            | UserRequest::Numbers { app, .. }
             | UserRequest::KnownNumber { app, .. }
             | UserRequest::Online { app, .. }
             | UserRequest::Arrive { app, .. }

@@ -284,6 +284,8 @@ pub enum Reply {
     Presence(Vec<(UserNumber, bool)>),
     /// To `Typing`, in its order: the verdict on each typist.
     Typing(Vec<Result<(), Refusal>>),
+    /// To `Numbers`, in its order.
+    Users(Vec<UserNumber>),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

@@ -686,6 +686,14 @@ pub enum UserRequest {
         /// The channel.
         channel: ChannelNumber,
     },
+    /// The numbers of many users, issued as by `Number`. A back end's node splits the request by directory shard; between
+    /// nodes, all users belong to one shard.
+    Numbers {
+        /// The app.
+        app: AppId,
+        /// The users, at most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX).
+        users: Vec<UserId>,
+    },
 }
 
 impl From<UserRequest> for Request {

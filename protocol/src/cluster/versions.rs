@@ -99,6 +99,7 @@ impl Request {
             | Self::Limits(_)
             | Self::Notify(_)
             | Self::Devices(_)
+            | Self::User(super::UserRequest::Numbers { .. })
             | Self::Push(_) => Some(THIRD_LEVEL_SINCE),
             Self::Group {
                 request: super::GroupRequest::ListMembers { .. } | super::GroupRequest::Departed { .. },

@@ -78,6 +78,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether one command can register many users.
+    #[inline]
+    pub fn registers_in_batches(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether management shards store delivery policies and the visibility of presence.
     #[inline]
     pub fn stores_delivery_policies(self) -> bool {

@@ -254,6 +254,7 @@ fn members() -> Vec<Reply> {
         Reply::Departed(vec![NUMBER, OTHER]),
         group_changes(),
         Reply::Typing(vec![Ok(()), Err(Refusal::GrantStale)]),
+        Reply::Users(vec![UserNumber(7), UserNumber(10_007)]),
         Reply::MemberPage(MemberPage {
             members: vec![ListedMember {
                 user: user(),

@@ -561,6 +561,10 @@ fn users() -> Vec<UserRequest> {
             grant: grant(),
             channel: CHANNEL,
         },
+        UserRequest::Numbers {
+            app: app(),
+            users: vec![user()],
+        },
     ]
 }
 

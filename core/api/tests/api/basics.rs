@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{Request as HttpRequest, StatusCode};
 use serde_json::{Value, json};
-use throng_protocol::cluster::{Reply, Request, UserRequest};
+use throng_protocol::cluster::{NodeRequest, Reply, Request, UserRequest};
 use throng_protocol::ids::{AppId, UserId};
 use throng_server_api::Key;
 
@@ -1031,4 +1031,29 @@ async fn the_app_and_members_signal_and_who_is_muted_does_not() {
         .await;
     assert_eq!(elsewhere, (404, 300));
     world.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_members_are_registered_with_one_command_per_shard() {
+    let world = World::start().await;
+    world.town().await;
+    let entries = async || {
+        let Ok(Reply::Status(status)) = world.as_admin(Request::Node(NodeRequest::Status)).await else {
+            panic!("no status");
+        };
+        status.shards.iter().map(|shard| shard.last_log).sum::<u64>()
+    };
+    let before = entries().await;
+    let users: Vec<String> = (0..500).map(|number| format!("user-{number}")).collect();
+    for joined in [500, 0] {
+        let added = world.done("POST", "/v1/groups/town/members", json!({"users": users}));
+        assert_eq!(added.await["joined"], joined);
+    }
+    // Two registrations and two joins; the rest allows for a lease of numbers and for background work.
+    let written = entries().await - before;
+    assert!(written <= 25, "{written} Raft entries");
+    for user in ["user-0", "user-499"] {
+        let path = format!("/v1/groups/town/members/{user}");
+        assert_eq!(world.done("GET", &path, Value::Null).await["user"], user);
+    }
 }

@@ -1,8 +1,11 @@
 //! The user directory: assigns each user of an app a number that is never reused.
 
-use throng_protocol::cluster::ERASED_NAME;
+use std::collections::BTreeMap;
+
+use throng_protocol::cluster::{ERASED_NAME, MEMBERS_PAGE_MAX};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, UserId, UserNumber};
+use throng_protocol::model::Level;
 
 use crate::effect::Effects;
 use crate::erasure::is_erased;
@@ -13,32 +16,82 @@ use crate::{Reply, View, keys};
 
 /// Gives a user the next number in stock, or the one the user has.
 pub(super) fn register_user(view: &dyn View, app: &AppId, user: &UserId, effects: &mut Effects) -> Outcome {
-    let (key, stock_key) = (keys::user(app, user), keys::number_stock());
-    if let Some(known) = read::<UserRecord>(view, &key)? {
+    let numbers = register(view, app, std::slice::from_ref(user), effects)?;
+    let number = numbers.and_then(|mut numbers| numbers.pop());
+    Ok(number.map_or(Reply::NumbersExhausted, Reply::User))
+}
+
+/// Registers all users, or none.
+pub(super) fn register_users(
+    view: &dyn View,
+    app: &AppId,
+    users: &[UserId],
+    effects: &mut Effects,
+) -> Outcome {
+    if users.len() > MEMBERS_PAGE_MAX as usize {
+        let text = format!(
+            "{} users, at most {MEMBERS_PAGE_MAX} are allowed at once",
+            users.len()
+        );
+        return Err(Stop::refused(Code::InvalidField, text));
+    }
+    Ok(register(view, app, users, effects)?.map_or(Reply::NumbersExhausted, Reply::Users))
+}
+
+/// The numbers of users, in their order; `None`, without effects, if the stock is too small.
+fn register(
+    view: &dyn View,
+    app: &AppId,
+    users: &[UserId],
+    effects: &mut Effects,
+) -> Result<Option<Vec<UserNumber>>, Stop> {
+    let stock_key = keys::number_stock();
+    let mut stock = read::<NumberStockRecord>(view, &stock_key)?;
+    // The view lacks the writes of this command, and a name may occur twice.
+    let mut issued = BTreeMap::new();
+    let mut numbers = Vec::with_capacity(users.len());
+    for user in users {
+        if let Some(number) = known(view, app, user, effects.level())?.or(issued.get(user).copied()) {
+            numbers.push(number);
+            continue;
+        }
+        let Some(ranges) = stock.as_mut().map(|stock| &mut stock.ranges) else {
+            return Ok(None);
+        };
+        let Some(range) = ranges.first_mut() else {
+            return Ok(None);
+        };
+        let number = UserNumber(range.start);
+        range.start = one_more(&stock_key, range.start)?;
+        if range.start >= range.end {
+            ranges.remove(0);
+        }
+        issued.insert(user, number);
+        numbers.push(number);
+    }
+    if let Some(stock) = stock.filter(|_| !issued.is_empty()) {
+        effects.put(stock_key, &stock);
+    }
+    for (user, number) in issued {
+        effects.put(keys::user(app, user), &UserRecord { number });
+    }
+    Ok(Some(numbers))
+}
+
+/// A user's number; `None` if the name is free, and a refusal if it cannot be registered.
+fn known(view: &dyn View, app: &AppId, user: &UserId, level: Level) -> Result<Option<UserNumber>, Stop> {
+    if let Some(known) = read::<UserRecord>(view, &keys::user(app, user))? {
         if is_erased(view, known.number)? {
             let text = "the previous user of this name is being erased; retry in a few seconds";
             return Err(Stop::refused(Code::Unavailable, text));
         }
-        return Ok(Reply::User(known.number));
+        return Ok(Some(known.number));
     }
-    if effects.level().erases_users() && user.as_str() == ERASED_NAME {
+    if level.erases_users() && user.as_str() == ERASED_NAME {
         let text = format!("the name {ERASED_NAME} is reserved; choose another");
         return Err(Stop::refused(Code::InvalidField, text));
     }
-    let Some(mut stock) = read::<NumberStockRecord>(view, &stock_key)? else {
-        return Ok(Reply::NumbersExhausted);
-    };
-    let Some(range) = stock.ranges.first_mut() else {
-        return Ok(Reply::NumbersExhausted);
-    };
-    let number = UserNumber(range.start);
-    range.start = one_more(&stock_key, range.start)?;
-    if range.start >= range.end {
-        stock.ranges.remove(0);
-    }
-    effects.put(stock_key, &stock);
-    effects.put(key, &UserRecord { number });
-    Ok(Reply::User(number))
+    Ok(None)
 }
 
 /// Adds a leased range to the stock. Meta leases upwards, so a range that does not lie after all

@@ -104,6 +104,25 @@ fn ranges_are_used_up_in_the_order_they_were_added() {
 }
 
 #[test]
+fn a_batch_registers_all_of_its_users_or_none() {
+    let batch = |names: &[u64]| {
+        let users = names.iter().copied().map(user).collect();
+        Command::Management(ManagementCommand::RegisterUsers { app: app(), users })
+    };
+    let numbers = |numbers: &[u64]| Reply::Users(numbers.iter().copied().map(UserNumber).collect());
+    let mut shard = management();
+    shard.reply(&add_range(1, 3));
+    shard.reply(&register(9));
+    let names = [3, 9, 2, 3];
+    unchanged(&mut shard, &batch(&names), &Reply::NumbersExhausted);
+    shard.reply(&add_range(10, 20));
+    assert_eq!(shard.reply(&batch(&names)), numbers(&[2, 1, 10, 2]));
+    unchanged(&mut shard, &batch(&names), &numbers(&[2, 1, 10, 2]));
+    assert_eq!(shard.reply(&register(4)), Reply::User(UserNumber(11)));
+    refused(&mut shard, &batch(&[5; 501]), Code::InvalidField);
+}
+
+#[test]
 fn the_same_user_of_two_apps_has_two_numbers() {
     let mut shard = management();
     shard.reply(&add_range(1, 10));

@@ -415,6 +415,7 @@ impl State {
                 Ok(Reply::Done)
             }
             UserRequest::Draft { .. } => Ok(Reply::Draft(Bytes::new())),
+            UserRequest::Numbers { .. } => panic!("only back ends register many users"),
         }
     }
 

@@ -80,6 +80,7 @@ fn meta_name(command: &MetaCommand) -> &'static str {
 fn management_name(command: &ManagementCommand) -> String {
     let name = match command {
         ManagementCommand::RegisterUser { .. } => "register user",
+        ManagementCommand::RegisterUsers { .. } => "register users",
         ManagementCommand::AddNumberRange { .. } => "add number range",
         ManagementCommand::CreateGroup { .. } => "create group",
         ManagementCommand::CreateChannel { .. } => "create channel",
@@ -208,9 +209,13 @@ fn app_changes() -> [MetaCommand; 5] {
     changes.map(|change| MetaCommand::ChangeApp { app: app(), change })
 }
 
-fn of_groups() -> [ManagementCommand; 9] {
+fn of_groups() -> [ManagementCommand; 10] {
     let (app, group, number) = (app(), group("g"), UserNumber(5));
     [
+        ManagementCommand::RegisterUsers {
+            app: app.clone(),
+            users: vec![user(1), user(2)],
+        },
         ManagementCommand::RegisterUser {
             app: app.clone(),
             user: user(5),
