@@ -101,7 +101,7 @@ fn main() -> ExitCode {
         Command::Push(args) => on_tokio(push::run(args)),
         Command::PushModel(args) => push_model::run(&args),
         Command::Readers(args) => on_tokio(readers::run(args)),
-        Command::Idle(args) => on_tokio(crowd::idle::run(args)).map(|()| true),
+        Command::Idle(args) => on_tokio(crowd::idle::run(args)),
         Command::Hold(args) => on_tokio(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),
         Command::Firehose(args) => hot::firehose::run(&args),

@@ -15,6 +15,11 @@ use crate::fanout::machine;
 /// allocator has given back what handshakes used.
 const REST: Duration = Duration::from_secs(10);
 
+/// Resident bytes of the edge per connection.
+const EDGE_BYTES_MAX: f64 = 18_000.0;
+/// Anonymous bytes of all core nodes together per connection.
+const CORE_ANONYMOUS_BYTES_MAX: f64 = 3_000.0;
+
 /// The arguments of `throng-bench idle`.
 #[derive(Debug, clap::Args)]
 pub struct IdleArgs {
@@ -36,6 +41,7 @@ struct Row {
     connections: usize,
     edge_rss_bytes: u64,
     core_rss_bytes: u64,
+    core_anonymous_bytes: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -46,10 +52,12 @@ struct Report {
     bytes_per_connection: f64,
     /// Resident bytes of all core nodes for each further member, pages of their store included.
     core_bytes_per_connection: f64,
+    /// The same without the pages of the store.
+    core_anonymous_bytes_per_connection: f64,
 }
 
-/// Measures and reports.
-pub async fn run(args: IdleArgs) -> Result<()> {
+/// Measures and reports; `false` if a threshold is missed.
+pub async fn run(args: IdleArgs) -> Result<bool> {
     let sizes: Vec<usize> = args.connections.iter().map(|size| *size as usize).collect();
     ensure!(
         sizes.len() >= 2 && sizes.is_sorted_by(|one, other| one < other),
@@ -78,6 +86,7 @@ pub async fn run(args: IdleArgs) -> Result<()> {
             connections: size,
             edge_rss_bytes: machine::rss(&edges)?,
             core_rss_bytes: machine::rss(&cores)?,
+            core_anonymous_bytes: machine::anonymous(&cores)?,
         });
     }
     let slope = |bytes: fn(&Row) -> u64| match (rows.first(), rows.last()) {
@@ -90,9 +99,24 @@ pub async fn run(args: IdleArgs) -> Result<()> {
         groups: args.groups,
         bytes_per_connection: slope(|row| row.edge_rss_bytes),
         core_bytes_per_connection: slope(|row| row.core_rss_bytes),
+        core_anonymous_bytes_per_connection: slope(|row| row.core_anonymous_bytes),
         rows,
     };
-    print(&report, args.json)
+    print(&report, args.json)?;
+    let checks = [
+        ("the edge", report.bytes_per_connection, EDGE_BYTES_MAX),
+        (
+            "the core nodes",
+            report.core_anonymous_bytes_per_connection,
+            CORE_ANONYMOUS_BYTES_MAX,
+        ),
+    ];
+    let mut holds = true;
+    for (place, bytes, max) in checks.into_iter().filter(|(_, bytes, max)| bytes > max) {
+        eprintln!("check failed: a connection takes {bytes:.0} bytes at {place}, over {max}");
+        holds = false;
+    }
+    Ok(holds)
 }
 
 fn print(report: &Report, json: bool) -> Result<()> {
@@ -111,9 +135,10 @@ fn print(report: &Report, json: bool) -> Result<()> {
     }
     writeln!(
         out,
-        "{:.1} KiB a connection at the edge, {:.1} KiB at all core nodes",
+        "{:.1} KiB a connection at the edge, {:.1} KiB at all core nodes, of which {:.1} KiB is anonymous",
         report.bytes_per_connection / 1_024.0,
-        report.core_bytes_per_connection / 1_024.0
+        report.core_bytes_per_connection / 1_024.0,
+        report.core_anonymous_bytes_per_connection / 1_024.0
     )
     .context("printing")
 }

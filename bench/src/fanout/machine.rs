@@ -85,10 +85,19 @@ fn process_ticks(stat: &str) -> Option<u64> {
 
 /// Resident bytes of processes.
 pub fn rss(pids: &[u32]) -> Result<u64> {
+    memory(pids, "VmRSS:")
+}
+
+/// Resident bytes of processes without mapped files, such as the store.
+pub fn anonymous(pids: &[u32]) -> Result<u64> {
+    memory(pids, "RssAnon:")
+}
+
+fn memory(pids: &[u32], field: &str) -> Result<u64> {
     let mut bytes = 0;
     for pid in pids {
         let status = read(&format!("/proc/{pid}/status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let line = status.lines().find_map(|line| line.strip_prefix(field));
         let kib: u64 = line
             .and_then(|line| line.trim().trim_end_matches(" kB").parse().ok())
             .with_context(|| format!("reading the memory of process {pid}"))?;
