@@ -462,7 +462,7 @@ impl ShardStatus {
     }
 }
 
-/// What a follower of feeds asks of its upstream, which is a core node or another edge.
+/// A request of an edge on its feed lane to a core node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedRequest {
     /// Follow a channel from after a position; answered by `Opened` or `Refused`, then `Batch`es.
@@ -472,6 +472,10 @@ pub enum FeedRequest {
         channel: ChannelInfo,
         /// Everything up to here is held; `Position::default()` to start at the head.
         position: Position,
+        /// The edge holds the fences up to this version, in the epoch of `position`, so the table may omit them. An older
+        /// node ignores it.
+        #[serde(with = "encoding::Since::<3>")]
+        fenced: u64,
     },
     /// Stop following.
     Unfollow {

@@ -130,9 +130,13 @@ pub(crate) async fn serve(
 impl Lane<'_> {
     async fn request(&mut self, request: FeedRequest) -> Option<FeedEvent> {
         match request {
-            FeedRequest::Follow { channel, position } => {
+            FeedRequest::Follow {
+                channel,
+                position,
+                fenced,
+            } => {
                 let number = channel.number;
-                Some(match self.follow(channel, position).await {
+                Some(match self.follow(channel, position, fenced).await {
                     Ok(event) => event,
                     Err(refusal) => {
                         self.cluster.counters().count_refusal(&Err(refusal.clone()));
@@ -154,7 +158,12 @@ impl Lane<'_> {
         }
     }
 
-    async fn follow(&mut self, info: ChannelInfo, position: Position) -> Result<FeedEvent, Refusal> {
+    async fn follow(
+        &mut self,
+        info: ChannelInfo,
+        position: Position,
+        fenced: u64,
+    ) -> Result<FeedEvent, Refusal> {
         let channel = info.number;
         if self.feeds.len() >= FOLLOWED_PER_LANE_MAX {
             let text = format!("a lane follows at most {FOLLOWED_PER_LANE_MAX} channels");
@@ -165,8 +174,13 @@ impl Lane<'_> {
         let ChannelHead { epoch, head, .. } = head;
         let from_head = position == Position::default();
         let reset = !from_head && (position.epoch != epoch || position.seq > head);
-        let from = if from_head || reset { head } else { position.seq };
-        let fences = fence_table(&replica, channel, from)?;
+        // The edge's fences count only together with its position.
+        let (from, held) = if from_head || reset {
+            (head, 0)
+        } else {
+            (position.seq, fenced)
+        };
+        let fences = fence_table(&replica, channel, from, held)?;
         let from = skip_removed(from, &fences);
         self.drop_feed(channel);
         self.registry.follow(&info, &self.waker);
@@ -298,7 +312,7 @@ impl Lane<'_> {
         let (_, channel) = followed;
         let feed = self.feeds.get_mut(&channel)?;
         let from = reset.map_or(feed.position.sent, |(_, head)| head);
-        let begun = fence_table(&feed.replica, channel, from).and_then(|fences| {
+        let begun = fence_table(&feed.replica, channel, from, 0).and_then(|fences| {
             let head = feed.replica.read(|view| query::channel_head(view, channel))?;
             Ok((fences, head.map_or(from, |head| head.head)))
         });
@@ -404,9 +418,14 @@ fn skip_removed(from: Seq, fences: &FenceTable) -> Seq {
     from.max(Seq(fences.oldest.0.saturating_sub(1)))
 }
 
-/// The fences a feed of a channel begins with.
-fn fence_table(replica: &Replica, channel: ChannelNumber, from: Seq) -> Result<FenceTable, Refusal> {
-    let mut table = replica.read(|view| query::fence_table(view, channel, from))?;
+/// The fences a feed of a channel begins with, for an edge that has those up to version `held`.
+fn fence_table(
+    replica: &Replica,
+    channel: ChannelNumber,
+    from: Seq,
+    held: u64,
+) -> Result<FenceTable, Refusal> {
+    let mut table = replica.read(|view| query::fence_table_since(view, channel, from, held))?;
     if planted!("feed_without_fences") {
         table.iter_mut().for_each(|table| table.fenced.clear());
     }

@@ -46,7 +46,7 @@ pub use access::{
 pub use deletion::{deleted_channels, forgetting, is_deleting, issued_channels, kept_channels};
 pub use devices::{DeviceState, all_devices, claimed_tokens, device, devices, signed_out_ms};
 pub use erasure::{erasure_jobs, erasure_notices, erasure_status};
-pub use feed::{FeedPosition, FeedStep, feed_step, fence_table};
+pub use feed::{FeedPosition, FeedStep, feed_step, fence_table, fence_table_since};
 pub use forecast::{Forecast, forecast};
 pub use hidden::hidden;
 pub use management::{

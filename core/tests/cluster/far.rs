@@ -131,6 +131,7 @@ async fn nodes_that_are_far_apart_hear_each_other_follow_channels_and_hand_over(
     feed.send(&FeedRequest::Follow {
         channel: unknown,
         position,
+        fenced: 0,
     })
     .await;
     let Some(FeedEvent::Refused {

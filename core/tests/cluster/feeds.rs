@@ -59,6 +59,7 @@ async fn a_feed_of_every_replica_tells_each_message_once_and_in_order() {
         feed.send(&FeedRequest::Follow {
             channel: hall.clone(),
             position,
+            fenced: 0,
         })
         .await;
         let Some(FeedEvent::Opened { epoch, from, .. }) = feed.next().await else {
@@ -100,6 +101,7 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
         feed.send(&FeedRequest::Follow {
             channel: hall.clone(),
             position,
+            fenced: 0,
         })
         .await;
         assert_eq!(feed.next().await, reset);
@@ -108,6 +110,7 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
     let follow = FeedRequest::Follow {
         channel: hall.clone(),
         position: Position::default(),
+        fenced: 0,
     };
     feed.send(&follow).await;
     let opened = FeedEvent::Opened {
@@ -130,6 +133,7 @@ async fn positions_that_cannot_be_served_are_reset_and_unfollowed_channels_are_s
     feed.send(&FeedRequest::Follow {
         channel: unknown,
         position: Position::default(),
+        fenced: 0,
     })
     .await;
     let Some(FeedEvent::Refused {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use throng_protocol::cluster::{
-    Anchor, ChannelInfo, ChannelRequest, Direction, FeedEvent, Fence, FenceKind, FenceRequest, FenceTable,
-    Fenced, Grant, GroupRequest, Page, PeerId, Refusal, Reply, Request,
+    Anchor, ChannelInfo, ChannelRequest, Direction, FeedEvent, FeedRequest, Fence, FenceKind, FenceRequest,
+    FenceTable, Fenced, Grant, GroupRequest, Page, PeerId, Refusal, Reply, Request,
 };
 use throng_protocol::code::Code;
-use throng_protocol::ids::{Seq, UserNumber};
+use throng_protocol::ids::{Epoch, Position, Seq, UserNumber};
 use tokio::time::Instant;
 
 use crate::support::{
@@ -533,6 +533,52 @@ async fn feeds_of_leader_and_followers_tell_a_fence_at_its_place_and_in_the_tabl
             feed.next().await,
             Some(FeedEvent::Batch { prev: Seq(5), .. })
         ));
+    }
+    a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(&cluster, &hall, ann).await;
+}
+
+/// Continues in a channel with nine entries, whose group has kicked one user.
+async fn a_reopened_feed_gets_only_the_fences_that_its_edge_lacks(
+    cluster: &TestCluster,
+    hall: &ChannelInfo,
+    ann: UserNumber,
+) {
+    let edge = cluster.edge();
+    let leader = cluster.leader_of(hall.shard).await;
+    let mut live = edge.feed(leader).await;
+    live.follow(hall, 9).await;
+    let mut kicks = Vec::new();
+    for name in ["cat", "dan", "eve"] {
+        let number = join(&edge, name).await;
+        kicks.push(done(&edge, &kick(name, number, Some(ann))).await);
+        until_fence(&mut live, Seq(9)).await;
+    }
+    let (first, last) = (kicks[0], kicks[2]);
+    for (held, base, count) in [(0, 0, 4), (first, first, 2), (last, last, 0), (last + 1, 0, 4)] {
+        let table = edge.feed(leader).await.reopen(hall, 9, held).await;
+        assert_eq!(
+            (table.base, table.fenced.len(), table.last),
+            (base, count, last),
+            "{held}"
+        );
+    }
+    // A new feed, another epoch, and a position beyond the log.
+    for (epoch, seq) in [(0, 0), (2, 9), (1, 10)] {
+        let position = Position {
+            epoch: Epoch(epoch),
+            seq: Seq(seq),
+        };
+        let follow = FeedRequest::Follow {
+            channel: hall.clone(),
+            position,
+            fenced: last,
+        };
+        live.send(&follow).await;
+        let Some(FeedEvent::Opened { fences, .. } | FeedEvent::Reset { fences, .. }) = live.next().await
+        else {
+            panic!("no table for {position:?}")
+        };
+        assert_eq!((fences.base, fences.fenced.len()), (0, 4), "{position:?}");
     }
 }
 

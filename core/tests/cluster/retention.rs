@@ -75,6 +75,7 @@ async fn what_a_quiet_channel_keeps_no_longer_goes_by_itself_on_every_replica() 
             epoch: Epoch(1),
             seq: Seq(3),
         },
+        fenced: 0,
     };
     feeds[0].send(&follow).await;
     let Some(FeedEvent::Opened { from, fences, .. }) = feeds[0].next().await else {

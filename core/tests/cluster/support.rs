@@ -447,18 +447,26 @@ impl TestPeer {
     }
 
     pub async fn feed(&self, place: usize) -> TestFeed {
-        let (writer, reader) = self.lane(place, FEED_LANE).await;
-        TestFeed { writer, reader }
+        let ((writer, reader), version) = self.lane_with_version(place, FEED_LANE).await;
+        TestFeed {
+            writer,
+            reader,
+            version,
+        }
     }
 
     pub async fn lane(&self, place: usize, kind: u8) -> (LaneWriter, LaneReader) {
+        self.lane_with_version(place, kind).await.0
+    }
+
+    async fn lane_with_version(&self, place: usize, kind: u8) -> ((LaneWriter, LaneReader), u16) {
         let (id, address) = self.nodes[place];
         let deadline = Instant::now() + PATIENCE;
         loop {
             if let Ok(connection) = self.pool.connection(PeerId::Core(id), address).await
                 && let Ok(lane) = connection.open_lane(kind).await
             {
-                return lane;
+                return (lane, connection.version());
             }
             assert!(Instant::now() < deadline, "no lane to node {id}");
             sleep(Duration::from_millis(20)).await;
@@ -477,16 +485,23 @@ pub struct Appended {
 pub struct TestFeed {
     writer: LaneWriter,
     reader: LaneReader,
+    version: u16,
 }
 
 impl TestFeed {
     pub async fn send(&mut self, request: &FeedRequest) {
-        self.writer.write_one(cluster::encode(request)).await.unwrap();
+        let frame = cluster::encode_at(request, self.version);
+        self.writer.write_one(frame).await.unwrap();
     }
 
     /// Follows a channel from after a position of its first epoch; follows again while the replica
     /// is behind it. Returns the fences the feed begins with.
     pub async fn follow(&mut self, channel: &ChannelInfo, seq: u64) -> FenceTable {
+        self.reopen(channel, seq, 0).await
+    }
+
+    /// Like [`Self::follow`], for an edge that holds the fences up to a version.
+    pub async fn reopen(&mut self, channel: &ChannelInfo, seq: u64, fenced: u64) -> FenceTable {
         let position = Position {
             epoch: Epoch(1),
             seq: Seq(seq),
@@ -494,6 +509,7 @@ impl TestFeed {
         let follow = FeedRequest::Follow {
             channel: channel.clone(),
             position,
+            fenced,
         };
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -517,7 +533,7 @@ impl TestFeed {
         let frame = timeout(PATIENCE, self.reader.next())
             .await
             .expect("the feed is silent");
-        Some(cluster::decode(&frame.ok()??).unwrap())
+        Some(FeedEvent::decode(&frame.ok()??, self.version).unwrap())
     }
 }
 

@@ -96,6 +96,14 @@ impl ChannelFanout {
         fences: &FenceTable,
         effects: &mut Vec<Effect>,
     ) {
+        let is_same_epoch = self.open.as_ref().is_some_and(|open| open.epoch == epoch);
+        let held = if is_same_epoch { self.fences.held() } else { 0 };
+        if fences.base > held {
+            // The table omits fences that are not held: it answers a follow from before a reset, or from before the
+            // channel was given up and followed again.
+            self.on_follow();
+            return self.on_lost(effects);
+        }
         match &mut self.open {
             Some(open) if open.epoch == epoch => {
                 if from < fences.oldest {
@@ -424,6 +432,11 @@ impl ChannelFanout {
     /// The version up to which the feed has told the fences of the channel's group.
     pub fn told(&self) -> u64 {
         self.fences.told()
+    }
+
+    /// The version up to which a reopened feed may omit fences, in the epoch of [`Self::position`].
+    pub fn fences_held(&self) -> u64 {
+        self.fences.held()
     }
 
     /// Whether a shard has to say who gets in.

@@ -54,6 +54,8 @@ pub(crate) struct Fences {
     /// At least as far as the places of the fences below the floor reach, of those folded here.
     floor_after: Seq,
     last: u64,
+    /// `users` reflects every fence between the floor and this version. Unlike `last`, it restarts with the epoch.
+    held: u64,
     users: BTreeMap<UserNumber, Fenced>,
     by_version: BTreeMap<u64, UserNumber>,
     max: usize,
@@ -74,6 +76,7 @@ impl Fences {
             floor: 0,
             floor_after: Seq(0),
             last: 0,
+            held: 0,
             users: BTreeMap::new(),
             by_version: BTreeMap::new(),
             max,
@@ -87,11 +90,17 @@ impl Fences {
         self.last.max(self.floor)
     }
 
+    /// The version up to which a table may omit fences.
+    pub fn held(&self) -> u64 {
+        self.held
+    }
+
     /// The log was rebuilt: places of the old one mean nothing in the new one.
     pub fn forget_places(&mut self) {
         self.users.clear();
         self.by_version.clear();
         self.floor_after = Seq(0);
+        self.held = 0;
     }
 
     /// Whether the channel is private, as far as is known: one that is public again may be taken for private.
@@ -138,12 +147,14 @@ impl Fences {
             .copied()
             .collect();
         self.last = self.last.max(table.last);
+        self.held = self.held.max(table.last);
         fresh
     }
 
     /// A fence at its place. Returns what it ends: nothing for one that was known, or of a mute.
     pub fn pass(&mut self, after: Seq, fence: Fence) -> Option<Fenced> {
         self.last = self.last.max(fence.version);
+        self.held = self.held.max(fence.version);
         let fenced = Fenced {
             number: fence.number,
             version: fence.version,
@@ -278,6 +289,7 @@ mod tests {
         let behind = FenceTable {
             oldest: Seq(1),
             private: false,
+            base: 0,
             floor: 0,
             last: 4,
             fenced: vec![old(4, 12)],
@@ -287,6 +299,7 @@ mod tests {
         let ahead = FenceTable {
             oldest: Seq(1),
             private: false,
+            base: 0,
             floor: 9,
             last: 12,
             fenced: vec![old(11, 55)],

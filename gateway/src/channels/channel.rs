@@ -507,13 +507,14 @@ impl Channel {
         std::mem::take(&mut self.inner.lock().jobs)
     }
 
-    /// From now on this node's feed counts. Returns the position to follow from.
-    pub(super) fn follow_at(&self, node: NodeId) -> Position {
+    /// From now on this node's feed counts. Returns the position to follow from, and the version of the fences held in its epoch.
+    pub(super) fn follow_at(&self, node: NodeId) -> (Position, u64) {
         let mut inner = self.inner.lock();
         inner.node = Some(node);
         inner.jobs.opened = false;
         inner.fanout.on_follow();
-        inner.fanout.position().unwrap_or_default()
+        let position = inner.fanout.position().unwrap_or_default();
+        (position, inner.fanout.fences_held())
     }
 
     /// When [`Self::handle_timeout`] has something to do.

@@ -138,10 +138,11 @@ impl Feed {
         }
         self.node = Some(node);
         self.head_at = self.head_at.min(Instant::now() + jittered(HEAD_INTERVAL));
-        let position = self.channel.follow_at(node);
+        let (position, fenced) = self.channel.follow_at(node);
         let round_trip = self.channels.upstream.round_trip(node);
         self.answer_by = Some(Instant::now() + FOLLOW_TIMEOUT.of(round_trip));
-        if let Err(error) = self.channels.lanes.follow(node, &self.channel, position).await {
+        let lanes = &self.channels.lanes;
+        if let Err(error) = lanes.follow(node, &self.channel, position, fenced).await {
             tracing::debug!(%number, %node, error, "cannot open the feed on this node");
             self.answer_by = Some(Instant::now());
         }

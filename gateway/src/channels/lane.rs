@@ -45,12 +45,13 @@ impl Lanes {
         }
     }
 
-    /// Asks a node to feed a channel from after a position. The answer comes as an event.
+    /// Asks a node to feed a channel from after a position, without the fences up to `fenced`. The answer comes as an event.
     pub async fn follow(
         &self,
         node: NodeId,
         channel: &Arc<Channel>,
         position: Position,
+        fenced: u64,
     ) -> Result<(), String> {
         let lane = self.lane(node).await?;
         let number = channel.info().number;
@@ -61,6 +62,7 @@ impl Lanes {
         let request = FeedRequest::Follow {
             channel: channel.info().clone(),
             position,
+            fenced,
         };
         let sent = lane.requests.send(request).await;
         sent.map_err(|_| format!("the lane to core node {node} has just closed"))

@@ -97,6 +97,26 @@ async fn a_name_that_nobody_has_is_no_member_and_gets_no_number_by_that() {
 }
 
 #[tokio::test]
+async fn a_reopened_feed_names_the_fences_held_and_brings_a_kick_that_the_edge_missed() {
+    let edge = Edge::start().await;
+    let mut bob = Client::open(&edge, "bob").await;
+    bob.subscribe(7, None).await;
+    let held = edge.core.fence(&user("cat"), FenceKind::Kick);
+    append(&edge, 7, 1..=2);
+    bob.take(7, 0, 2).await;
+    edge.core.hush.send_replace(true);
+    edge.core.fence(&user("bob"), FenceKind::Kick);
+    append(&edge, 7, 3..=4);
+    let mut follows = edge.core.fences_held.subscribe();
+    edge.core.cut_feeds.send_modify(|cuts| *cuts += 1);
+    in_time("a follow", follows.changed()).await.unwrap();
+    assert_eq!(*follows.borrow(), held);
+    edge.core.hush.send_replace(false);
+    let (ended, seqs) = bob.take_to_end().await;
+    assert_eq!((ended.position, seqs), (at(2), vec![]));
+}
+
+#[tokio::test]
 async fn a_kicked_user_gets_everything_before_the_fence_then_the_end_and_nothing_behind_it() {
     let edge = Edge::threaded().await;
     let mut ann = Client::open(&edge, "ann").await;

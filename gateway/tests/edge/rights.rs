@@ -106,6 +106,7 @@ impl Group {
         let table = FenceTable {
             oldest: Seq(1),
             private: self.private.contains_key(&channel),
+            base: 0,
             floor: 0,
             last: before.last().map_or(0, |placed| placed.fence.version),
             fenced,

@@ -128,6 +128,8 @@ pub struct State {
     pub reports_leads: AtomicBool,
     /// Bumped to end all feed lanes.
     pub cut_feeds: watch::Sender<usize>,
+    /// The fence version in the last `Follow`.
+    pub fences_held: watch::Sender<u64>,
     /// Entries that the next batch leaves out at its beginning.
     pub skip: AtomicUsize,
     /// Channels that fences are said not to hold in yet.
@@ -218,6 +220,7 @@ impl State {
             no_leader: AtomicBool::new(false),
             reports_leads: AtomicBool::new(false),
             cut_feeds: watch::Sender::new(0),
+            fences_held: watch::Sender::new(0),
             skip: AtomicUsize::new(0),
             pending: Mutex::default(),
             group: Mutex::default(),
@@ -768,7 +771,7 @@ impl State {
     }
 
     /// Feeds channels; a node that does not lead opens feeds and brings nothing.
-    async fn feed(&self, node: NodeId, mut writer: LaneWriter, mut reader: LaneReader) {
+    async fn feed(&self, node: NodeId, version: u16, mut writer: LaneWriter, mut reader: LaneReader) {
         let mut grown = self.grown.subscribe();
         let mut cut = self.cut_feeds.subscribe();
         let mut hush = self.hush.subscribe();
@@ -782,8 +785,8 @@ impl State {
                 Ok(()) = hush.changed() => {}
                 frame = reader.next() => {
                     let Ok(Some(frame)) = frame else { return };
-                    match cluster::decode(&frame).unwrap() {
-                        FeedRequest::Follow { channel, position } => {
+                    match cluster::decode_at(&frame, version).unwrap() {
+                        FeedRequest::Follow { channel, position, fenced } => {
                             self.rounds.pass_as("follow").await;
                             let channel = channel.number;
                             let head = self.page(channel, Anchor::Seq(Seq(0)), Direction::After, 0).head;
@@ -791,6 +794,9 @@ impl State {
                             let (mut fences, told) = self.group.lock().table(channel, from);
                             let oldest = self.oldest(channel);
                             fences.oldest = oldest;
+                            fences.base = fenced.min(fences.last);
+                            fences.fenced.retain(|fence| fence.version > fenced);
+                            self.fences_held.send_replace(fenced);
                             feeds.insert(channel, Fed { sent: from, told, oldest });
                             events.push(FeedEvent::Opened { channel, epoch: EPOCH, from, head, fences });
                         }
@@ -822,7 +828,7 @@ impl State {
                 events.extend(self.signals_to(&feeds, &mut signals));
             }
             for event in events {
-                if writer.write_one(cluster::encode(&event)).await.is_err() {
+                if writer.write_one(event.encode(version)).await.is_err() {
                     return;
                 }
             }
@@ -1085,7 +1091,7 @@ async fn serve(state: Arc<State>, node: NodeId, connection: ClusterConnection) {
         let state = Arc::clone(&state);
         tokio::spawn(async move {
             match kind {
-                FEED_LANE => return state.feed(node, writer, reader).await,
+                FEED_LANE => return state.feed(node, version, writer, reader).await,
                 PRESENCE_LANE => return state.presence.serve(node, writer, reader).await,
                 _ => {}
             }

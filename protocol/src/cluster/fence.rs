@@ -39,6 +39,9 @@ pub struct FenceTable {
     pub oldest: Seq,
     /// Whether the channel is private: a shard says who gets in.
     pub private: bool,
+    /// `fenced` omits the fences up to this version, which the edge reported as held; 0 for a full table.
+    #[serde(with = "encoding::Since::<3>")]
+    pub base: u64,
 }
 
 impl Default for FenceTable {
@@ -50,6 +53,7 @@ impl Default for FenceTable {
             fenced: Vec::new(),
             oldest: Seq(1),
             private: false,
+            base: 0,
         }
     }
 }

@@ -15,6 +15,7 @@ pub fn add(samples: &mut Samples) {
         FeedRequest::Follow {
             channel: info(),
             position: POSITION,
+            fenced: 7,
         },
         FeedRequest::Unfollow { channel: CHANNEL },
         FeedRequest::Viewers {
@@ -92,6 +93,7 @@ fn feed() -> Vec<FeedEvent> {
         fenced: vec![fenced],
         oldest,
         private: true,
+        base: 7,
     };
     let fence = Fence {
         version: 9,

@@ -149,6 +149,17 @@ pub fn fence_table(
     channel: ChannelNumber,
     from: Seq,
 ) -> Result<Option<FenceTable>, ApplyError> {
+    fence_table_since(view, channel, from, 0)
+}
+
+/// [`fence_table`] for an edge that holds the fences up to version `held`, in the log's current epoch: those are neither
+/// read nor listed. The table is full if the floor has reached `held`, or if this replica has not.
+pub fn fence_table_since(
+    view: &dyn View,
+    channel: ChannelNumber,
+    from: Seq,
+    held: u64,
+) -> Result<Option<FenceTable>, ApplyError> {
     let Some(log) = read::<LogRecord>(view, &keys::log(channel))? else {
         return Ok(None);
     };
@@ -161,8 +172,11 @@ pub fn fence_table(
         let next = EntryStamp::read(view, &keys::entry(channel, next))?;
         before_index(view, &log.info, &ends, next.index)?
     };
+    let is_trusted = ends.floor < held && held <= ends.last;
+    let base = if is_trusted { held.min(last) } else { 0 };
+    let after = base.max(ends.floor);
     let mut latest = BTreeMap::new();
-    for (version, fence) in fences(view, &log.info, ends.floor, last, FENCES_PER_GROUP_MAX as usize)? {
+    for (version, fence) in fences(view, &log.info, after, last, FENCES_PER_GROUP_MAX as usize)? {
         if fence.kind.ends_reading() {
             latest.insert(fence.number, (version, fence.index));
         }
@@ -188,5 +202,6 @@ pub fn fence_table(
         fenced: fenced.collect(),
         oldest: tail.oldest,
         private: log.private > 0,
+        base,
     }))
 }

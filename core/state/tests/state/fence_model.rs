@@ -250,6 +250,7 @@ impl World {
         FenceTable {
             oldest: Seq(self.gone[channel] + 1),
             private: false,
+            base: 0,
             floor: self.floor(),
             last: before.last().map_or(self.floor(), |placed| placed.fence.version),
             fenced,
@@ -262,6 +263,17 @@ impl World {
             .expect("readable")
             .expect("open");
         prop_assert_eq!(&table, &self.table(channel, from));
+        // An edge may report any version: below the floor, beyond `from`, or ahead of this replica.
+        let newest = self.fences.last().map_or(0, |placed| placed.fence.version);
+        for held in 0..=newest + 1 {
+            let mut lacking = table.clone();
+            if (self.floor() + 1..=newest).contains(&held) {
+                lacking.base = held.min(table.last);
+                lacking.fenced.retain(|fenced| fenced.version > held);
+            }
+            let sent = query::fence_table_since(&self.shard, number, Seq(from), held).expect("readable");
+            prop_assert_eq!(sent, Some(lacking));
+        }
         self.feeds[channel] = Some(FeedPosition {
             oldest: table.oldest,
             epoch: Epoch(1),

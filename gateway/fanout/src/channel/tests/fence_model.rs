@@ -276,7 +276,7 @@ impl World {
         self.open(state, from, effects);
     }
 
-    /// The fences that a feed after `from` begins with, at a replica that has applied so much; and the last of them.
+    /// The fences that the edge lacks for a feed after `from`, at a replica that has applied so much; and the last of them.
     fn table(&self, state: usize, from: u64) -> (u64, FenceTable) {
         let known = self.fences(state).into_iter().filter(|(_, after)| *after <= from);
         let known: Vec<(Fence, u64)> = known.collect();
@@ -288,12 +288,15 @@ impl World {
                 (fence.number, fence.version, (*after).max(self.gone)),
             );
         }
-        let fenced: Vec<_> = fenced.into_values().collect();
+        let base = self.fanout.fences_held().min(last);
+        let lacking = fenced.into_values().filter(|(_, version, _)| *version > base);
+        let fenced: Vec<_> = lacking.collect();
         let oldest = Seq(self.gone + 1);
         (
             last,
             FenceTable {
                 oldest,
+                base,
                 ..table(0, last, &fenced)
             },
         )

@@ -44,6 +44,7 @@ pub(super) fn table(floor: u64, last: u64, fenced: &[(UserNumber, u64, u64)]) ->
     FenceTable {
         oldest: Seq(1),
         private: false,
+        base: 0,
         floor,
         last,
         fenced: fenced.collect(),
@@ -249,6 +250,63 @@ fn what_an_earlier_feed_still_brings_does_not_hide_a_fence() {
     batch(&mut fanout, 6..=6);
     assert_eq!(seqs(fanout.get(S1, usize::MAX)), [4, 5]);
     assert_eq!(end(fanout.get(S1, usize::MAX)).position, at(5));
+}
+
+/// A table that omits the fences up to `base`.
+fn partial(base: u64, last: u64, fenced: &[(UserNumber, u64, u64)]) -> FenceTable {
+    FenceTable {
+        base,
+        ..table(0, last, fenced)
+    }
+}
+
+fn is_stale(fanout: &mut ChannelFanout, number: UserNumber) -> bool {
+    let begun = fanout.subscribe(ask(S1, rights(number, 1, 0), Position::default()));
+    matches!(begun, Err(SubscribeError::Stale))
+}
+
+#[test]
+fn a_partial_table_adds_to_the_fences_held() {
+    let mut fanout = opened(3, RingLimits::default());
+    let mut effects = Vec::new();
+    fanout.on_fence(Seq(3), kick(ANN, 5), &mut effects);
+    fanout.on_follow();
+    fanout.on_fence(Seq(3), kick(BOB, 7), &mut effects);
+    assert_eq!(fanout.fences_held(), 5, "an ignored fence is not held");
+    fanout.on_opened(
+        EPOCH,
+        Seq(3),
+        Seq(3),
+        &partial(5, 7, &[(BOB, 7, 3)]),
+        &mut effects,
+    );
+    assert_eq!(fanout.fences_held(), 7);
+    assert!(is_stale(&mut fanout, ANN) && is_stale(&mut fanout, BOB));
+}
+
+/// The channel was given up and followed again while the answer to its last follow was in flight.
+#[test]
+fn a_partial_table_does_not_open_a_channel() {
+    let mut fanout = ChannelFanout::new(0, CHANNEL, RingLimits::default(), &mut Vec::new());
+    let mut effects = Vec::new();
+    fanout.on_opened(EPOCH, Seq(3), Seq(3), &partial(5, 5, &[]), &mut effects);
+    fanout.on_fence(Seq(3), kick(BOB, 7), &mut effects);
+    let position = Position::default();
+    assert_eq!(effects, [Effect::Follow { position }]);
+    assert_eq!((fanout.is_open(), fanout.fences_held()), (false, 0));
+}
+
+#[test]
+fn fences_of_another_epoch_are_no_base_for_a_partial_table() {
+    let mut fanout = opened(3, RingLimits::default());
+    fanout.on_fence(Seq(3), kick(ANN, 5), &mut Vec::new());
+    let mut effects = Vec::new();
+    fanout.on_opened(Epoch(2), Seq(3), Seq(3), &partial(5, 5, &[]), &mut effects);
+    assert_eq!(effects, [Effect::Follow { position: at(3) }]);
+    batch(&mut fanout, 4..=4);
+    assert_eq!(fanout.position(), Some(at(3)), "that feed is ignored");
+    fanout.on_reset(Epoch(2), Seq(3), &table(0, 2, &[]), &mut effects);
+    assert_eq!(fanout.fences_held(), 2);
 }
 
 #[test]
