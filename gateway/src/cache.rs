@@ -13,12 +13,13 @@ use tokio::sync::oneshot;
 /// the younger is full.
 #[derive(Debug)]
 pub(crate) struct Cache<K, V> {
-    half: usize,
     halves: Mutex<Halves<K, V>>,
 }
 
 #[derive(Debug)]
 struct Halves<K, V> {
+    /// The capacity of each half.
+    half: usize,
     young: HashMap<K, V>,
     old: HashMap<K, V>,
 }
@@ -26,13 +27,18 @@ struct Halves<K, V> {
 impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
     pub fn new(entries_max: usize) -> Self {
         let halves = Halves {
+            half: (entries_max / 2).max(1),
             young: HashMap::new(),
             old: HashMap::new(),
         };
         Self {
-            half: (entries_max / 2).max(1),
             halves: Mutex::new(halves),
         }
+    }
+
+    /// Changes the capacity. Excess entries are dropped as new ones arrive.
+    pub fn resize(&self, entries_max: usize) {
+        self.halves.lock().half = (entries_max / 2).max(1);
     }
 
     pub fn get(&self, key: &K) -> Option<V> {
@@ -41,14 +47,14 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
             return Some(value.clone());
         }
         let (key, value) = halves.old.remove_entry(key)?;
-        self.put(&mut halves, key, value.clone());
+        Self::put(&mut halves, key, value.clone());
         Some(value)
     }
 
     pub fn insert(&self, key: K, value: V) {
         let mut halves = self.halves.lock();
         halves.old.remove(&key);
-        self.put(&mut halves, key, value);
+        Self::put(&mut halves, key, value);
     }
 
     /// Holds a key from now on; whether it did not before.
@@ -58,7 +64,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
     {
         let mut halves = self.halves.lock();
         let is_new = !halves.young.contains_key(&key) && halves.old.remove(&key).is_none();
-        self.put(&mut halves, key, V::default());
+        Self::put(&mut halves, key, V::default());
         is_new
     }
 
@@ -75,8 +81,8 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         halves.old.retain(|_, value| keep(value));
     }
 
-    fn put(&self, halves: &mut Halves<K, V>, key: K, value: V) {
-        if halves.young.len() >= self.half && !halves.young.contains_key(&key) {
+    fn put(halves: &mut Halves<K, V>, key: K, value: V) {
+        if halves.young.len() >= halves.half && !halves.young.contains_key(&key) {
             halves.old = std::mem::take(&mut halves.young);
         }
         halves.young.insert(key, value);

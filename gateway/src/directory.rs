@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::cache::{Cache, Coalesce};
 use crate::generations::Generations;
 use crate::limits::{
-    CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, GRANT_TTL, GRANTS_MAX, SILENCE_TRUSTED, SOON, USER_READS_MAX,
-    USERS_MAX,
+    CACHED_MIN, CACHED_PER_CONNECTION, CHANNEL_NAMES_MAX, EARLY_LOOK_UPS_MAX, GRANT_TTL, SILENCE_TRUSTED,
+    SOON, USER_READS_MAX,
 };
 use crate::refused::Refused;
 use crate::upstream::{Deadline, Upstream};
@@ -101,11 +101,11 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    pub fn new(upstream: Arc<Upstream>) -> Self {
+    pub fn new(upstream: Arc<Upstream>, connections_max: usize) -> Self {
         Self {
             upstream,
-            users: Cache::new(USERS_MAX),
-            grants: Cache::new(GRANTS_MAX),
+            users: Cache::new(capacity(connections_max)),
+            grants: Cache::new(capacity(connections_max)),
             asking: Generations::default(),
             channels: Cache::new(CHANNEL_NAMES_MAX),
             epochs: Cache::new(CHANNEL_NAMES_MAX),
@@ -116,6 +116,12 @@ impl Directory {
             asked_channels: Coalesce::default(),
             asked_versions: Coalesce::default(),
         }
+    }
+
+    /// Sizes the caches of users and grants for a reloaded `connections_max`.
+    pub fn resize(&self, connections_max: usize) {
+        self.users.resize(capacity(connections_max));
+        self.grants.resize(capacity(connections_max));
     }
 
     /// A user's number.
@@ -498,6 +504,13 @@ async fn extent(
     }
 }
 
+/// The capacity of the user cache, and of the grant cache.
+fn capacity(connections_max: usize) -> usize {
+    connections_max
+        .saturating_mul(CACHED_PER_CONNECTION)
+        .max(CACHED_MIN)
+}
+
 /// What a grant says. Its seal is for the shards: the edge has it from management itself.
 fn rights(grant: &Grant) -> Result<Rights, Refused> {
     let claims = grant.read();
@@ -513,3 +526,6 @@ async fn within<T>(by: Deadline, asked: impl Future<Output = Option<T>>) -> Answ
         Ok(None) | Err(_) => Err(Refused::unavailable("the core did not answer in time")),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -160,11 +160,12 @@ pub(crate) const OLDER_CORE_LAST: Duration = Duration::from_secs(60);
 /// Apps whose keys are cached. Only apps with open sessions may exceed it.
 pub(crate) const APPS_MAX: usize = 1_024;
 
-/// User numbers held: about 10 MB.
-pub(crate) const USERS_MAX: usize = 100_000;
+/// Cached user numbers (about 100 bytes each), and as many grants (400 bytes), per allowed connection. A full cache drops its older
+/// half, so two keep one entry for every connection.
+pub(crate) const CACHED_PER_CONNECTION: usize = 2;
 
-/// Grants held: about 40 MB.
-pub(crate) const GRANTS_MAX: usize = 100_000;
+/// The capacity of those caches on a small edge, where one bot may still be in thousands of groups.
+pub(crate) const CACHED_MIN: usize = 100_000;
 
 /// How often the edge polls for erased users. Core nodes block an erased name for three such intervals.
 pub(crate) const ERASURE_POLL: Duration = Duration::from_millis(400);

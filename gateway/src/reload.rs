@@ -118,6 +118,7 @@ impl Gateway {
         let limits = GatewayLimits::default().with_settings(settings);
         self.workers.set_limits(limits.of_endpoint());
         self.workers.set_origins(&settings.web_origins);
+        shared.directory.resize(settings.connections_max);
         shared.upstream.configure(cores);
         self.edges.send_replace(edges.into());
         Ok(())

@@ -115,7 +115,7 @@ impl Shared {
     ) -> Self {
         let pool = ClusterPool::new(endpoint);
         let upstream = Arc::new(Upstream::new(pool, config.cores.clone(), metrics.clone()));
-        let directory = Arc::new(Directory::new(Arc::clone(&upstream)));
+        let directory = Arc::new(Directory::new(Arc::clone(&upstream), settings.connections_max));
         let pages = Arc::new(Pages::new(Arc::clone(&upstream), store, metrics.clone()));
         let channels = Arc::new(Channels::new(
             clock,

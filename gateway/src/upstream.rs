@@ -16,6 +16,9 @@ mod silence;
 mod time;
 mod ways;
 
+#[cfg(test)]
+pub(crate) use leaders::tests::upstream as test_upstream;
+
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::pin::pin;
