@@ -9,6 +9,7 @@ mod changes;
 mod commit;
 mod crowd;
 mod fanout;
+mod feeds;
 mod growth;
 mod history;
 mod hot;
@@ -53,6 +54,8 @@ enum Command {
     Commit(commit::CommitArgs),
     /// Processor time, memory and lateness of a message to many, beside peers
     Fanout(fanout::FanoutArgs),
+    /// Egress and CPU time of the core per edge and message
+    Feeds(feeds::FeedsArgs),
     /// Bytes per subscriber and the age of the newest message on screens that allow skipping, at rising message rates
     Firehose(hot::firehose::FirehoseArgs),
     /// How the cost of a delivery grows with audience, groups and rate, and what follows for ten million
@@ -104,6 +107,7 @@ fn main() -> ExitCode {
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
         Command::Hold(args) => on_tokio(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),
+        Command::Feeds(args) => feeds::run(&args),
         Command::Firehose(args) => hot::firehose::run(&args),
         Command::Typing(args) => hot::typing::run(&args),
         Command::Growth(args) => growth::run(&args),

@@ -51,9 +51,9 @@ pub struct UpArgs {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     pub core_nodes: u8,
     /// Number of edges
-    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=16))]
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=100))]
     pub edges: u8,
-    /// Number of relays (edges fed by other edges); not supported yet, must be 0
+    /// Number of relays (edges fed by other edges); not supported, must be 0
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=0))]
     pub relays: u8,
     /// Also admit web pages from this origin, such as that of a dev server; repeatable

@@ -1,0 +1,276 @@
+//! `throng-bench feeds`: the cost of one more edge to the core.
+//!
+//! Each edge has one subscriber in one channel. The same load goes first to a channel without subscribers and then to that one. The
+//! difference leaves out replication, polling and keep-alives. Egress is the UDP payload that the edges receive from core nodes; the
+//! sender has an edge of its own, which is not counted.
+
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use serde::Serialize;
+use throng_client::{ChannelId, Client, From, GroupId, Subscription};
+use tokio::time::{interval, timeout};
+
+use crate::crowd::{Program, on_own_runtime};
+use crate::fanout::load::Target;
+use crate::fanout::load::throng::Factory;
+use crate::fanout::machine;
+use crate::fanout::systems::Server;
+use crate::observed;
+
+/// How far the highest egress per edge and message may exceed the lowest.
+const SPREAD_MAX: f64 = 0.05;
+
+/// 20 messages/s: two cores deliver a message to 64 edges before the next is due.
+const MESSAGE_INTERVAL: Duration = Duration::from_millis(50);
+
+const BODY: &[u8] = &[b'x'; 256];
+
+/// Messages before the measurement, while feeds move to the leader and QUIC probes the path MTU.
+const WARM_UP_MESSAGES: u32 = 60;
+
+/// A delivery that takes longer is missing.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// An edge's counter, with one series per core node.
+const RECEIVED: &str = "throng_gateway_core_received_bytes_total{";
+
+/// The arguments of `throng-bench feeds`.
+#[derive(Debug, clap::Args)]
+pub struct FeedsArgs {
+    /// Numbers of edges; each gets a new cluster
+    #[arg(long, value_delimiter = ',', default_value = "1,16,64", value_parser = clap::value_parser!(u8).range(1..=99))]
+    edges: Vec<u8>,
+    /// Messages of 256 bytes in each phase, 20 per second
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..=20_000))]
+    messages: u32,
+    #[command(flatten)]
+    program: Program,
+    /// One JSON object on stdout
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Report {
+    messages: u32,
+    body_bytes: usize,
+    points: Vec<Point>,
+    /// The highest egress per edge and message over the lowest, minus 1.
+    spread: f64,
+    holds: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Point {
+    edges: u8,
+    egress_bytes_per_edge_and_message: f64,
+    /// Of all core nodes together. With few edges it is mostly noise, and may be negative.
+    cpu_us_per_edge_and_message: f64,
+    idle_egress_bytes_per_edge_and_s: f64,
+    /// The durations of the two phases. The CPU time is too high if the second is longer.
+    baseline_s: f64,
+    measured_s: f64,
+    /// Subscribers that missed a delivery.
+    missing: usize,
+}
+
+/// The resources that one phase used.
+#[derive(Debug)]
+struct Usage {
+    bytes: f64,
+    cpu_s: f64,
+    seconds: f64,
+}
+
+/// A cluster with its clients.
+struct Stage {
+    sender: Client,
+    group: GroupId,
+    /// The channel with subscribers.
+    watched: ChannelId,
+    /// A subscriber that misses a delivery is removed.
+    subscribers: Vec<(Client, Subscription)>,
+    /// The metrics addresses of the subscribers' edges.
+    edges: Vec<SocketAddr>,
+    cores: Vec<u32>,
+}
+
+/// Measures and reports; `false` if a delivery is missing, or if the egress per edge depends on the number of edges.
+pub fn run(args: &FeedsArgs) -> Result<bool> {
+    let mut points = Vec::new();
+    for &edges in &args.edges {
+        let server = args.program.start_with(&["--edges", &(edges + 1).to_string()])?;
+        points.push(on_own_runtime(measure(&server, edges, args.messages))?);
+    }
+    let report = Report::new(args.messages, points);
+    report.print(args.json)?;
+    Ok(report.holds)
+}
+
+async fn measure(server: &Server, edges: u8, messages: u32) -> Result<Point> {
+    let (watched, unwatched) = (ChannelId::new("watched")?, ChannelId::new("unwatched")?);
+    let mut stage = Stage::new(server, &watched).await?;
+    ensure!(
+        stage.edges.len() == usize::from(edges),
+        "the cluster has another number of edges"
+    );
+    stage.sender.create_channel(&stage.group, &unwatched).await?;
+    stage.phase(&watched, WARM_UP_MESSAGES).await?;
+    let baseline = stage.phase(&unwatched, messages).await?;
+    let measured = stage.phase(&watched, messages).await?;
+    let idle_rate = baseline.bytes / baseline.seconds;
+    let deliveries = f64::from(edges) * f64::from(messages);
+    Ok(Point {
+        edges,
+        egress_bytes_per_edge_and_message: (measured.bytes - idle_rate * measured.seconds) / deliveries,
+        cpu_us_per_edge_and_message: (measured.cpu_s - baseline.cpu_s) * 1e6 / deliveries,
+        idle_egress_bytes_per_edge_and_s: idle_rate / f64::from(edges),
+        baseline_s: baseline.seconds,
+        measured_s: measured.seconds,
+        missing: stage.edges.len() - stage.subscribers.len(),
+    })
+}
+
+impl Stage {
+    /// Connects the sender to the first edge, and a subscriber to each of the others.
+    async fn new(server: &Server, watched: &ChannelId) -> Result<Self> {
+        let Target::Throng { cluster } = server.target() else {
+            bail!("the server is not throng");
+        };
+        let factory = Factory::of(server.target(), 0)?;
+        let nodes = observed::nodes(cluster)?.into_iter();
+        let mut nodes = nodes.filter(|node| node.id.starts_with("edge-"));
+        let first = nodes.next().context("the cluster has no edges")?;
+        let sender = factory.client_at("sender", first.addr).await?;
+        let group = GroupId::new("feeds")?;
+        sender.create_group(&group).await?;
+        sender.create_channel(&group, watched).await?;
+        let (mut subscribers, mut edges) = (Vec::new(), Vec::new());
+        for node in nodes {
+            let client = factory.client_at(&node.id, node.addr).await?;
+            client.join(&group).await?;
+            let subscription = client.subscribe(&group, watched, From::Head).await?;
+            subscribers.push((client, subscription));
+            edges.push(node.observe.context("an edge has no metrics")?);
+        }
+        Ok(Self {
+            sender,
+            group,
+            watched: watched.clone(),
+            subscribers,
+            edges,
+            cores: server.cores()?,
+        })
+    }
+
+    /// Sends each message after the one before has reached everybody, so that no feed batches two.
+    async fn phase(&mut self, channel: &ChannelId, messages: u32) -> Result<Usage> {
+        let (began, bytes) = (Instant::now(), self.egress().await?);
+        let cpu_s = machine::cpu_s(&self.cores)?;
+        let mut ticks = interval(MESSAGE_INTERVAL);
+        for _ in 0..messages {
+            ticks.tick().await;
+            let ack = self
+                .sender
+                .send(&self.group, channel, Bytes::from_static(BODY))
+                .await?;
+            if *channel != self.watched {
+                continue;
+            }
+            for (client, mut subscription) in std::mem::take(&mut self.subscribers) {
+                let delivery = timeout(DELIVERY_TIMEOUT, subscription.recv()).await;
+                if delivery
+                    .ok()
+                    .flatten()
+                    .is_some_and(|delivery| delivery.seq == ack.seq)
+                {
+                    self.subscribers.push((client, subscription));
+                }
+            }
+        }
+        let (ended, cpu_s) = (Instant::now(), machine::cpu_s(&self.cores)? - cpu_s);
+        Ok(Usage {
+            cpu_s,
+            seconds: (ended - began).as_secs_f64(),
+            bytes: self.egress().await? - bytes,
+        })
+    }
+
+    /// The bytes that the subscribers' edges have received from core nodes.
+    async fn egress(&self) -> Result<f64> {
+        let mut bytes = 0.0;
+        for edge in &self.edges {
+            let metrics = observed::figures(*edge).await?;
+            for series in metrics.lines().filter_map(|line| line.strip_prefix(RECEIVED)) {
+                let (_, value) = series.rsplit_once(' ').context("a series has no value")?;
+                bytes += value.parse::<f64>()?;
+            }
+        }
+        Ok(bytes)
+    }
+}
+
+impl Report {
+    fn new(messages: u32, points: Vec<Point>) -> Self {
+        let egress = || points.iter().map(|point| point.egress_bytes_per_edge_and_message);
+        let lowest = egress().fold(f64::INFINITY, f64::min);
+        let spread = egress().fold(0.0, f64::max) / lowest - 1.0;
+        let is_complete = points.iter().all(|point| point.missing == 0);
+        Self {
+            messages,
+            body_bytes: BODY.len(),
+            points,
+            spread,
+            // Less than the body means that the measurement is wrong.
+            holds: is_complete && lowest >= BODY.len() as f64 && spread <= SPREAD_MAX,
+        }
+    }
+
+    fn print(&self, json: bool) -> Result<()> {
+        let mut out = std::io::stdout().lock();
+        if json {
+            return writeln!(out, "{}", serde_json::to_string(self)?).context("printing");
+        }
+        for point in &self.points {
+            writeln!(
+                out,
+                "{} edges: {:.0} bytes and {:.0} µs per edge and message; {} subscribers missed a delivery",
+                point.edges,
+                point.egress_bytes_per_edge_and_message,
+                point.cpu_us_per_edge_and_message,
+                point.missing
+            )?;
+        }
+        let (spread, limit) = (self.spread * 100.0, SPREAD_MAX * 100.0);
+        writeln!(out, "egress differs by {spread:.1} %, of at most {limit:.0} %").context("printing")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_fails_for_unequal_or_implausible_egress_and_for_a_missing_delivery() {
+        let holds = |egress: [f64; 2], missing| {
+            let point = |bytes| Point {
+                edges: 1,
+                egress_bytes_per_edge_and_message: bytes,
+                cpu_us_per_edge_and_message: 0.0,
+                idle_egress_bytes_per_edge_and_s: 0.0,
+                baseline_s: 1.0,
+                measured_s: 1.0,
+                missing,
+            };
+            Report::new(1, egress.map(point).into()).holds
+        };
+        assert!(holds([400.0, 419.0], 0));
+        assert!(!holds([421.0, 400.0], 0));
+        assert!(!holds([400.0, 400.0], 1));
+        assert!(!holds([9.0, 9.0], 0));
+    }
+}
