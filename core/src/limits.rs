@@ -263,7 +263,7 @@ pub const PRESENCE_GRACE: Duration = Duration::from_secs(4);
 /// Presence lanes of a node: one per edge and session shard that it leads.
 pub const PRESENCE_LANES_MAX: usize = 4_096;
 
-/// Feed lanes of a node: a few per edge.
+/// Feed lanes of a node. An edge opens one, so this bounds the number of edges.
 pub const FEED_LANES_MAX: usize = 1_024;
 
 /// Connections and lanes served at once: some per edge and node. Further connections are refused.

@@ -15,8 +15,8 @@ const TEN_MILLION: f64 = 1e7;
 const RATES: [f64; 3] = [0.1, 1.0, 10.0];
 /// Bytes of an entry beside its body on the way from the core to an edge: names, numbers and frames.
 const ENTRY_OVERHEAD: f64 = 150.0;
-/// Feeds of one node: the lanes that `throng_transport::settings::CLUSTER_LANES_MAX` allows.
-const FEEDS_OF_A_NODE: f64 = 256.0;
+/// Edges that one core node can feed (`FEED_LANES_MAX`).
+const FEEDS_OF_A_NODE: f64 = 1_024.0;
 
 /// What is asked of a system, a second.
 #[derive(Debug, Clone, Copy, PartialEq)]
