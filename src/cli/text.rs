@@ -9,6 +9,9 @@ use super::failure::Failure;
 /// The mark of UTF-8 that some editors begin a file with.
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
+/// Bytes of UTF-16 that are decoded at a time.
+const CHUNK_BYTES: u64 = 8 * 1024;
+
 /// Reads a file that is text.
 pub fn read(doing: &str, path: &Path) -> Result<String, Failure> {
     let failed = |error: io::Error| Failure::io(doing, path, &error);
@@ -39,7 +42,7 @@ pub fn not_text(path: &Path, line: usize) -> Failure {
     )
 }
 
-/// The same text as UTF-8 without a mark. UTF-16 is read whole; what else there is goes through as it comes.
+/// The same text as UTF-8 without a mark. UTF-16 is decoded as it is read; any other input is passed through.
 pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
     let mut start = Vec::new();
     text.by_ref().take(MARK.len() as u64).read_to_end(&mut start)?;
@@ -54,20 +57,54 @@ pub fn utf8(mut text: impl BufRead + 'static) -> io::Result<Box<dyn BufRead>> {
             return Ok(Box::new(Cursor::new(rest).chain(text)));
         }
     };
-    text.read_to_end(&mut start)?;
-    let broken = || {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            "the file starts as UTF-16 but is not valid UTF-16",
-        )
-    };
-    let (pairs, []) = start.as_chunks() else {
-        return Err(broken());
-    };
-    let characters = char::decode_utf16(pairs.iter().copied().map(unit));
-    let characters = characters.collect::<Result<String, _>>().map_err(|_| broken())?;
-    let unmarked = characters.strip_prefix('\u{feff}').unwrap_or(&characters);
-    Ok(Box::new(Cursor::new(unmarked.to_owned())))
+    if matches!(start[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+        start.drain(..2);
+    }
+    Ok(Box::new(io::BufReader::new(Utf16 {
+        input: Cursor::new(start).chain(text),
+        unit,
+        decoded: Cursor::default(),
+    })))
+}
+
+/// A streaming decoder from UTF-16 to UTF-8.
+struct Utf16<R> {
+    input: R,
+    unit: fn([u8; 2]) -> u16,
+    decoded: Cursor<String>,
+}
+
+impl<R: Read> Utf16<R> {
+    /// Decodes the next chunk, which is empty at the end of the input.
+    fn decode_chunk(&mut self) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        self.input.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+        let last = bytes.last_chunk::<2>().copied().map(self.unit);
+        // A surrogate pair must not be split.
+        if matches!(last, Some(0xd800..=0xdbff)) {
+            self.input.by_ref().take(2).read_to_end(&mut bytes)?;
+        }
+        let broken = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the file starts as UTF-16 but is not valid UTF-16",
+            )
+        };
+        let (pairs, []) = bytes.as_chunks::<2>() else {
+            return Err(broken());
+        };
+        let characters = char::decode_utf16(pairs.iter().copied().map(self.unit));
+        characters.collect::<Result<String, _>>().map_err(|_| broken())
+    }
+}
+
+impl<R: Read> Read for Utf16<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.decoded.fill_buf()?.is_empty() {
+            self.decoded = Cursor::new(self.decode_chunk()?);
+        }
+        self.decoded.read(out)
+    }
 }
 
 #[cfg(test)]
@@ -101,6 +138,16 @@ mod tests {
             reader.read_to_string(&mut read).expect("text");
             assert_eq!(read, short);
         }
+    }
+
+    #[test]
+    fn utf_16_is_streamed_and_surrogate_pairs_may_span_chunks() {
+        let text = format!("a{}", "🙂".repeat(10_000));
+        let endless = Cursor::new(utf16(&text, u16::to_le_bytes)).chain(io::repeat(b'a'));
+        let mut reader = utf8(io::BufReader::new(endless)).expect("text");
+        let mut read = vec![0; text.len()];
+        reader.read_exact(&mut read).expect("text");
+        assert_eq!(read, text.as_bytes());
     }
 
     #[test]
