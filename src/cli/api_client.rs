@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{AUTHORIZATION, HOST};
+use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use throng_transport::tcp::{TcpLink, TcpTrust};
@@ -26,6 +26,14 @@ const CONNECT_PATIENCE: Duration = Duration::from_secs(3);
 /// Bytes of an answer: the largest page has far fewer.
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// A kept-alive connection to the Server API of one core node.
+#[derive(Debug)]
+pub struct Connection {
+    addr: HostPort,
+    authorization: HeaderValue,
+    sender: http1::SendRequest<Full<Bytes>>,
+}
+
 /// Asks without an idempotency key.
 pub async fn ask(
     file: &ClusterFile,
@@ -45,45 +53,70 @@ pub async fn ask_once(
     body: String,
     idempotency_key: Option<String>,
 ) -> Result<(StatusCode, Bytes), Failure> {
-    let Some(key) = &file.api_key else {
-        return Err(nowhere("a key"));
-    };
-    if key.chars().any(char::is_control) {
-        let what = "the key has a control character, such as a line break";
-        return Err(Failure::usage(what, "`api_key` in cluster.json", "correct it"));
-    }
-    let (addr, link) = match connect(file).await {
-        Ok(connected) => connected,
-        Err(failure) => connect_to_discovered(file).await.ok_or(failure)?,
-    };
-    let mut request = Request::builder();
-    if let Some(key) = idempotency_key {
-        request = request.header("idempotency-key", key);
-    }
-    let request = request
-        .method(method)
-        .uri(path)
-        .header(HOST, addr.as_str())
-        .header(AUTHORIZATION, format!("Bearer {key}"))
-        .body(Full::new(Bytes::from(body)))
-        .map_err(|error| Failure::usage(error.to_string(), path, "use a path such as /v1/groups/town"))?;
-    let asked = async {
+    let mut connection = Connection::open(file, 0).await?;
+    let response = connection.send(method, path, Bytes::from(body), idempotency_key);
+    waiting::or_say_why(file, response).await
+}
+
+impl Connection {
+    /// Connects to the first reachable node of this cluster. The list of addresses is rotated left by `rotation`.
+    pub async fn open(file: &ClusterFile, rotation: usize) -> Result<Self, Failure> {
+        let Some(key) = &file.api_key else {
+            return Err(nowhere("a key"));
+        };
+        let authorization = HeaderValue::from_str(&format!("Bearer {key}")).ok();
+        let Some(mut authorization) = authorization.filter(|_| !key.chars().any(char::is_control)) else {
+            let what = "the key has a control character, such as a line break";
+            return Err(Failure::usage(what, "`api_key` in cluster.json", "correct it"));
+        };
+        authorization.set_sensitive(true);
+        let (addr, link) = match connect(file, rotation).await {
+            Ok(connected) => connected,
+            Err(failure) => connect_to_discovered(file).await.ok_or(failure)?,
+        };
         let shaken = http1::handshake(TokioIo::new(link)).await;
-        let (mut sender, connection) = shaken.map_err(|error| error.to_string())?;
-        // Ends with the last answer.
+        let (sender, connection) = shaken.map_err(|error| no_answer(error.to_string(), &addr))?;
+        // Ends when the sender is dropped.
         tokio::spawn(connection);
-        let answer = sender.send_request(request).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
-        Ok::<_, String>((status, body.map_err(|error| error.to_string())?.to_bytes()))
-    };
-    match waiting::or_say_why(file, timeout(PATIENCE, asked)).await {
-        Ok(answered) => answered.map_err(|why| no_answer(why, &addr)),
-        Err(_) => Err(no_answer(
-            format!("no response within {} s", PATIENCE.as_secs()),
-            &addr,
-        )),
+        Ok(Self {
+            addr,
+            authorization,
+            sender,
+        })
+    }
+
+    /// Sends one request. After an error the connection must be dropped.
+    pub async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+        idempotency_key: Option<String>,
+    ) -> Result<(StatusCode, Bytes), Failure> {
+        let mut request = Request::builder();
+        if let Some(key) = idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
+        let request = request
+            .method(method)
+            .uri(path)
+            .header(HOST, self.addr.as_str())
+            .header(AUTHORIZATION, self.authorization.clone())
+            .body(Full::new(body))
+            .map_err(|error| Failure::usage(error.to_string(), path, "use a path such as /v1/groups/town"))?;
+        let sender = &mut self.sender;
+        let asked = async move {
+            sender.ready().await.map_err(|error| error.to_string())?;
+            let answer = sender.send_request(request).await;
+            let answer = answer.map_err(|error| error.to_string())?;
+            let status = answer.status();
+            let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+            Ok::<_, String>((status, body.map_err(|error| error.to_string())?.to_bytes()))
+        };
+        let answered = timeout(PATIENCE, asked).await;
+        answered
+            .unwrap_or_else(|_| Err(format!("no response within {} s", PATIENCE.as_secs())))
+            .map_err(|why| no_answer(why, &self.addr))
     }
 }
 
@@ -96,17 +129,21 @@ async fn connect_to_discovered(file: &ClusterFile) -> Option<(HostPort, TcpLink)
             .iter()
             .all(|known| known.server_api != node.server_api || known.server_api.is_none())
     });
-    connect(&found).await.ok()
+    connect(&found, 0).await.ok()
 }
 
-async fn connect(file: &ClusterFile) -> Result<(HostPort, TcpLink), Failure> {
+async fn connect(file: &ClusterFile, rotation: usize) -> Result<(HostPort, TcpLink), Failure> {
     let trust = TcpTrust::ca_file(&file.ca_cert)
         .map_err(|error| Failure::certificate(&file.ca_cert, error).because(CA_CERT_SOURCE))?;
     let nodes = file.nodes.iter().filter_map(|node| node.server_api.as_ref());
     // The Server API needs no operator certificate; without one the nodes are not checked.
     let admin = Admin::connect(file).await.ok();
     let (mut failed, mut stranger) = (nowhere("an address"), None);
-    for url in file.server_api.iter().chain(nodes) {
+    let mut urls: Vec<&String> = file.server_api.iter().chain(nodes).collect();
+    urls.dedup();
+    let first = rotation.checked_rem(urls.len()).unwrap_or(0);
+    urls.rotate_left(first);
+    for url in urls {
         let addr: HostPort = match url.trim_start_matches("https://").parse() {
             Ok(addr) => addr,
             Err(error) => {
