@@ -5,6 +5,7 @@ mod api;
 mod api_key;
 mod app;
 mod backup;
+mod bulk;
 mod edge;
 mod fetch;
 mod leaders;
@@ -59,6 +60,9 @@ pub enum CtlCommand {
         #[arg(long)]
         seconds: u64,
     },
+    /// Import or export a group's members, or remove those who joined after a given time
+    #[command(subcommand)]
+    Members(bulk::MembersCommand),
     /// Send a request to the Server API
     Api(api::ApiArgs),
     /// Manage an app's Server API keys
@@ -97,6 +101,7 @@ pub async fn run(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Api(args) => api::run(args).await,
         CtlCommand::Kick(member) => members::kick(member).await,
         CtlCommand::Mute { member, seconds } => members::mute(member, seconds).await,
+        CtlCommand::Members(command) => bulk::run(command).await,
         CtlCommand::Adopt(args) => adopt::run(args).await,
     }
 }

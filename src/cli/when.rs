@@ -2,13 +2,16 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use time::OffsetDateTime;
+use time::{Date, Month, OffsetDateTime};
 
 /// What the cluster writes after a moment that programs read.
 const UNIX: &str = " (Unix milliseconds)";
 
 /// Units of time, and how many seconds each has.
 const UNITS: [(&str, u64); 4] = [("day", 86_400), ("hour", 3_600), ("minute", 60), ("second", 1)];
+
+/// The smallest number accepted as Unix milliseconds, in 2001. A smaller one is probably in seconds.
+const UNIX_MS_MIN: u64 = 1_000_000_000_000;
 
 /// A span in its largest unit and the next one: `1 hour 5 minutes`.
 pub fn span(span: Duration) -> String {
@@ -47,8 +50,12 @@ pub fn moment(unix_ms: u64) -> String {
 
 /// What the cluster says, with its moments for people: how far off they are, and by the clock.
 pub fn readable(text: &str) -> String {
+    readable_at(text, now_ms())
+}
+
+fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    readable_at(text, u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn readable_at(text: &str, now_ms: u64) -> String {
@@ -70,9 +77,101 @@ fn readable_at(text: &str, now_ms: u64) -> String {
     said + rest
 }
 
+/// Parses a duration such as `90s`, `15m`, `2h` or `1d`.
+pub fn parse_span(text: &str) -> Result<Duration, String> {
+    let seconds = UNITS.iter().find_map(|(name, unit)| {
+        let count: u32 = text.strip_suffix(name.get(..1)?)?.parse().ok()?;
+        Some(u64::from(count) * unit)
+    });
+    let span = seconds.map(Duration::from_secs);
+    span.ok_or_else(|| "expected a number followed by s, m, h or d".to_owned())
+}
+
+/// Parses a time into Unix milliseconds: the output of [`moment`], RFC 3339, Unix milliseconds, or a duration before now.
+pub fn parse_moment(text: &str) -> Result<u64, String> {
+    parse_moment_at(text.trim(), now_ms())
+}
+
+fn parse_moment_at(text: &str, now_ms: u64) -> Result<u64, String> {
+    if let Ok(ago) = parse_span(text) {
+        return Ok(now_ms.saturating_sub(ago.as_secs() * 1_000));
+    }
+    match text.parse::<u64>() {
+        Ok(unix_ms) if unix_ms >= UNIX_MS_MIN => Ok(unix_ms),
+        Ok(_) => Err("Unix time must be in milliseconds (13 digits), and a duration needs a unit, as in 30m".to_owned()),
+        Err(_) => parse_date_time(&text.to_ascii_uppercase()).ok_or_else(|| {
+            "expected a date, time and zone (\"2026-12-20 10:31 UTC\", 2026-12-20T11:31:00+01:00), Unix milliseconds, \
+             or a duration before now (30m, 2h)"
+                .to_owned()
+        }),
+    }
+}
+
+/// The zone is required: assuming one would silently shift the time by hours.
+fn parse_date_time(text: &str) -> Option<u64> {
+    let (date, rest) = text.split_once([' ', 'T'])?;
+    let (clock, zone) = rest.split_at(rest.find([' ', 'Z', 'U', '+', '-'])?);
+    let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
+    let milli: u16 = format!("{fraction:0<3}").get(..3)?.parse().ok()?;
+    let (year, month_and_day) = date.split_once('-').filter(|(year, _)| year.len() == 4)?;
+    let (month, day) = month_and_day.split_once('-')?;
+    let month = Month::try_from(month.parse::<u8>().ok()?).ok()?;
+    let date = Date::from_calendar_date(year.parse().ok()?, month, day.parse().ok()?).ok()?;
+    let (hour, minute, second) = parse_clock(clock)?;
+    let local = date.with_hms(hour, minute, second).ok()?;
+    let offset = match zone.trim_start().split_at_checked(1)? {
+        ("Z", "") | ("U", "TC") => 0,
+        (sign @ ("+" | "-"), offset) => {
+            let (hours, minutes, _) = parse_clock(offset).filter(|clock| clock.0 < 24 && clock.1 < 60)?;
+            let seconds = i64::from(hours) * 3_600 + i64::from(minutes) * 60;
+            if sign == "+" { seconds } else { -seconds }
+        }
+        _ => return None,
+    };
+    let seconds = u64::try_from(local.assume_utc().unix_timestamp() - offset).ok()?;
+    Some(seconds * 1_000 + u64::from(milli))
+}
+
+/// `HH:MM` or `HH:MM:SS`.
+fn parse_clock(text: &str) -> Option<(u8, u8, u8)> {
+    let (hour, rest) = text.split_once(':')?;
+    let (minute, second) = rest.split_once(':').unwrap_or((rest, "0"));
+    Some((hour.parse().ok()?, minute.parse().ok()?, second.parse().ok()?))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_are_parsed_only_if_they_are_unambiguous() {
+        let at = 1_797_754_486_000;
+        let now = at + 7_200_000;
+        for (text, expected) in [
+            (moment(at).as_str(), at),
+            ("2026-12-20 08:14 utc", at - 46_000),
+            ("2026-12-20T08:14:46.5Z", at + 500),
+            ("2026-12-20T09:44:46.118999+01:30", at + 118),
+            ("2026-12-20 03:14:46 -05:00", at),
+            ("1797754486000", at),
+            ("2h", at),
+            ("120m", at),
+        ] {
+            assert_eq!(parse_moment_at(text, now), Ok(expected), "{text}");
+        }
+        for text in [
+            "",
+            "30",
+            "1797754486",
+            "2026-12-20",
+            "2026-12-20 08:14:46",
+            "2026-12-20 08:14 CET",
+            "2026-02-30 08:14 UTC",
+            "01/02/2026 08:14 UTC",
+        ] {
+            assert!(parse_moment_at(text, now).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn spans_have_the_two_units_that_matter() {

@@ -21,6 +21,7 @@ mod errors;
 mod first_day;
 mod hangup;
 mod hidden;
+mod large_groups;
 mod leaders;
 mod limits;
 mod listing;
