@@ -102,6 +102,13 @@ bugs_wrong_disks() (
     rm -rf "$scratch"
 )
 
+bugs_refill() (
+    with_bugs
+    local test=(cargo test --locked -p throng-core --test cluster refill::a_busy_shard)
+    "${test[@]}"
+    unnoticed log_not_held 'a second snapshot' "${test[@]}"
+)
+
 bugs_tests() (
     with_bugs
     # Always all of them together: one alone has other features of its dependencies, which are built again. Other tests than these

@@ -231,6 +231,7 @@ impl Cluster {
         NodeStatus {
             node: self.id(),
             shards,
+            snapshot: self.shards.raft().snapshot_progress(),
         }
     }
 

@@ -39,6 +39,8 @@ pub(crate) struct Counters {
     pub sweeps: Counter,
     /// Snapshots installed from other nodes.
     pub snapshots_installed: Counter,
+    /// Log holds that were given up at their byte bound.
+    pub log_holds_exceeded: Counter,
     /// Requests refused, by code.
     pub refusals: Family<Labels, Counter>,
     /// Requests shed by a fair queue, by queue.

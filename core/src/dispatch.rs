@@ -312,7 +312,9 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
             shard,
             request: request @ ShardRequest::Listed { .. },
         } => by_shard(ctx, shard, request).await,
-        Request::Erasure(request @ ErasureRequest::Step { .. }) => erasure::execute(ctx, request).await,
+        Request::Erasure(request @ (ErasureRequest::Step { .. } | ErasureRequest::LogReleased { .. })) => {
+            erasure::execute(ctx, request).await
+        }
         Request::Profile(ProfileRequest::Settings { app }) => profiles::local_settings(ctx, app).await,
         Request::Push(request) => match *request {
             PushRequest::WorkerStatus { shard, app } => push::workers::worker_status(ctx, shard, app).await,

@@ -105,11 +105,47 @@ pub const APPEND_TIMEOUT: Duration = Duration::from_millis(5_000);
 /// it. Thirteen shards of two leaders fill a tenth of a lane within it.
 pub const HEARTBEAT_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a follower may take over one chunk of a snapshot.
-pub const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first wire version whose nodes reorder snapshot chunks, send keepalives and detect a stalled install.
+pub const SNAPSHOT_PIPELINE_SINCE: u16 = 11;
 
-/// How long a follower may take to check and install a whole snapshot.
-pub const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// Unacknowledged chunks of a snapshot: 2 MiB, a quarter of a lane's flow control window.
+pub const SNAPSHOT_CHUNKS_IN_FLIGHT: usize = 8;
+
+/// How long a snapshot transfer, or the catch-up after it, may make no progress: two append timeouts.
+pub const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The same for an install, whose steps wait for checkpoints. A stall is detected within twice this time.
+pub const SNAPSHOT_INSTALL_STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The interval of keepalives while a snapshot is spooled or installed.
+pub const SNAPSHOT_KEEPALIVE: Duration = Duration::from_secs(1);
+
+/// How long a request for the snapshot slot waits before it is refused, so that a freed slot does not idle until the next retry.
+pub const SNAPSHOT_SLOT_WAIT: Duration = Duration::from_secs(1);
+
+/// How often a waiting request checks the snapshot slot.
+pub const SNAPSHOT_SLOT_POLL: Duration = Duration::from_millis(10);
+
+/// How long a shard keeps its place in the queue for the slot without a request: a retry's backoff and a long round trip.
+pub const SNAPSHOT_QUEUE_EXPIRY: Duration = Duration::from_millis(1_500);
+
+/// How far a transfer may run ahead of its rate, so that disk writes and timer granularity do not lower the rate.
+pub const SNAPSHOT_THROTTLE_BURST: Duration = Duration::from_millis(50);
+
+/// A replica has caught up once it fetches its whole backlog within this time: several round trips between distant regions.
+pub const CATCH_UP_ROUND: Duration = Duration::from_secs(2);
+
+/// How often a log hold is checked against its bound and the replica's progress.
+pub const LOG_HOLD_REVIEW_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The pause after a log hold has exceeded its bound, in which waiting erasures complete.
+pub const LOG_HOLD_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long a sender of an older release, which sends no keepalives, may take to spool a snapshot.
+pub const SNAPSHOT_LEGACY_SPOOL_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How long a receiver of an older release, which detects no stall, may take to verify and install a snapshot.
+pub const SNAPSHOT_LEGACY_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Milliseconds a grant is good for. Short, since it bounds what a grant is worth to who has
 /// stolen it from an edge; long enough that a session asks once per several hundred sends.

@@ -24,6 +24,9 @@ const TIMING_MS_MAX: u64 = 60_000;
 /// Smallest size limit of a log: one replication read. A follower that lags by less would need a snapshot.
 const LOG_BYTES_MIN: u64 = 1024 * 1024;
 
+/// Lowest rate of snapshot transfers: a chunk takes 4 s, well below the time after which a transfer counts as stalled.
+const SNAPSHOT_RATE_MIN: u64 = 64 * 1024;
+
 settings! {
     /// The settings of a core node, apart from its identity, addresses and certificates.
     #[non_exhaustive]
@@ -119,6 +122,13 @@ settings! {
         /// Size above which the oldest log entries of a shard are removed, in bytes, at least 1 MiB. It is checked every 10 s, and
         /// overrides `log_keep`.
         log_max_bytes: u64 = 128 * 1024 * 1024 => Live;
+        /// Size of the log that a leader retains for a replica while it receives a snapshot and catches up, in bytes per shard, at
+        /// least 1 MiB. Above it, the refill starts over.
+        ///
+        /// It must exceed the bytes that a shard writes during a refill. Retained entries are exempt from the other limits of the log.
+        log_hold_max_bytes: u64 = 1024 * 1024 * 1024 => Live;
+        /// Rate at which this node receives snapshots, in bytes per second, at least 64 KiB. It receives one at a time.
+        snapshot_bytes_per_second: u64 = 64 * 1024 * 1024 => Live;
         /// Whether the node verifies its whole store at startup. A damaged store is replaced with the data of the other nodes.
         check: bool = true => Restart;
     }
@@ -200,12 +210,7 @@ impl CoreSettings {
         if let Some((key, _)) = zero.into_iter().find(|(_, is_zero)| *is_zero) {
             return Err(format!("{key} must be 1 or more"));
         }
-        if self.storage.log_max_bytes < LOG_BYTES_MIN {
-            return Err(format!(
-                "storage.log_max_bytes is {}, but must be at least {LOG_BYTES_MIN}",
-                self.storage.log_max_bytes
-            ));
-        }
+        self.storage.check_sizes()?;
         for (plane, count) in [
             ("management", shards.management),
             ("message", shards.message),
@@ -218,6 +223,25 @@ impl CoreSettings {
             }
         }
         self.timings.check()
+    }
+}
+
+impl StorageSettings {
+    fn check_sizes(&self) -> Result<(), String> {
+        for (key, value, min) in [
+            ("log_max_bytes", self.log_max_bytes, LOG_BYTES_MIN),
+            ("log_hold_max_bytes", self.log_hold_max_bytes, LOG_BYTES_MIN),
+            (
+                "snapshot_bytes_per_second",
+                self.snapshot_bytes_per_second,
+                SNAPSHOT_RATE_MIN,
+            ),
+        ] {
+            if value < min {
+                return Err(format!("storage.{key} is {value}, but must be at least {min}"));
+            }
+        }
+        Ok(())
     }
 }
 

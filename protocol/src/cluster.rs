@@ -428,6 +428,26 @@ pub struct NodeStatus {
     pub node: NodeId,
     /// Its replicas.
     pub shards: Vec<ShardStatus>,
+    /// The snapshot that it is receiving.
+    #[serde(with = "encoding::Since::<3>")]
+    pub snapshot: Option<SnapshotProgress>,
+}
+
+/// The progress of an incoming snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotProgress {
+    /// The shard.
+    pub shard: ShardId,
+    /// The sender.
+    pub from: NodeId,
+    /// The bytes received so far.
+    pub received_bytes: u64,
+    /// The size; unknown while the sender prepares the snapshot, or if it runs an older release.
+    pub total_bytes: Option<u64>,
+    /// Whether the snapshot is complete and being installed.
+    pub installing: bool,
+    /// The number of shards that wait for their turn.
+    pub waiting: u32,
 }
 
 /// One replica of a node.

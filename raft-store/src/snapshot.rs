@@ -15,6 +15,7 @@
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
 use throng_planted::planted;
@@ -25,10 +26,9 @@ use crate::log::decode_meta;
 use crate::raft::encoding;
 use crate::raft::types::{Applied, SnapshotMeta, TypeConfig};
 use crate::state::ShardState;
-pub use crate::state::retention::LogHold;
 use crate::store::keys::{self, Meta, STATE_KEY_BYTES_MAX};
 use crate::store::record;
-use crate::store::spool::{Cursor, Spool, SpoolFile};
+use crate::store::spool::{Cursor, SpoolFile};
 use crate::store::{Limit, Reads, StoreFailure, Table};
 
 /// Bytes of one chunk on the network.
@@ -63,14 +63,6 @@ enum Source {
 impl SnapshotData {
     pub(crate) fn live(state: Arc<ShardState>) -> Self {
         Self(Source::Live(state))
-    }
-
-    /// Retains the log entries after this snapshot while it is being sent; `None` for a snapshot that was received.
-    pub fn hold_log(&self) -> Option<LogHold> {
-        match &self.0 {
-            Source::Live(state) => Some(state.log_retention.hold()),
-            Source::Spooled(_) => None,
-        }
     }
 
     /// The snapshot as a stream.
@@ -159,21 +151,39 @@ impl SnapshotChunks {
     }
 }
 
+/// A counter that advances while a snapshot is verified or installed, for stall detection.
+#[derive(Debug)]
+pub struct InstallSteps(Arc<AtomicU64>);
+
+impl InstallSteps {
+    /// The current value; only its changes have a meaning.
+    pub fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// Takes a snapshot's stream from another node.
 #[derive(Debug)]
 pub struct SnapshotReceiver {
     shard: ShardId,
     file: SpoolFile,
     at: u64,
+    steps: Arc<AtomicU64>,
 }
 
 impl SnapshotReceiver {
-    pub(crate) fn new(shard: ShardId, spool: &Spool) -> io::Result<Self> {
+    pub(crate) fn new(state: &ShardState) -> io::Result<Self> {
         Ok(Self {
-            shard,
-            file: spool.create(shard)?,
+            shard: state.shard,
+            file: state.spool.create(state.shard)?,
             at: 0,
+            steps: Arc::clone(&state.install_steps),
         })
+    }
+
+    /// The progress of [`Self::finish`] and of the install that follows it.
+    pub fn install_steps(&self) -> InstallSteps {
+        InstallSteps(Arc::clone(&self.steps))
     }
 
     /// Takes the next chunk.
@@ -187,13 +197,16 @@ impl SnapshotReceiver {
     /// Checks the whole stream. What comes out is whole, of this shard, and as it was sent.
     pub async fn finish(self) -> io::Result<Snapshot> {
         let (shard, file, bytes) = (self.shard, self.file.clone(), self.at);
+        let steps = Arc::clone(&self.steps);
         let check = move || {
             let (mut records, head) = RecordReader::open(&file)?;
             if head.shard != shard {
                 return Err(invalid(format!("it is of shard {}", head.shard)));
             }
             let (level, meta) = (head.level, head.meta);
-            while records.next()?.is_some() {}
+            while records.next()?.is_some() {
+                steps.fetch_add(1, Ordering::Relaxed);
+            }
             records.expect_end()?;
             Ok(Snapshot {
                 meta: meta.clone(),

@@ -11,7 +11,6 @@
 pub(crate) mod cache;
 pub(crate) mod digest;
 mod overlay;
-pub(crate) mod retention;
 pub(crate) mod view;
 
 use std::io;
@@ -29,7 +28,6 @@ use tokio::sync::watch;
 
 use self::digest::Digests;
 use self::overlay::{Overlay, Records};
-use self::retention::LogRetention;
 use self::view::LiveView;
 use crate::log::{decode_meta, load_meta, put_meta};
 use crate::raft::health::Health;
@@ -157,7 +155,8 @@ pub(crate) struct ShardState {
     pub live: Arc<RwLock<Live>>,
     pub flushed: watch::Sender<Flushed>,
     pub digests: Digests,
-    pub log_retention: LogRetention,
+    /// Counts the records verified and the batches written by snapshot installs.
+    pub install_steps: Arc<AtomicU64>,
     /// The last batch that is durable, whose records may leave the overlay.
     durable: Arc<AtomicU64>,
     /// Serialises flushes, so that batches reach the writer in order.
@@ -186,7 +185,7 @@ impl ShardState {
             store,
             health,
             spool,
-            log_retention: LogRetention::default(),
+            install_steps: Arc::default(),
             flushed: watch::Sender::new(Flushed {
                 applied: applied.clone(),
                 ..Flushed::default()

@@ -443,6 +443,7 @@ mod tests {
             NodeStatus {
                 node: NodeId(1),
                 shards: (0..4).map(shard).collect(),
+                snapshot: None,
             }
         };
         let core = |(place, leader): (usize, Option<u64>)| Core {

@@ -371,6 +371,10 @@ impl Transport for Arc<Peers> {
             })
     }
 
+    async fn wire_version(&self, node: NodeId, lane: u8) -> Option<u16> {
+        self.rpc(node, lane).await.ok().map(|client| client.version())
+    }
+
     fn note_draining(&self, node: NodeId) {
         self.mark_leaving(node);
     }

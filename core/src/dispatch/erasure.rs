@@ -20,7 +20,7 @@ pub(super) fn permitted(peer: PeerId, request: &ErasureRequest) -> bool {
     match request {
         ErasureRequest::Begin { .. } | ErasureRequest::Status { .. } => !matches!(peer, PeerId::Edge(_)),
         ErasureRequest::Notices { .. } => true,
-        ErasureRequest::Step { .. } => matches!(peer, PeerId::Core(_)),
+        ErasureRequest::Step { .. } | ErasureRequest::LogReleased { .. } => matches!(peer, PeerId::Core(_)),
     }
 }
 
@@ -53,6 +53,7 @@ pub(super) async fn execute(ctx: &Context, request: ErasureRequest) -> Answer {
         }
         ErasureRequest::Notices { after } => notices(ctx, after).await?,
         ErasureRequest::Step { shard, command } => step(ctx, shard, &command).await?,
+        ErasureRequest::LogReleased { shard } => log_released(ctx, shard).await?,
     };
     Ok(Reply::Erasure(reply))
 }
@@ -102,6 +103,18 @@ async fn notices(ctx: &Context, after: u64) -> Result<ErasureReply, Refusal> {
     // Either this replica lags, or the cluster was recovered; only the leader can distinguish the two.
     meta.linearize().await?;
     read().map(ErasureReply::Notices)
+}
+
+async fn log_released(ctx: &Context, shard: ShardId) -> Result<ErasureReply, Refusal> {
+    let replica = ctx.cluster.replica(shard)?;
+    replica.linearize().await?;
+    match replica.handle().holds_log() {
+        true => Err(refused(
+            Code::Unavailable,
+            "the log is held for a replica that is being refilled",
+        )),
+        false => Ok(ErasureReply::Step(None)),
+    }
 }
 
 async fn step(ctx: &Context, shard: ShardId, command: &Bytes) -> Result<ErasureReply, Refusal> {

@@ -423,6 +423,11 @@ impl Metrics {
             m.counters.snapshots_installed.clone(),
         );
         r.register(
+            "throng_core_log_holds_exceeded",
+            "Refills of a replica that this leader gave up at storage.log_hold_max_bytes",
+            m.counters.log_holds_exceeded.clone(),
+        );
+        r.register(
             "throng_core_leader_shards",
             "Shards this node leads",
             m.leader_shards.clone(),

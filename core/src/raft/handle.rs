@@ -21,8 +21,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::compaction;
 use super::group_commit::{GroupCommit, Urgency};
 use super::liveness::Liveness;
+use super::log_hold::LogHolds;
 use super::network::NetworkFactory;
 use super::pre_vote::TieBreaker;
 use super::ticks::Ticks;
@@ -94,6 +96,7 @@ pub(crate) struct ShardHandle {
     /// Whether a replica of a later disk has its place.
     is_replaced: Arc<AtomicBool>,
     watchdog: Arc<Watchdog>,
+    pub(super) holds: Arc<LogHolds>,
     leadership: watch::Receiver<Leadership>,
     proposals: Arc<GroupCommit>,
     ticks: Arc<Ticks>,
@@ -111,7 +114,7 @@ pub(super) struct Group {
     pub log_size: LogSize,
     /// Whether its store held anything when it began.
     began_with_entries: bool,
-    _leadership_task: Arc<AbortOnDropHandle<()>>,
+    _tasks: Arc<[AbortOnDropHandle<()>; 2]>,
 }
 
 /// The inputs for starting a Raft group.
@@ -139,7 +142,7 @@ impl ShardHandle {
         shard: ShardId,
         me: NodeId,
         timing: ShardTiming,
-
+        holds: Arc<LogHolds>,
         log: LogStore,
         state: StateMachine,
     ) -> (Self, GroupParts) {
@@ -153,6 +156,7 @@ impl ShardHandle {
             accepted: Arc::new(Mutex::new(Instant::now())),
             is_replaced: Arc::default(),
             watchdog: Arc::new(Watchdog::new(timing)),
+            holds,
             leadership,
             proposals: Arc::default(),
             ticks: Arc::new(Ticks::new()),
@@ -181,11 +185,16 @@ impl ShardHandle {
             state,
             leadership,
         } = parts;
-        let network = NetworkFactory::new(self.shard, self.me, timing, transport);
+        let network = NetworkFactory::new(self.shard, self.me, timing, transport, Arc::clone(&self.holds));
         let began_with_entries = log.holds_entries();
         let log_size = log.size();
         let tie_breaker = Arc::clone(&network.tie_breaker);
         let config = throng_raft_store::raft_config(timing).map_err(|error| error.to_string())?;
+        // openraft's own purges would ignore log holds; `compaction::purge_after_snapshots` replaces them.
+        let config = Arc::new(openraft::Config {
+            max_in_snapshot_log_to_keep: u64::MAX,
+            ..Arc::unwrap_or_clone(config)
+        });
         let raft = Raft::new(member.id(), config, network, log, state)
             .await
             .map_err(|error| error.to_string())?;
@@ -195,13 +204,20 @@ impl ShardHandle {
             .elect(self.may_stand.load(Ordering::Relaxed));
         let follows =
             AbortOnDropHandle::new(tokio::spawn(track_leadership(raft.clone(), member, leadership)));
+        let purges = compaction::purge_after_snapshots(
+            raft.clone(),
+            Arc::clone(&self.holds),
+            log_size.clone(),
+            timing.log_keep,
+        );
+        let purges = AbortOnDropHandle::new(tokio::spawn(purges));
         let group = Group {
             raft,
             member,
             tie_breaker,
             log_size,
             began_with_entries,
-            _leadership_task: Arc::new(follows),
+            _tasks: Arc::new([follows, purges]),
         };
         self.group
             .set(group)

@@ -18,11 +18,13 @@ use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
 use throng_raft_store::{Member, ShardTiming, SnapshotData, TypeConfig};
 use throng_transport::RpcError;
 
-use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, SNAPSHOT_LANE, VOTE_LANE};
+use super::lanes::{APPEND_LANE, HEARTBEAT_LANE, VOTE_LANE};
+use super::log_hold::LogHolds;
 use super::pacing::{self, Committed};
 use super::pre_vote::TieBreaker;
+use super::snapshot_sender::SnapshotSender;
 use super::transport::{SendError, Transport};
-use crate::limits::{APPEND_TIMEOUT, SNAPSHOT_CHUNK_TIMEOUT, SNAPSHOT_INSTALL_TIMEOUT};
+use crate::limits::APPEND_TIMEOUT;
 
 /// What a follower answers to requests for entries, one after the other.
 type Answers<'s> =
@@ -35,16 +37,18 @@ pub(super) struct NetworkFactory<T> {
     me: NodeId,
     transport: T,
     committed: Committed,
+    holds: Arc<LogHolds>,
     pub(super) tie_breaker: Arc<TieBreaker>,
 }
 
 impl<T: Transport> NetworkFactory<T> {
-    pub fn new(shard: ShardId, me: NodeId, timing: ShardTiming, transport: T) -> Self {
+    pub fn new(shard: ShardId, me: NodeId, timing: ShardTiming, transport: T, holds: Arc<LogHolds>) -> Self {
         Self {
             shard,
             me,
             transport,
             committed: Committed::default(),
+            holds,
             tie_breaker: Arc::new(TieBreaker::new(timing.tick())),
         }
     }
@@ -54,6 +58,12 @@ impl<T: Transport> NetworkFactory<T> {
             from: self.clone(),
             target: Member::of(target),
             append_lane,
+            snapshots: SnapshotSender::new(
+                self.shard,
+                Member::of(target),
+                self.transport.clone(),
+                Arc::clone(&self.holds),
+            ),
         }
     }
 }
@@ -76,6 +86,7 @@ pub(super) struct Network<T> {
     from: NetworkFactory<T>,
     target: Member,
     append_lane: u8,
+    snapshots: SnapshotSender<T>,
 }
 
 impl<T: Transport> Network<T> {
@@ -116,44 +127,6 @@ impl<T: Transport> Network<T> {
             SendError::Lost => NetworkError::new(&RpcError::Lost).into(),
             SendError::Unreachable(reason) => Unreachable::from_string(reason).into(),
         }
-    }
-
-    async fn send_snapshot(
-        &self,
-        vote: VoteOf<TypeConfig>,
-        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
-    ) -> Result<SnapshotResponse<TypeConfig>, RPCError<TypeConfig>> {
-        // First of all: a node that is away must not cost a copy of the state for every attempt.
-        self.snapshot_part(RaftBody::SnapshotBegin, SNAPSHOT_CHUNK_TIMEOUT)
-            .await?;
-        let _hold = snapshot.snapshot.hold_log();
-        let spooled = snapshot
-            .snapshot
-            .spool()
-            .await
-            .map_err(|error| Unreachable::new(&error))?;
-        let mut chunks = spooled.chunks();
-        let mut offset = 0;
-        while let Some(bytes) = chunks.next().await.map_err(|error| Unreachable::new(&error))? {
-            let next = offset + bytes.len() as u64;
-            let chunk = RaftBody::SnapshotChunk { offset, bytes };
-            self.snapshot_part(chunk, SNAPSHOT_CHUNK_TIMEOUT).await?;
-            offset = next;
-        }
-        let end = RaftBody::SnapshotEnd { vote };
-        match self.snapshot_part(end, SNAPSHOT_INSTALL_TIMEOUT).await? {
-            RaftAnswer::SnapshotInstalled { vote } => Ok(SnapshotResponse::new(vote)),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    async fn snapshot_part(
-        &self,
-        body: RaftBody,
-        timeout: Duration,
-    ) -> Result<RaftAnswer, RPCError<TypeConfig>> {
-        self.call(SNAPSHOT_LANE, body, RPCTypes::InstallSnapshot, timeout)
-            .await
     }
 }
 
@@ -234,7 +207,11 @@ impl<T: Transport> RaftNetworkV2<TypeConfig> for Network<T> {
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         tokio::select! {
-            sent = self.send_snapshot(vote, snapshot) => Ok(sent?),
+            sent = self.snapshots.send(vote, snapshot) => {
+                // openraft retries after a backoff.
+                let vote = sent.map_err(|reason| RPCError::<TypeConfig>::from(Unreachable::from_string(reason)))?;
+                Ok(SnapshotResponse::new(vote))
+            }
             closed = cancel => Err(closed.into()),
         }
     }

@@ -9,24 +9,28 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use parking_lot::RwLock;
+use throng_protocol::cluster::SnapshotProgress;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
-use throng_raft_store::{ShardTiming, SnapshotReceiver, StateReader, TypeConfig};
-use tokio::sync::Mutex;
+use throng_raft_store::{ShardTiming, StateReader, TypeConfig};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::handle::Group as MemberGroup;
 use super::lanes::HEARTBEAT_LANE;
 use super::reconfiguration::Admitted;
+use super::snapshot_receiver::{IncomingSnapshots, Part};
 use super::{ShardHandle, Transport};
 use crate::counters::Counters;
 use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
+use crate::settings::CoreSettings;
 
 /// The Raft groups of this node, as targets of RPCs.
 pub(crate) struct RaftServer {
     groups: RwLock<HashMap<ShardId, Arc<Group>>>,
     abdicated: CancellationToken,
     counters: Counters,
+    snapshots: IncomingSnapshots,
     /// How long an answer to a heartbeat is waited for.
     heartbeat_timeout: Duration,
 }
@@ -34,22 +38,21 @@ pub(crate) struct RaftServer {
 struct Group {
     handle: ShardHandle,
     reader: StateReader,
-    /// The snapshot that is on its way from each node; at most one, and a new one takes its place.
-    incoming: Mutex<HashMap<NodeId, Incoming>>,
-}
-
-struct Incoming {
-    receiver: SnapshotReceiver,
-    bytes: u64,
 }
 
 impl RaftServer {
     /// A server without groups. It refuses leadership transfers once `abdicated` is cancelled.
-    pub fn new(abdicated: CancellationToken, counters: Counters, timing: ShardTiming) -> Self {
+    pub fn new(
+        abdicated: CancellationToken,
+        counters: Counters,
+        timing: ShardTiming,
+        settings: watch::Receiver<CoreSettings>,
+    ) -> Self {
         Self {
             groups: RwLock::default(),
             abdicated,
             counters,
+            snapshots: IncomingSnapshots::new(settings),
             heartbeat_timeout: HEARTBEAT_ANSWER_TIMEOUT.max(timing.heartbeat_timeout()),
         }
     }
@@ -59,7 +62,6 @@ impl RaftServer {
         let group = Group {
             handle: handle.clone(),
             reader,
-            incoming: Mutex::default(),
         };
         self.groups.write().insert(handle.shard(), Arc::new(group));
     }
@@ -67,6 +69,12 @@ impl RaftServer {
     /// Fails the messages of a shard from now on, and drops its partly received snapshots.
     pub fn remove(&self, shard: ShardId) {
         self.groups.write().remove(&shard);
+        self.snapshots.abort(shard);
+    }
+
+    /// The snapshot that this node is receiving.
+    pub fn snapshot_progress(&self) -> Option<SnapshotProgress> {
+        self.snapshots.progress()
     }
 
     fn group(&self, shard: ShardId) -> Option<Arc<Group>> {
@@ -96,7 +104,10 @@ impl RaftServer {
                         RaftBody::Join { life } => {
                             Box::pin(group.admit(from, life, &transport.cluster_nodes())).await
                         }
-                        body => Box::pin(group.handle_other(from, request.life, body)).await,
+                        body => {
+                            Box::pin(group.handle_other(&self.snapshots, from, version, request.life, body))
+                                .await
+                        }
                     };
                     answer.unwrap_or_else(RaftAnswer::Failed)
                 }
@@ -145,7 +156,14 @@ impl Group {
         Ok(RaftAnswer::Append(answer))
     }
 
-    async fn handle_other(&self, from: NodeId, life: u16, body: RaftBody) -> Result<RaftAnswer, String> {
+    async fn handle_other(
+        &self,
+        snapshots: &IncomingSnapshots,
+        from: NodeId,
+        version: u16,
+        life: u16,
+        body: RaftBody,
+    ) -> Result<RaftAnswer, String> {
         if let RaftBody::Look = body {
             return Ok(RaftAnswer::Stands(self.handle.stand()));
         }
@@ -164,36 +182,20 @@ impl Group {
                 answer.map(RaftAnswer::Transfer).map_err(text)
             }
             RaftBody::SnapshotBegin => {
-                let receiver = self.reader.receive_snapshot().map_err(text)?;
-                let begun = Incoming { receiver, bytes: 0 };
-                self.incoming.lock().await.insert(from, begun);
-                Ok(RaftAnswer::SnapshotChunk)
+                snapshots
+                    .begin(from, version, &self.reader, self.handle.watch_leadership())
+                    .await
             }
             RaftBody::SnapshotChunk { offset, bytes } => {
-                let mut incoming = self.incoming.lock().await;
-                let snapshot = incoming
-                    .get_mut(&from)
-                    .ok_or("no snapshot transfer is in progress")?;
-                if snapshot.bytes != offset {
-                    return Err(format!(
-                        "snapshot chunk at offset {offset}, expected {}",
-                        snapshot.bytes
-                    ));
-                }
-                snapshot.bytes += bytes.len() as u64;
-                snapshot.receiver.write(bytes).await.map_err(text)?;
-                Ok(RaftAnswer::SnapshotChunk)
+                let chunk = Part::Chunk { offset, bytes };
+                snapshots.forward(self.handle.shard(), from, chunk).await
             }
             RaftBody::SnapshotEnd { vote } => {
-                let snapshot = self
-                    .incoming
-                    .lock()
-                    .await
-                    .remove(&from)
-                    .ok_or("no snapshot transfer is in progress")?;
-                let snapshot = snapshot.receiver.finish().await.map_err(text)?;
-                let installed = raft.install_full_snapshot(vote, snapshot).await.map_err(text)?;
-                Ok(RaftAnswer::SnapshotInstalled { vote: installed.vote })
+                let end = Part::End {
+                    raft: raft.clone(),
+                    vote,
+                };
+                snapshots.forward(self.handle.shard(), from, end).await
             }
             RaftBody::Append(_) | RaftBody::Look | RaftBody::Join { .. } => {
                 Err("this request is handled elsewhere".to_owned())

@@ -29,6 +29,9 @@ pub(crate) trait Transport: Clone + Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = Result<Bytes, SendError>> + Send;
 
+    /// The wire version negotiated with a node; `None` if the lane cannot be opened.
+    fn wire_version(&self, node: NodeId, lane: u8) -> impl Future<Output = Option<u16>> + Send;
+
     /// Records that a node refused leadership because it is draining.
     fn note_draining(&self, node: NodeId);
 

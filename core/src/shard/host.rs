@@ -20,7 +20,7 @@ use tokio_util::task::TaskTracker;
 use super::observer::{LogListener, Observed, ShardObserver};
 use super::replica::Replica;
 use super::{ShardContext, ShardEnv, compaction, drafts, outbox, purge, retention};
-use crate::raft::{GroupParts, RaftServer, ShardHandle, Transport};
+use crate::raft::{GroupParts, LogHolds, RaftServer, ShardHandle, Transport};
 
 /// Why a replica did not start.
 #[derive(Debug, thiserror::Error)]
@@ -103,7 +103,12 @@ impl ShardHost {
         stop: CancellationToken,
     ) -> Self {
         Self {
-            raft: RaftServer::new(abdicated, context.counters.clone(), context.timing),
+            raft: RaftServer::new(
+                abdicated,
+                context.counters.clone(),
+                context.timing,
+                context.settings.subscribe(),
+            ),
             context: Arc::new(context),
             store,
             listener,
@@ -245,7 +250,12 @@ impl ShardHost {
             state_machine,
             reader,
         } = opened.shard;
-        let (handle, parts) = ShardHandle::new(id, me, self.context.timing, log, state_machine);
+        let holds = LogHolds::new(
+            id,
+            self.context.settings.subscribe(),
+            self.context.counters.clone(),
+        );
+        let (handle, parts) = ShardHandle::new(id, me, self.context.timing, holds, log, state_machine);
         if member.is_none_or(|member| member.life > 0) {
             // Set before the node can appear ready: only the other nodes know whether this replica is a voter.
             handle.set_wait_reason(Some(

@@ -28,6 +28,7 @@ mod push_control;
 mod rate_limits;
 mod readiness;
 mod recover;
+mod refill;
 mod replicas;
 mod retention;
 mod signals;

@@ -60,6 +60,11 @@ pub enum ErasureRequest {
         /// The step, as core nodes encode commands.
         command: Bytes,
     },
+    /// Answered with `Step(None)` by the leader of a shard, unless it holds its log for a replica that is being refilled. Core nodes only.
+    LogReleased {
+        /// The shard.
+        shard: ShardId,
+    },
 }
 
 /// The reply to an [`ErasureRequest`].

@@ -148,6 +148,14 @@ fn node() -> Vec<Reply> {
         Reply::Status(NodeStatus {
             node: NodeId(1),
             shards: vec![shard],
+            snapshot: Some(SnapshotProgress {
+                shard: SHARD,
+                from: NodeId(2),
+                received_bytes: 300,
+                total_bytes: Some(900),
+                installing: true,
+                waiting: 4,
+            }),
         }),
         Reply::DeliverFrom { expected: 4 },
         Reply::Clock(NOW_MS),

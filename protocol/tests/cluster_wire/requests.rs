@@ -82,6 +82,7 @@ fn erasures() -> Vec<ErasureRequest> {
             shard: SHARD,
             command: body(),
         },
+        ErasureRequest::LogReleased { shard: SHARD },
     ]
 }
 

@@ -118,8 +118,7 @@ pub fn raft_config(timing: ShardTiming) -> Result<Arc<Config>, ConfigError> {
         // Purges are range deletes; one per some hundred entries is cheaper than one per entry. Not
         // more than come between two snapshots, or some would wait for a later one.
         purge_batch_size: timing.snapshot_every.clamp(1, 256),
-        // The time for a whole snapshot over the network, not for a chunk: gigabytes take minutes.
-        install_snapshot_timeout: 300_000,
+        // `install_snapshot_timeout` is only a hint to the network, which detects stalls instead.
         ..Config::default()
     };
     config.validate().map(Arc::new)

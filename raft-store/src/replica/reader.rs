@@ -73,7 +73,7 @@ impl StateReader {
 
     /// Begins to receive a snapshot of this shard from another node.
     pub fn receive_snapshot(&self) -> std::io::Result<SnapshotReceiver> {
-        SnapshotReceiver::new(self.state.shard, &self.state.spool)
+        SnapshotReceiver::new(&self.state)
     }
 }
 

@@ -7,6 +7,7 @@
 use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -242,6 +243,7 @@ impl StateMachine {
                 return Ok(());
             }
             records = left;
+            self.state.install_steps.fetch_add(1, Ordering::Relaxed);
             batch.needs(spooled.level());
             // Not awaited: the record that makes this generation count comes after it.
             self.state.store.submit(batch, Box::new(|_| {}));
@@ -256,6 +258,7 @@ impl StateMachine {
         );
         while let Some(batch) = leftovers.next_batch(&*self.state.store)? {
             submit_and_wait(&*self.state.store, batch).await?;
+            self.state.install_steps.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -302,13 +305,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
         }
         Ok(())
-    }
-
-    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        if !force && self.state.log_retention.defers_snapshot() {
-            return None;
-        }
-        Some(self.get_snapshot_builder().await)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {

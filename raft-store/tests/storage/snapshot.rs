@@ -317,21 +317,3 @@ async fn a_snapshot_is_never_of_more_than_is_durable() {
     let current = shard.state_machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(current.meta.last_log_id, Some(log_id(1, 1)));
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_in_transfer_defers_a_bounded_number_of_later_ones() {
-    let dir = TempDir::new().unwrap();
-    let store = heed(dir.path());
-    let mut shard = shard(&store, dir.path()).await;
-    apply_all(&mut shard, 1, &old()).await;
-    let hold = build(&mut shard).await.snapshot.hold_log();
-    let machine = &mut shard.state_machine;
-    for _ in 0..100 {
-        assert!(machine.try_create_snapshot_builder(false).await.is_none());
-    }
-    assert!(machine.try_create_snapshot_builder(false).await.is_some());
-    assert!(machine.try_create_snapshot_builder(false).await.is_none());
-    assert!(machine.try_create_snapshot_builder(true).await.is_some());
-    drop(hold);
-    assert!(machine.try_create_snapshot_builder(false).await.is_some());
-}

@@ -73,6 +73,7 @@ const PUSH_GAUGES: &[&str] = &[
 
 /// Counters and histograms that docs/operate/monitoring.md names beside those: alerts are made of them.
 const DOCUMENTED: &[&str] = &[
+    "throng_core_log_holds_exceeded",
     "throng_core_peer_received_bytes",
     "throng_core_peer_sent_bytes",
     "throng_gateway_ack_seconds",

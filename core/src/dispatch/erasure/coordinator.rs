@@ -163,8 +163,18 @@ impl<'a> Batch<'a> {
                 next = self.step(task, shard, cursor).await;
             }
         }
+        self.await_log_holds().await?;
         self.advance(Checkpoint::start_of(ErasurePhase::Done)).await?;
         tracing::info!(users = self.jobs.len(), "users erased");
+        Ok(())
+    }
+
+    /// Waits until each shard has been without a log hold: a held log and its snapshot may contain the erased data, and do not expire.
+    async fn await_log_holds(&self) -> Result<(), Refusal> {
+        let state = self.ctx.cluster.state()?;
+        let shards: Vec<ShardId> = state.map.shards.iter().map(|shard| shard.id).collect();
+        let released = |shard: ShardId| self.call(shard, None, ErasureRequest::LogReleased { shard });
+        join_all(shards.into_iter().map(released)).await;
         Ok(())
     }
 
@@ -203,7 +213,13 @@ impl<'a> Batch<'a> {
             proposed_ms: 0,
         };
         let command = Command::Erase(step).encode(Level::THIRD);
-        let request = Request::Erasure(ErasureRequest::Step { shard, command });
+        self.call(shard, Some(task), ErasureRequest::Step { shard, command })
+            .await
+    }
+
+    /// Retries a request until it succeeds, and returns the cursor in its reply.
+    async fn call(&self, shard: ShardId, task: Option<Task>, request: ErasureRequest) -> Option<Bytes> {
+        let request = Request::Erasure(request);
         let mut warned = Instant::now();
         loop {
             match forward::call(self.ctx, shard, &request).await {

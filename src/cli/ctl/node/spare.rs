@@ -92,7 +92,11 @@ mod tests {
             id,
             name: format!("core-{id}"),
             address: String::new(),
-            status: Some(NodeStatus { node, shards }),
+            status: Some(NodeStatus {
+                node,
+                shards,
+                snapshot: None,
+            }),
             untrusted: None,
             stranger: None,
             about: About::default(),

@@ -1,0 +1,305 @@
+//! Log holds: a leader retains the entries after a snapshot until the replica that receives it has caught up.
+//!
+//! If they were purged, a replica of a busy shard would need one snapshot after another. A hold is a lower bound for all purges. It ends
+//! when the transfer fails, when the replica catches up, stalls or is removed, with the leadership, or at the byte bound.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use throng_planted::planted;
+use throng_protocol::ids::ShardId;
+use throng_raft_store::Member;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::counters::Counters;
+use crate::limits::{CATCH_UP_ROUND, LOG_HOLD_PAUSE, SNAPSHOT_STALL_TIMEOUT};
+use crate::settings::CoreSettings;
+
+/// The holds on one replica's log.
+#[derive(Debug)]
+pub(crate) struct LogHolds {
+    shard: ShardId,
+    settings: watch::Receiver<CoreSettings>,
+    counters: Counters,
+    table: Mutex<Table>,
+    /// Notified when a hold becomes active or ends.
+    pub(super) changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// By a serial number. Each member has one transfer at a time.
+    holds: BTreeMap<u64, Hold>,
+    serial: u64,
+    /// The highest index whose purge was allowed.
+    purged: u64,
+    /// No hold begins before this time.
+    paused_until: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Hold {
+    member: u64,
+    /// The entries after this index are retained.
+    floor: u64,
+    phase: Phase,
+    exceeded: CancellationToken,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The receiver has not accepted the transfer yet.
+    Requested,
+    Sending,
+    /// The snapshot is installed. In each round the replica fetches the log as it was at the start of the round.
+    CatchingUp {
+        round: Option<(u64, Instant)>,
+        advanced: Instant,
+    },
+}
+
+/// A leader's view of replication.
+#[derive(Debug, Default)]
+pub(super) struct Replication {
+    pub last_log: u64,
+    /// The last stored index of each member; empty unless this replica leads.
+    pub matched: BTreeMap<u64, u64>,
+}
+
+/// The hold of a transfer. Dropping it ends the hold, unless the snapshot was installed.
+#[derive(Debug)]
+pub(super) struct LogHold {
+    holds: Arc<LogHolds>,
+    serial: u64,
+    /// Cancelled when the hold has exceeded its byte bound.
+    pub exceeded: CancellationToken,
+}
+
+impl LogHolds {
+    pub fn new(shard: ShardId, settings: watch::Receiver<CoreSettings>, counters: Counters) -> Arc<Self> {
+        Arc::new(Self {
+            shard,
+            settings,
+            counters,
+            table: Mutex::default(),
+            changed: Notify::new(),
+        })
+    }
+
+    /// Retains the entries after `floor` for a member; `None` if some of them are purged already.
+    pub(super) fn acquire(self: &Arc<Self>, member: u64, floor: u64) -> Option<LogHold> {
+        let mut table = self.table.lock();
+        if floor < table.purged {
+            return None;
+        }
+        table.serial += 1;
+        let (serial, exceeded) = (table.serial, CancellationToken::new());
+        let hold = Hold {
+            member,
+            floor,
+            phase: Phase::Requested,
+            exceeded: exceeded.clone(),
+        };
+        table.holds.insert(serial, hold);
+        Some(LogHold {
+            holds: Arc::clone(self),
+            serial,
+            exceeded,
+        })
+    }
+
+    /// Whether a hold has just exceeded its bound, so that no transfer should begin.
+    pub(super) fn is_paused(&self) -> bool {
+        let until = self.table.lock().paused_until;
+        until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Whether a replica is receiving a snapshot, or catching up after one.
+    pub(super) fn is_active(&self) -> bool {
+        let table = self.table.lock();
+        table.holds.values().any(|hold| hold.phase != Phase::Requested)
+    }
+
+    /// The index through which the log may be purged, at most `wanted`. No later hold begins below it.
+    pub(super) fn allow_purge(&self, wanted: u64) -> u64 {
+        if planted!("log_not_held") {
+            return wanted;
+        }
+        let mut table = self.table.lock();
+        let through = table.holds.values().map(|hold| hold.floor).fold(wanted, u64::min);
+        table.purged = table.purged.max(through);
+        through
+    }
+
+    /// Advances the active holds and ends those that are over. `excess` maps a size in bytes to the index through which the log must
+    /// be purged to fit into it.
+    pub(super) fn review(
+        &self,
+        replication: &Replication,
+        excess: impl Fn(u64) -> Option<u64>,
+        now: Instant,
+    ) {
+        let bytes_max = self.settings.borrow().storage.log_hold_max_bytes;
+        let excess = excess(bytes_max).unwrap_or(0);
+        let mut table = self.table.lock();
+        let Table {
+            holds, paused_until, ..
+        } = &mut *table;
+        holds.retain(|_, hold| {
+            if !hold.advance(replication, now) {
+                return false;
+            }
+            if hold.phase == Phase::Requested || excess <= hold.floor {
+                return true;
+            }
+            tracing::warn!(
+                shard = %self.shard,
+                node = %Member::of(hold.member).node,
+                bytes_max,
+                "a replica did not catch up within storage.log_hold_max_bytes, so its refill starts over: raise that setting on all \
+                 core nodes, or storage.snapshot_bytes_per_second on the receiving node"
+            );
+            self.counters.log_holds_exceeded.inc();
+            hold.exceeded.cancel();
+            *paused_until = Some(now + LOG_HOLD_PAUSE);
+            false
+        });
+    }
+}
+
+impl Hold {
+    /// Follows a replica that is catching up; returns whether the hold continues. Until the install, the transfer ends the hold.
+    fn advance(&mut self, replication: &Replication, now: Instant) -> bool {
+        let Phase::CatchingUp { round, advanced } = &mut self.phase else {
+            return true;
+        };
+        let Some(&matched) = replication.matched.get(&self.member) else {
+            return false;
+        };
+        if matched > self.floor {
+            (self.floor, *advanced) = (matched, now);
+        }
+        let (end, began) = *round.get_or_insert((replication.last_log, now));
+        if matched >= end {
+            *round = Some((replication.last_log, now));
+            return now - began > CATCH_UP_ROUND;
+        }
+        now - *advanced < SNAPSHOT_STALL_TIMEOUT
+    }
+}
+
+impl LogHold {
+    /// The receiver has accepted the transfer.
+    pub fn on_accepted(&self) {
+        self.enter(Phase::Sending);
+    }
+
+    /// The receiver has installed the snapshot: the hold continues until it has caught up.
+    pub fn on_installed(&self) {
+        self.enter(Phase::CatchingUp {
+            round: None,
+            advanced: Instant::now(),
+        });
+    }
+
+    fn enter(&self, phase: Phase) {
+        if let Some(hold) = self.holds.table.lock().holds.get_mut(&self.serial) {
+            hold.phase = phase;
+        }
+        self.holds.changed.notify_one();
+    }
+}
+
+impl Drop for LogHold {
+    fn drop(&mut self) {
+        let mut table = self.holds.table.lock();
+        let phase = table.holds.get(&self.serial).map(|hold| hold.phase);
+        if !matches!(phase, Some(Phase::CatchingUp { .. })) {
+            table.holds.remove(&self.serial);
+            self.holds.changed.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const MEMBER: u64 = 3;
+
+    fn holds() -> Arc<LogHolds> {
+        let (_, settings) = watch::channel(CoreSettings::default());
+        LogHolds::new(ShardId(101), settings, Counters::default())
+    }
+
+    /// Holds in which a member has installed a snapshot of index 100.
+    fn installed() -> (Arc<LogHolds>, Instant) {
+        let holds = holds();
+        holds.acquire(MEMBER, 100).unwrap().on_installed();
+        (holds, Instant::now())
+    }
+
+    fn at(matched: u64, last_log: u64) -> Replication {
+        Replication {
+            last_log,
+            matched: BTreeMap::from([(MEMBER, matched)]),
+        }
+    }
+
+    #[test]
+    fn a_hold_limits_purges_until_its_transfer_fails_and_none_begins_below_a_purge() {
+        let holds = holds();
+        let hold = holds.acquire(MEMBER, 100).unwrap();
+        assert!(!holds.is_active());
+        hold.on_accepted();
+        assert!(holds.is_active());
+        assert_eq!([holds.allow_purge(90), holds.allow_purge(500)], [90, 100]);
+        drop(hold);
+        assert_eq!(holds.allow_purge(500), 500);
+        assert!(holds.acquire(MEMBER, 499).is_none());
+    }
+
+    #[test]
+    fn a_hold_follows_the_replica_until_a_round_is_short() {
+        let (holds, start) = installed();
+        let review = |millis, replication| {
+            holds.review(&replication, |_| None, start + Duration::from_millis(millis));
+            holds.allow_purge(9_000)
+        };
+        assert_eq!(review(0, at(0, 5_000)), 100);
+        assert_eq!(review(8_000, at(3_000, 6_000)), 3_000);
+        assert_eq!(review(16_000, at(5_000, 7_000)), 5_000, "a long round");
+        assert_eq!(review(16_500, at(7_000, 9_000)), 9_000);
+    }
+
+    #[test]
+    fn a_hold_ends_when_the_replica_stalls_or_is_no_longer_replicated_to() {
+        let (holds, start) = installed();
+        holds.review(&at(100, 500), |_| None, start);
+        assert!(holds.is_active());
+        holds.review(&at(100, 500), |_| None, start + SNAPSHOT_STALL_TIMEOUT);
+        assert!(!holds.is_active());
+
+        let (holds, start) = installed();
+        holds.review(&Replication::default(), |_| None, start);
+        assert!(!holds.is_active());
+    }
+
+    #[test]
+    fn only_entries_after_the_floor_count_towards_the_byte_bound() {
+        let holds = holds();
+        let hold = holds.acquire(MEMBER, 100).unwrap();
+        hold.on_accepted();
+        holds.review(&at(0, 500), |_| Some(100), Instant::now());
+        assert!(!hold.exceeded.is_cancelled());
+        holds.review(&at(0, 500), |_| Some(101), Instant::now());
+        assert!(hold.exceeded.is_cancelled());
+        assert_eq!(holds.counters.log_holds_exceeded.get(), 1);
+        assert_eq!(holds.allow_purge(400), 400);
+    }
+}

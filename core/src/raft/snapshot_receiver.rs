@@ -1,0 +1,353 @@
+//! The receiving side of snapshot transfers: reordering, throttling and stall detection.
+//!
+//! Each transfer is a task that owns the node's [`Slot`], so the slot is freed however the transfer ends, and an install keeps it even
+//! if its sender is gone. The throttle delays acknowledgements, so it also applies to senders of older releases.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use throng_protocol::cluster::SnapshotProgress;
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_raft_store::types::Vote;
+use throng_raft_store::wire::RaftAnswer;
+use throng_raft_store::{SnapshotReceiver, StateReader};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::snapshot_slot::Slot;
+use super::{Leadership, Raft};
+use crate::limits::{
+    SNAPSHOT_CHUNKS_IN_FLIGHT, SNAPSHOT_INSTALL_STALL_TIMEOUT, SNAPSHOT_LEGACY_SPOOL_TIMEOUT,
+    SNAPSHOT_PIPELINE_SINCE, SNAPSHOT_SLOT_POLL, SNAPSHOT_SLOT_WAIT, SNAPSHOT_STALL_TIMEOUT,
+    SNAPSHOT_THROTTLE_BURST,
+};
+use crate::settings::CoreSettings;
+
+const NO_TRANSFER: &str = "no snapshot transfer is in progress";
+
+type Responder = oneshot::Sender<Result<RaftAnswer, String>>;
+
+/// The incoming snapshots of a node.
+pub(super) struct IncomingSnapshots {
+    slot: Arc<Mutex<Slot<Current>>>,
+    settings: watch::Receiver<CoreSettings>,
+}
+
+struct Current {
+    progress: SnapshotProgress,
+    /// The queue of the transfer's task; `None` once the transfer is aborted.
+    parts: Option<mpsc::Sender<(Part, Responder)>>,
+}
+
+/// A request that belongs to a transfer.
+pub(super) enum Part {
+    Chunk { offset: u64, bytes: Bytes },
+    End { raft: Raft, vote: Vote },
+}
+
+impl IncomingSnapshots {
+    pub fn new(settings: watch::Receiver<CoreSettings>) -> Self {
+        Self {
+            slot: Arc::new(Mutex::new(Slot::new())),
+            settings,
+        }
+    }
+
+    /// The transfer in progress.
+    pub fn progress(&self) -> Option<SnapshotProgress> {
+        let slot = self.slot.lock();
+        Some(SnapshotProgress {
+            waiting: u32::try_from(slot.waiting(Instant::now())).unwrap_or(u32::MAX),
+            ..slot.current.as_ref()?.progress
+        })
+    }
+
+    /// Aborts the transfer of a shard. An install that has begun continues.
+    pub fn abort(&self, shard: ShardId) {
+        if let Some(current) = &mut self.slot.lock().current
+            && current.progress.shard == shard
+        {
+            current.parts = None;
+        }
+    }
+
+    /// Begins a transfer, in place of an earlier one of the shard. Refuses it unless the shard's turn comes soon.
+    pub async fn begin(
+        &self,
+        from: NodeId,
+        version: u16,
+        reader: &StateReader,
+        leadership: watch::Receiver<Leadership>,
+    ) -> Result<RaftAnswer, String> {
+        let (shard, began) = (reader.shard(), Instant::now());
+        self.abort(shard);
+        let parts = loop {
+            if let Some(parts) = self.try_occupy(shard, from) {
+                break parts;
+            }
+            if began.elapsed() >= SNAPSHOT_SLOT_WAIT {
+                return Err("this node is receiving another snapshot".to_owned());
+            }
+            sleep(SNAPSHOT_SLOT_POLL).await;
+        };
+        let term = leadership.borrow().term;
+        let occupied = Occupied(Arc::clone(&self.slot));
+        let transfer = Transfer {
+            file: reader.receive_snapshot().map_err(|error| error.to_string())?,
+            occupied,
+            settings: self.settings.clone(),
+            from,
+            term,
+            leadership,
+            offset: 0,
+            early: BTreeMap::new(),
+            throttle: Throttle { due: began },
+        };
+        let first_timeout = match version >= SNAPSHOT_PIPELINE_SINCE {
+            true => SNAPSHOT_STALL_TIMEOUT,
+            false => SNAPSHOT_LEGACY_SPOOL_TIMEOUT,
+        };
+        tokio::spawn(async move {
+            if let Err(reason) = transfer.run(parts, first_timeout).await {
+                tracing::info!(%shard, %from, reason, "an incoming snapshot was abandoned");
+            }
+        });
+        Ok(RaftAnswer::SnapshotChunk)
+    }
+
+    fn try_occupy(&self, shard: ShardId, from: NodeId) -> Option<mpsc::Receiver<(Part, Responder)>> {
+        let mut slot = self.slot.lock();
+        if !slot.request(shard, Instant::now()) {
+            return None;
+        }
+        let (sender, parts) = mpsc::channel(SNAPSHOT_CHUNKS_IN_FLIGHT);
+        let progress = SnapshotProgress {
+            shard,
+            from,
+            received_bytes: 0,
+            total_bytes: None,
+            installing: false,
+            waiting: 0,
+        };
+        slot.current = Some(Current {
+            progress,
+            parts: Some(sender),
+        });
+        Some(parts)
+    }
+
+    /// Passes a request to its transfer, and waits for the response.
+    pub async fn forward(&self, shard: ShardId, from: NodeId, part: Part) -> Result<RaftAnswer, String> {
+        let parts = match &self.slot.lock().current {
+            Some(Current { progress, parts }) if (progress.shard, progress.from) == (shard, from) => {
+                parts.clone()
+            }
+            _ => None,
+        };
+        let (responder, response) = oneshot::channel();
+        let sent = parts.ok_or(NO_TRANSFER)?.send((part, responder)).await;
+        sent.map_err(|_| NO_TRANSFER)?;
+        response.await.map_err(|_| NO_TRANSFER)?
+    }
+}
+
+/// Frees the slot when it is dropped.
+struct Occupied(Arc<Mutex<Slot<Current>>>);
+
+impl Occupied {
+    fn update(&self, change: impl FnOnce(&mut SnapshotProgress)) {
+        if let Some(current) = &mut self.0.lock().current {
+            change(&mut current.progress);
+        }
+    }
+}
+
+impl Drop for Occupied {
+    fn drop(&mut self) {
+        self.0.lock().current = None;
+    }
+}
+
+struct Transfer {
+    file: SnapshotReceiver,
+    occupied: Occupied,
+    settings: watch::Receiver<CoreSettings>,
+    from: NodeId,
+    /// The term that the replica knew when the transfer began.
+    term: u64,
+    leadership: watch::Receiver<Leadership>,
+    /// The bytes written.
+    offset: u64,
+    /// Chunks that overtook an earlier one, by offset; at most [`SNAPSHOT_CHUNKS_IN_FLIGHT`].
+    early: BTreeMap<u64, (Bytes, Responder)>,
+    throttle: Throttle,
+}
+
+impl Transfer {
+    async fn run(
+        mut self,
+        mut parts: mpsc::Receiver<(Part, Responder)>,
+        mut limit: Duration,
+    ) -> Result<(), String> {
+        loop {
+            let (from, term) = (self.from, self.term);
+            let is_deposed =
+                move |now: &Leadership| now.term > term && now.leader.is_some_and(|leader| leader != from);
+            // The guard must not live across an await.
+            let deposed = async { self.leadership.wait_for(is_deposed).await.is_ok() };
+            let next = tokio::select! {
+                biased;
+                _ = deposed => return Err("its sender no longer leads, or its replica stopped".to_owned()),
+                next = timeout(limit, parts.recv()) => next,
+            };
+            let next = next.map_err(|_| "its sender stalled")?;
+            limit = SNAPSHOT_STALL_TIMEOUT;
+            match next.ok_or("it was superseded, or its replica stopped")? {
+                (Part::Chunk { offset, bytes }, responder) => self.on_chunk(offset, bytes, responder).await?,
+                (Part::End { raft, vote }, responder) => {
+                    drop(parts);
+                    let installed = self.install(raft, vote).await;
+                    let _ = responder.send(installed.clone());
+                    return installed.map(drop);
+                }
+            }
+        }
+    }
+
+    async fn on_chunk(&mut self, offset: u64, bytes: Bytes, responder: Responder) -> Result<(), String> {
+        if bytes.is_empty() {
+            let total = Some(offset).filter(|total| *total > 0);
+            self.occupied.update(|progress| progress.total_bytes = total);
+            let _ = responder.send(Ok(RaftAnswer::SnapshotChunk));
+            return Ok(());
+        }
+        if offset < self.offset || self.early.len() >= SNAPSHOT_CHUNKS_IN_FLIGHT {
+            return Err(format!("a chunk at offset {offset}, expected {}", self.offset));
+        }
+        self.early.insert(offset, (bytes, responder));
+        while let Some((bytes, responder)) = self.early.remove(&self.offset) {
+            let length = bytes.len() as u64;
+            let rate = self.settings.borrow().storage.snapshot_bytes_per_second;
+            let delay = self.throttle.delay(length, rate, Instant::now());
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            self.file.write(bytes).await.map_err(|error| error.to_string())?;
+            self.offset += length;
+            let received = self.offset;
+            self.occupied
+                .update(|progress| progress.received_bytes = received);
+            // Nobody waits for it if the sender has given up; the slot is then freed by the timeout or by the next attempt.
+            let _ = responder.send(Ok(RaftAnswer::SnapshotChunk));
+        }
+        Ok(())
+    }
+
+    /// Verifies and installs the snapshot, for as long as that makes progress.
+    async fn install(self, raft: Raft, vote: Vote) -> Result<RaftAnswer, String> {
+        let Self { file, occupied, .. } = self;
+        occupied.update(|progress| progress.installing = true);
+        let steps = file.install_steps();
+        let mut install = std::pin::pin!(async {
+            let snapshot = file.finish().await.map_err(|error| error.to_string())?;
+            let installed = raft.install_full_snapshot(vote, snapshot).await;
+            let vote = installed.map_err(|error| error.to_string())?.vote;
+            Ok::<_, String>(RaftAnswer::SnapshotInstalled { vote })
+        });
+        loop {
+            let before = steps.count();
+            match timeout(SNAPSHOT_INSTALL_STALL_TIMEOUT, &mut install).await {
+                Ok(installed) => return installed,
+                Err(_) if steps.count() == before => return Err("its install stalled".to_owned()),
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+/// A rate limiter by virtual scheduling (GCRA).
+struct Throttle {
+    /// The time at which the bytes so far are within the rate.
+    due: Instant,
+}
+
+impl Throttle {
+    fn delay(&mut self, bytes: u64, per_second: u64, now: Instant) -> Duration {
+        let cost = Duration::from_nanos(bytes.saturating_mul(1_000_000_000) / per_second.max(1));
+        self.due = self.due.max(now) + cost;
+        (self.due - now).saturating_sub(SNAPSHOT_THROTTLE_BURST)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::placement::Plane;
+    use throng_raft_store::{NodeStore, Notice, Observer, StoreOptions};
+
+    use super::*;
+
+    const FROM: NodeId = NodeId(1);
+
+    struct Unobserved;
+
+    impl Observer for Unobserved {
+        fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
+        fn installed(&self, _: ShardId, _: u64) {}
+    }
+
+    #[test]
+    fn the_throttle_keeps_the_rate_and_saves_nothing_up() {
+        let start = Instant::now();
+        let (mut throttle, mut now) = (Throttle { due: start }, start);
+        for _ in 0..1_000 {
+            now += throttle.delay(1_000, 100_000, now);
+        }
+        assert_eq!(now - start + SNAPSHOT_THROTTLE_BURST, Duration::from_secs(10));
+        let delay = throttle.delay(100_000, 100_000, now + Duration::from_secs(60));
+        assert_eq!(delay + SNAPSHOT_THROTTLE_BURST, Duration::from_secs(1));
+    }
+
+    #[tokio::test]
+    async fn chunks_are_reordered_and_a_stalled_sender_loses_the_slot() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let store = NodeStore::open(dir.path(), &StoreOptions { map_bytes: 1 << 24 }).unwrap();
+        let open = |shard| store.shard(ShardId(shard), Plane::Message, Arc::new(Unobserved));
+        let (first, second) = (open(101).await.unwrap(), open(102).await.unwrap());
+        tokio::time::pause();
+        let incoming = IncomingSnapshots::new(watch::channel(CoreSettings::default()).1);
+        let chunk = |offset| {
+            let bytes = Bytes::from_static(b"four");
+            incoming.forward(ShardId(101), FROM, Part::Chunk { offset, bytes })
+        };
+        let version = SNAPSHOT_PIPELINE_SINCE;
+        let (leader, leadership) = watch::channel(Leadership::default());
+        incoming
+            .begin(FROM, version, &first.reader, leadership.clone())
+            .await
+            .unwrap();
+        let (late, early) = futures_util::future::join(chunk(4), chunk(0)).await;
+        assert!(late.is_ok() && early.is_ok());
+        assert_eq!(incoming.progress().unwrap().received_bytes, 8);
+
+        let stalled = Instant::now();
+        while incoming
+            .begin(FROM, version, &second.reader, leadership.clone())
+            .await
+            .is_err()
+        {
+            assert!(stalled.elapsed() < 2 * SNAPSHOT_STALL_TIMEOUT);
+        }
+        assert!(stalled.elapsed() > SNAPSHOT_STALL_TIMEOUT / 2);
+        assert_eq!(incoming.progress().unwrap().shard, ShardId(102));
+        assert!(chunk(8).await.is_err());
+
+        leader.send_modify(|known| (known.leader, known.term) = (Some(NodeId(2)), 1));
+        let begun = incoming
+            .begin(NodeId(2), version, &first.reader, leadership)
+            .await;
+        assert!(begun.is_ok(), "a deposed sender loses the slot at once");
+    }
+}

@@ -1,0 +1,180 @@
+//! The sending side of a snapshot transfer: begin, a sliding window of chunks, end.
+//!
+//! An empty chunk is a keepalive. Peers from wire version 11 on read its offset as the size of the snapshot, reorder chunks, and detect
+//! a stalled install themselves. Older ones get one chunk at a time, because a lane runs its requests concurrently.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use throng_protocol::ids::ShardId;
+use throng_raft_store::types::{Snapshot, Vote};
+use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
+use throng_raft_store::{Member, SnapshotData, SpooledSnapshot};
+use tokio::time::{sleep, timeout};
+
+use super::lanes::SNAPSHOT_LANE;
+use super::log_hold::LogHolds;
+use super::transport::Transport;
+use crate::limits::{
+    SNAPSHOT_CHUNKS_IN_FLIGHT, SNAPSHOT_KEEPALIVE, SNAPSHOT_LEGACY_INSTALL_TIMEOUT, SNAPSHOT_PIPELINE_SINCE,
+    SNAPSHOT_STALL_TIMEOUT,
+};
+
+/// The deadline of calls that are ended by stall detection instead.
+const NO_DEADLINE: Duration = Duration::from_secs(30 * 24 * 3_600);
+
+/// Sends snapshots of one shard to one member.
+#[derive(Debug)]
+pub(super) struct SnapshotSender<T> {
+    shard: ShardId,
+    target: Member,
+    transport: T,
+    holds: Arc<LogHolds>,
+    /// Whether the member responded to the last attempt.
+    is_responding: bool,
+}
+
+impl<T: Transport> SnapshotSender<T> {
+    pub fn new(shard: ShardId, target: Member, transport: T, holds: Arc<LogHolds>) -> Self {
+        Self {
+            shard,
+            target,
+            transport,
+            holds,
+            is_responding: false,
+        }
+    }
+
+    /// Makes one attempt, and returns the receiver's vote.
+    pub async fn send(&mut self, vote: Vote, snapshot: Snapshot) -> Result<Vote, String> {
+        if self.holds.is_paused() {
+            return Err("the last transfer exceeded the bound of the log hold".to_owned());
+        }
+        // openraft resumes replication at this index, even if the spooled state is newer.
+        let floor = snapshot.meta.last_log_id.map_or(0, |last| last.index);
+        let member = self.target.id();
+        // The log is held while the request waits for its turn, but not for a node that is down.
+        let early = match self.is_responding {
+            true => self.holds.acquire(member, floor),
+            false => None,
+        };
+        // Before spooling: a node that is down or busy must not cost a copy of the state for every attempt.
+        let begun = self.call(RaftBody::SnapshotBegin, SNAPSHOT_STALL_TIMEOUT).await;
+        self.is_responding = begun.is_ok();
+        accepted(begun?)?;
+        let hold = early.or_else(|| self.holds.acquire(member, floor));
+        let hold = hold.ok_or("the entries after the snapshot were purged")?;
+        hold.on_accepted();
+        let transfer = self.transfer(vote, snapshot.snapshot);
+        let vote = tokio::select! {
+            biased;
+            () = hold.exceeded.cancelled() => Err("the log hold exceeded its bound".to_owned()),
+            sent = transfer => sent,
+        };
+        match &vote {
+            Ok(_) => hold.on_installed(),
+            Err(reason) => {
+                tracing::info!(shard = %self.shard, node = %self.target.node, reason, "a snapshot transfer failed; retrying");
+            }
+        }
+        vote
+    }
+
+    async fn transfer(&self, vote: Vote, data: SnapshotData) -> Result<Vote, String> {
+        let version = self.transport.wire_version(self.target.node, SNAPSHOT_LANE);
+        let version = timeout(SNAPSHOT_STALL_TIMEOUT, version).await.ok().flatten();
+        let is_pipelined = version.ok_or("the connection was lost")? >= SNAPSHOT_PIPELINE_SINCE;
+        let spooled = self.spool(data).await?;
+        let end = RaftBody::SnapshotEnd { vote };
+        let answer = if is_pipelined {
+            self.chunk(spooled.bytes(), Bytes::new(), SNAPSHOT_STALL_TIMEOUT)
+                .await?;
+            self.stream(spooled, SNAPSHOT_CHUNKS_IN_FLIGHT).await?;
+            tokio::select! {
+                biased;
+                answer = self.call(end, NO_DEADLINE) => answer?,
+                reason = self.unresponsive() => return Err(reason),
+            }
+        } else {
+            self.stream(spooled, 1).await?;
+            self.call(end, SNAPSHOT_LEGACY_INSTALL_TIMEOUT).await?
+        };
+        match answer {
+            RaftAnswer::SnapshotInstalled { vote } => Ok(vote),
+            other => Err(reason(other)),
+        }
+    }
+
+    /// Writes the state to a temporary file, and keeps the receiver's slot meanwhile.
+    async fn spool(&self, data: SnapshotData) -> Result<SpooledSnapshot, String> {
+        let mut spooling = std::pin::pin!(data.spool());
+        loop {
+            match timeout(SNAPSHOT_KEEPALIVE, &mut spooling).await {
+                Ok(spooled) => return spooled.map_err(|error| error.to_string()),
+                Err(_) => self.chunk(0, Bytes::new(), SNAPSHOT_STALL_TIMEOUT).await?,
+            }
+        }
+    }
+
+    /// Sends all chunks, at most `window` at a time.
+    async fn stream(&self, spooled: SpooledSnapshot, window: usize) -> Result<(), String> {
+        let (mut chunks, mut offset) = (spooled.chunks(), 0);
+        let mut in_flight = FuturesUnordered::new();
+        loop {
+            while in_flight.len() < window
+                && let Some(bytes) = chunks.next().await.map_err(|error| error.to_string())?
+            {
+                let length = bytes.len() as u64;
+                in_flight.push(self.chunk(offset, bytes, NO_DEADLINE));
+                offset += length;
+            }
+            match timeout(SNAPSHOT_STALL_TIMEOUT, in_flight.next()).await {
+                Ok(Some(acknowledged)) => acknowledged?,
+                Ok(None) => return Ok(()),
+                Err(_) => return Err("the receiver stopped acknowledging chunks".to_owned()),
+            }
+        }
+    }
+
+    /// Probes the receiver until it fails to respond.
+    async fn unresponsive(&self) -> String {
+        loop {
+            sleep(SNAPSHOT_KEEPALIVE).await;
+            if let Err(reason) = self.call(RaftBody::Look, SNAPSHOT_STALL_TIMEOUT).await {
+                return reason;
+            }
+        }
+    }
+
+    async fn chunk(&self, offset: u64, bytes: Bytes, limit: Duration) -> Result<(), String> {
+        accepted(
+            self.call(RaftBody::SnapshotChunk { offset, bytes }, limit)
+                .await?,
+        )
+    }
+
+    async fn call(&self, body: RaftBody, limit: Duration) -> Result<RaftAnswer, String> {
+        let (shard, node, life) = (self.shard, self.target.node, self.target.life);
+        let request = RaftRequest { shard, life, body }.encode();
+        let answer = self.transport.send(node, SNAPSHOT_LANE, request, limit).await;
+        let answer = answer.map_err(|error| format!("no response: {error:?}"))?;
+        RaftAnswer::decode(&answer).map_err(|error| error.to_string())
+    }
+}
+
+fn accepted(answer: RaftAnswer) -> Result<(), String> {
+    match answer {
+        RaftAnswer::SnapshotChunk => Ok(()),
+        other => Err(reason(other)),
+    }
+}
+
+fn reason(answer: RaftAnswer) -> String {
+    match answer {
+        RaftAnswer::Failed(reason) => reason,
+        other => format!("unexpected response from the peer: {other:?}"),
+    }
+}

@@ -1,0 +1,277 @@
+//! Refilling a replica by snapshot: the log hold, its bound, the receiver's slot and the throttle.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use throng_core::{CoreNode, CoreParts, CoreSettings, Progress, SystemClock};
+use throng_protocol::cluster::{
+    ChannelInfo, ErasurePhase, ErasureReply, ErasureRequest, Grant, PeerId, Reply, Request, SnapshotProgress,
+};
+use throng_raft_store::{NodeStore, StoreOptions};
+use throng_transport::{ClusterEndpoint, ClusterTls};
+use tokio::net::TcpListener;
+use tokio::time::{Instant, interval};
+
+use crate::support::{
+    PATIENCE, TestCluster, TestPeer, app, counted, metric, moment, until, until_async, user,
+};
+
+const LEADER: usize = 0;
+const EMPTIED: usize = 2;
+/// Concurrent senders, enough to keep the rate at any plausible latency.
+const SENDERS: u32 = 50;
+
+/// A cluster with one large channel, whose shard [`LEADER`] leads.
+struct Town {
+    cluster: TestCluster,
+    settings: CoreSettings,
+    edge: TestPeer,
+    hall: ChannelInfo,
+    grant: Grant,
+}
+
+/// Starts a node whose background tasks poll often.
+async fn start_node(cluster: &mut TestCluster, place: usize, settings: &CoreSettings) {
+    let config = cluster.configs[place].clone();
+    let tls = ClusterTls::load(&config.tls.ca, &config.tls.cert, &config.tls.key, &config.cluster).unwrap();
+    let mut endpoint = None;
+    until("the address is free", || {
+        endpoint = ClusterEndpoint::bind(config.listen, &tls).ok();
+        endpoint.is_some()
+    })
+    .await;
+    let parts = CoreParts {
+        clock: Arc::new(SystemClock),
+        store: NodeStore::open(&cluster.store(place), &StoreOptions { map_bytes: 1 << 35 }).unwrap(),
+        endpoint: endpoint.unwrap(),
+        observe: Some(TcpListener::bind("127.0.0.1:0").await.unwrap()),
+        sweep_every: Duration::from_millis(100),
+    };
+    let node = CoreNode::start_on_with_settings(config, settings.clone(), parts).await;
+    cluster.nodes[place] = Some(node.unwrap());
+}
+
+impl Town {
+    async fn start(megabytes: u64, change: impl FnOnce(&mut CoreSettings)) -> Self {
+        let mut cluster = TestCluster::prepare();
+        let mut settings = cluster.configs[0].settings();
+        change(&mut settings);
+        for place in 0..3 {
+            start_node(&mut cluster, place, &settings).await;
+        }
+        cluster.ready().await;
+        let edge = cluster.edge();
+        let ann = edge.create_group("town", "ann").await;
+        let hall = edge.create_channel("town", "hall", ann).await;
+        let grant = edge.grant("town", "ann", ann).await.unwrap();
+        cluster.lead(LEADER, hall.shard).await;
+        let town = Self {
+            cluster,
+            settings,
+            edge,
+            hall,
+            grant,
+        };
+        town.fill(1, megabytes).await;
+        town
+    }
+
+    async fn fill(&self, first_id: u64, megabytes: u64) {
+        let body = "x".repeat(100_000);
+        for id in first_id..first_id + megabytes * 10 {
+            self.edge
+                .append(&self.hall, &self.grant, id, &body)
+                .await
+                .unwrap();
+        }
+    }
+
+    fn progress(&self, place: usize) -> Progress {
+        let all = self.cluster.node(place).progress();
+        *all.iter().find(|of| of.shard == self.hall.shard).unwrap()
+    }
+
+    fn applied(&self) -> u64 {
+        self.cluster.applied(LEADER, self.hall.shard)
+    }
+
+    async fn purged(&self, place: usize, index: u64) {
+        until("the log is purged", || self.progress(place).purged >= index).await;
+    }
+
+    async fn empty(&mut self) {
+        self.cluster.kill(EMPTIED).await;
+        std::fs::remove_dir_all(self.cluster.closed_store(EMPTIED).await).unwrap();
+        start_node(&mut self.cluster, EMPTIED, &self.settings).await;
+    }
+
+    fn reload(&self) {
+        for node in self.cluster.nodes.iter().flatten() {
+            node.reload(&self.settings, &self.cluster.configs[0].peers)
+                .unwrap();
+        }
+    }
+
+    /// Waits until the transfer of the channel's shard meets a condition.
+    async fn transfer(&self, holds: impl Fn(&SnapshotProgress) -> bool) -> SnapshotProgress {
+        let mut seen = None;
+        until("the transfer advances", || {
+            let current = self.cluster.node(EMPTIED).status().snapshot;
+            seen = current.filter(|transfer| transfer.shard == self.hall.shard && holds(transfer));
+            seen.is_some()
+        })
+        .await;
+        seen.unwrap()
+    }
+}
+
+/// Sends small messages at a rate, for ever.
+async fn load(edge: TestPeer, hall: ChannelInfo, grant: Grant, per_second: u32) {
+    let (edge, hall, grant) = (&edge, &hall, &grant);
+    let sender = |number: u32| async move {
+        let mut ticks = interval(Duration::from_secs(1) * SENDERS / per_second);
+        for count in 0..u64::from(u32::MAX) {
+            ticks.tick().await;
+            let id = (u64::from(number) << 32) + count;
+            edge.append(hall, grant, id, "hello").await.unwrap();
+        }
+    };
+    join_all((1..=SENDERS).map(sender)).await;
+}
+
+fn variable(name: &str, default: u32) -> u32 {
+    std::env::var(name).map_or(default, |value| value.parse().unwrap())
+}
+
+/// `.ci/release refill` runs it at full scale.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
+    let megabytes = u64::from(variable("THRONG_REFILL_MEGABYTES", 3));
+    let throttle = u64::from(variable("THRONG_REFILL_BYTES_PER_SECOND", 1_000_000));
+    let every = u64::from(variable("THRONG_REFILL_SNAPSHOT_EVERY", 100));
+    let rate = variable("THRONG_REFILL_MESSAGES_PER_SECOND", 200);
+    let mut town = Town::start(megabytes, |settings| {
+        (settings.storage.snapshot_every, settings.storage.log_keep) = (every, every);
+        settings.storage.snapshot_bytes_per_second = throttle;
+    })
+    .await;
+    let load = load(town.edge.clone(), town.hall.clone(), town.grant.clone(), rate);
+    let refill = async {
+        town.purged(LEADER, town.applied()).await;
+        town.empty().await;
+        let (began, before) = (Instant::now(), town.applied());
+        let transfer_time = Duration::from_millis(megabytes * 1_000_000_000 / throttle);
+        let node = town.cluster.node(EMPTIED);
+        let observe = node.observe_address().unwrap();
+        loop {
+            let is_ready = node.unready().is_empty();
+            let installed = metric(observe, "throng_core_snapshots_installed_total").await;
+            assert!(installed <= 1, "the replica needed a second snapshot");
+            if is_ready && installed == 1 {
+                break;
+            }
+            assert!(
+                began.elapsed() < PATIENCE + 4 * transfer_time,
+                "{:?}",
+                node.unready()
+            );
+            moment().await;
+        }
+        assert!(
+            began.elapsed() > transfer_time * 9 / 10,
+            "the transfer is throttled"
+        );
+        assert!(town.applied() > before + 2 * every, "the shard was busy");
+        let snapshot = town.progress(EMPTIED).installed;
+        // The hold has ended, and without the third node a commit needs the refilled one's vote.
+        town.purged(LEADER, town.applied() - every).await;
+        town.cluster.kill(1).await;
+        let applied = town.applied();
+        until("the shard commits", || town.applied() > applied + every).await;
+        assert_eq!(town.progress(EMPTIED).installed, snapshot, "a second snapshot");
+    };
+    tokio::select! {
+        () = load => panic!("the load has ended"),
+        () = refill => {}
+    }
+}
+
+async fn erasure_phase(admin: &TestPeer) -> ErasurePhase {
+    let status = Request::Erasure(ErasureRequest::Status {
+        app: app(),
+        user: user("bob"),
+    });
+    match admin.ask(&status).await {
+        Ok(Reply::Erasure(ErasureReply::Status(status))) => status.phase,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_either_side() {
+    let mut town = Town::start(5, |settings| {
+        settings.storage.log_max_age_seconds = 1;
+        settings.storage.snapshot_bytes_per_second = 256 * 1024;
+    })
+    .await;
+    let (admin, shard) = (town.cluster.peer(PeerId::Admin), town.hall.shard);
+    let erase = Request::Erasure(ErasureRequest::Begin {
+        app: app(),
+        user: user("bob"),
+        number: Some(town.edge.create_group("village", "bob").await),
+        messages: true,
+    });
+    town.purged(LEADER, town.applied()).await;
+    town.empty().await;
+    town.transfer(|transfer| transfer.total_bytes > Some(5_000_000))
+        .await;
+
+    town.fill(1_000, 2).await;
+    let held = town.applied();
+    admin.ask(&erase).await.unwrap();
+    until_async("the erasure scrubs", async || {
+        erasure_phase(&admin).await >= ErasurePhase::Scrubbing
+    })
+    .await;
+    town.purged(1, held).await;
+    let before = town.transfer(|_| true).await.received_bytes;
+    town.transfer(|transfer| transfer.received_bytes > before + 256 * 1024)
+        .await;
+    assert!(
+        town.progress(LEADER).purged <= held - 20,
+        "only the follower compacts"
+    );
+    assert_eq!(erasure_phase(&admin).await, ErasurePhase::Scrubbing);
+
+    town.settings.storage.log_hold_max_bytes = 1 << 20;
+    town.reload();
+    let observe = town.cluster.node(LEADER).observe_address().unwrap();
+    counted(observe, "throng_core_log_holds_exceeded_total").await;
+    town.purged(LEADER, held).await;
+    until_async("the erasure is done", async || {
+        erasure_phase(&admin).await == ErasurePhase::Done
+    })
+    .await;
+
+    // The sender loses its leadership: its hold ends, and the next leader gets the slot.
+    town.transfer(|transfer| transfer.total_bytes > Some(7_000_000))
+        .await;
+    town.cluster.lead(1, shard).await;
+    let next = town.cluster.configs[1].id;
+    town.transfer(|transfer| transfer.from == next).await;
+    town.edge
+        .append(&town.hall, &town.grant, 2_000, "last")
+        .await
+        .unwrap();
+    let last = town.cluster.applied(1, shard);
+    town.cluster.kill(EMPTIED).await;
+    town.purged(LEADER, last).await;
+    town.purged(1, last).await;
+
+    // By now every shard needs a snapshot.
+    town.settings.storage.snapshot_bytes_per_second = 1 << 30;
+    town.cluster.closed_store(EMPTIED).await;
+    start_node(&mut town.cluster, EMPTIED, &town.settings).await;
+    town.cluster.ready().await;
+}
