@@ -4,11 +4,13 @@ mod change;
 mod file;
 mod spare;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use futures_util::future::join_all;
 use serde::Serialize;
-use throng_protocol::cluster::{ClusterNodes, NodeStanding};
+use throng_protocol::cluster::{ClusterNodes, NodeStanding, SnapshotProgress};
 use throng_protocol::ids::NodeId;
 
 use self::change::Change;
@@ -190,15 +192,41 @@ fn progress(node: &NodeStanding, shards: u32) -> String {
 async fn list(args: ListArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let seen = admin.core_nodes().await?;
-    match args.json {
-        true => tell::say(serde_json::to_string(&Report::of(&seen)).unwrap_or_default()),
-        false => seen
-            .nodes
-            .iter()
-            .for_each(|node| tell::say(line(node, seen.shards))),
+    let snapshots = incoming_snapshots(&admin, &seen).await;
+    if args.json {
+        tell::say(serde_json::to_string(&Report::of(&seen, &snapshots)).unwrap_or_default());
+    } else {
+        for node in &seen.nodes {
+            let snapshot = snapshots.get(&node.node).map(snapshot_text);
+            tell::say(line(node, seen.shards) + snapshot.as_deref().unwrap_or_default());
+        }
     }
     let is_whole = seen.changing().next().is_none() && seen.nodes.iter().all(|node| node.answers);
     Ok(if is_whole { Exit::Holds } else { Exit::Broken })
+}
+
+/// The snapshot that each responding node is receiving.
+async fn incoming_snapshots(admin: &Admin, seen: &ClusterNodes) -> BTreeMap<NodeId, SnapshotProgress> {
+    let responding = seen.nodes.iter().filter(|node| node.answers);
+    let statuses = join_all(responding.map(|node| admin.status(node.node))).await;
+    let statuses = statuses.into_iter().flatten();
+    statuses
+        .filter_map(|status| Some((status.node, status.snapshot?)))
+        .collect()
+}
+
+fn snapshot_text(snapshot: &SnapshotProgress) -> String {
+    let SnapshotProgress {
+        shard, from, waiting, ..
+    } = snapshot;
+    let megabytes = |bytes: u64| format!("{}.{}", bytes / 1_000_000, bytes / 100_000 % 10);
+    let received = megabytes(snapshot.received_bytes);
+    let state = match snapshot.total_bytes {
+        _ if snapshot.installing => format!("installing {received} MB"),
+        Some(total) => format!("{received} of {} MB", megabytes(total)),
+        None => format!("{received} MB so far"),
+    };
+    format!("; snapshot of shard {shard} from core-{from}: {state}, {waiting} more queued")
 }
 
 fn line(node: &NodeStanding, shards: u32) -> String {
@@ -309,16 +337,37 @@ struct NodeReport {
     /// In how many shards it has a vote.
     votes: u32,
     leads: u32,
+    /// The snapshot that it is receiving.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshot: Option<SnapshotReport>,
+}
+
+#[derive(Debug, Serialize)]
+struct SnapshotReport {
+    shard: u32,
+    from: String,
+    received_bytes: u64,
+    total_bytes: Option<u64>,
+    installing: bool,
+    waiting: u32,
 }
 
 impl Report {
-    fn of(seen: &ClusterNodes) -> Self {
+    fn of(seen: &ClusterNodes, snapshots: &BTreeMap<NodeId, SnapshotProgress>) -> Self {
         let node = |node: &NodeStanding| NodeReport {
             id: format!("core-{}", node.node),
             address: node.address.clone(),
             answers: node.answers,
             votes: node.votes,
             leads: node.leads,
+            snapshot: snapshots.get(&node.node).map(|snapshot| SnapshotReport {
+                shard: snapshot.shard.0,
+                from: format!("core-{}", snapshot.from),
+                received_bytes: snapshot.received_bytes,
+                total_bytes: snapshot.total_bytes,
+                installing: snapshot.installing,
+                waiting: snapshot.waiting,
+            }),
         };
         Self {
             shards: seen.shards,
@@ -373,6 +422,27 @@ mod tests {
         for (node, text) in lines {
             assert_eq!(line(&node, 15), text);
         }
+    }
+
+    #[test]
+    fn an_incoming_snapshot_is_shown_in_text_and_json() {
+        let snapshot = SnapshotProgress {
+            shard: throng_protocol::ids::ShardId(101),
+            from: NodeId(1),
+            received_bytes: 120_500_000,
+            total_bytes: Some(500_000_000),
+            installing: false,
+            waiting: 3,
+        };
+        assert_eq!(
+            snapshot_text(&snapshot),
+            "; snapshot of shard 101 from core-1: 120.5 of 500.0 MB, 3 more queued"
+        );
+        let nodes = seen(vec![node(1, true, 15, true), node(4, true, 3, true)]);
+        let report = Report::of(&nodes, &BTreeMap::from([(NodeId(4), snapshot)]));
+        let report = serde_json::to_value(report).unwrap();
+        assert!(report["nodes"][0].get("snapshot").is_none());
+        assert_eq!(report["nodes"][1]["snapshot"]["received_bytes"], 120_500_000);
     }
 
     #[test]
