@@ -29,6 +29,8 @@ pub(crate) struct Counters {
     pub fences_pending: Counter,
     /// Outbox records delivered.
     pub outbox_sent: Counter,
+    /// Requests that carried outbox records, including failed ones.
+    pub outbox_round_trips: Counter,
     /// Pages and stretches of logs read for edges and back ends.
     pub pages_read: Counter,
     /// Bytes of their entries.

@@ -93,7 +93,9 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         Request::Node(NodeRequest::Leads) => !matches!(peer, PeerId::Core(_)),
         // Core nodes and edges compare their clocks.
         Request::Node(NodeRequest::Clock) => peer != PeerId::Admin,
-        Request::Node(NodeRequest::Deliver { .. } | NodeRequest::LeaseNumbers { .. }) => {
+        Request::Node(
+            NodeRequest::Deliver { .. } | NodeRequest::DeliverBatch { .. } | NodeRequest::LeaseNumbers { .. },
+        ) => {
             matches!(peer, PeerId::Core(_))
         }
         request => !matches!(peer, PeerId::Edge(_)) || is_for_users(request),
@@ -301,7 +303,10 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
 pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
     match request {
         Request::Node(
-            request @ (NodeRequest::Deliver { .. } | NodeRequest::LeaseNumbers { .. } | NodeRequest::Clock),
+            request @ (NodeRequest::Deliver { .. }
+            | NodeRequest::DeliverBatch { .. }
+            | NodeRequest::LeaseNumbers { .. }
+            | NodeRequest::Clock),
         ) => node::execute(ctx, request).await,
         Request::Group {
             app,

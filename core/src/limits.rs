@@ -215,8 +215,14 @@ pub const TOKEN_CLAIM_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Most sign-outs that are looked up in one read, during which the shard applies nothing, or sent in one frame of 16 KB.
 pub const SIGN_OUTS_BATCH: usize = 1_000;
 
-/// Outbox records read at a time.
-pub const OUTBOX_BATCH: usize = 64;
+/// Outbox records read at a time, and sent in one request. Half of the smallest commit queue, which the target's messages share.
+pub const OUTBOX_BATCH: usize = 128;
+
+/// Most bytes of outbox records in one request, unless it has only one record. Far below the frame limit of the cluster wire.
+pub const OUTBOX_BATCH_BYTES_MAX: usize = 128 * 1024;
+
+/// Outbox records sent per acknowledgement below cluster version 3, where each takes a round trip.
+pub const OUTBOX_UNBATCHED_MAX: usize = 64;
 
 /// Outboxes of one shard: one per target shard, far below this.
 pub const OUTBOX_TARGETS_MAX: usize = 1_024;

@@ -372,6 +372,9 @@ pub struct MemberInfo {
     pub muted_until: u64,
     /// The member's roles, in the order of their names.
     pub roles: Vec<RoleId>,
+    /// When the membership began, Unix milliseconds; 0 for the group's creator and for one from before cluster version 2.
+    #[serde(with = "encoding::Since::<3>")]
+    pub joined_at_ms: u64,
 }
 
 /// A channel of a group as its management knows it.

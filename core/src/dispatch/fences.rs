@@ -9,7 +9,7 @@ use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANN
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, ShardId, UserId, UserNumber};
 use throng_protocol::model::Level;
-use throng_state::command::{Command, ManagementCommand, RoleChange, SetRetention};
+use throng_state::command::{Command, ManagementCommand, RemoveMembers, RoleChange, SetRetention};
 use throng_state::{Outgoing, Reply as StateReply, query};
 
 use super::upgrade::settled_level;
@@ -38,12 +38,7 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
         }
     );
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    if matches!(request, FenceRequest::SetListInterval { .. }) {
-        replica.linearize().await?;
-        if !settled_level(ctx, &replica, Level::stores_list_intervals)?.stores_list_intervals() {
-            return Err(interval_needs_upgrade());
-        }
-    }
+    check_level(ctx, &replica, &request).await?;
     let command = command(app.clone(), group.clone(), request, ctx.cluster.now_ms());
     let permit = match takes_epoch {
         true => super::incarnation::permit_deletion(ctx, &replica, &app, &group).await?,
@@ -51,23 +46,57 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
     };
     let applied = replica.propose(Command::Management(command)).await?;
     drop(permit);
-    let (version, waits) = match applied {
-        StateReply::Fenced {
+    let (version, mut waits, removed) = match applied {
+        StateReply::Fenced { version, sent, .. } => (version, sent, None),
+        StateReply::Removed {
+            removed,
             version,
-            changed: true,
             sent,
-        } if !sent.is_empty() => (version, sent),
-        // Either a repeat, whose records may still wait, or a change that no shard has to hear of, such as an added
-        // permission. The answer covers everything up to this version, so earlier losses must have been taken too.
-        StateReply::Fenced { version, .. } => {
-            let waits = replica.read(|view| query::fence_waits(view, &app, &group, version))?;
-            (version, waits)
-        }
+        } => (version, sent, Some(removed)),
         other => return Err(unexpected(&other)),
     };
+    // Either a repeat, whose records may still wait, or a change that no shard has to hear of, such as an added
+    // permission. The answer covers everything up to this version, so earlier losses must have been taken too.
+    if waits.is_empty() {
+        waits = replica.read(|view| query::fence_waits(view, &app, &group, version))?;
+    }
     let late = await_acks(&replica, waits).await?;
     list_notifier::notify(ctx, &app, &affected_users);
-    answer(ctx, &replica, &app, &group, version, of_member, &late)
+    let (pending, more) = late_channels(ctx, &replica, &app, &group, of_member, &late)?;
+    Ok(match removed {
+        Some(removed) => Reply::Removed {
+            removed,
+            version,
+            pending,
+            more,
+        },
+        None => Reply::Fenced {
+            version,
+            pending,
+            more,
+        },
+    })
+}
+
+/// Refuses a request that the shard's cluster version lacks.
+async fn check_level(ctx: &Context, replica: &Replica, request: &FenceRequest) -> Result<(), Refusal> {
+    let (supports, refusal): (fn(Level) -> bool, Refusal) = match request {
+        FenceRequest::SetListInterval { .. } => (Level::stores_list_intervals, interval_needs_upgrade()),
+        FenceRequest::Remove { .. } => (Level::removes_in_bulk, removal_needs_upgrade()),
+        _ => return Ok(()),
+    };
+    replica.linearize().await?;
+    match supports(settled_level(ctx, replica, supports)?) {
+        true => Ok(()),
+        false => Err(refusal),
+    }
+}
+
+/// The refusal of a bulk removal below cluster version 3.
+pub(super) fn removal_needs_upgrade() -> Refusal {
+    let text =
+        "bulk removal needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
+    refused(Code::NotSupported, text)
 }
 
 /// The refusal of a list update interval below cluster version 3.
@@ -82,6 +111,7 @@ fn affected_users(request: &FenceRequest) -> Vec<(UserId, UserNumber)> {
         FenceRequest::Kick { user, number, .. } | FenceRequest::AssignRoles { user, number, .. } => {
             vec![(user.clone(), *number)]
         }
+        FenceRequest::Remove { members, .. } => members.clone(),
         FenceRequest::ChangeAccess { change, .. } => match change {
             AccessChange::LetIn { members, .. } | AccessChange::Fill { members, .. } => members.clone(),
             AccessChange::PutOut { user, number, .. } | AccessChange::TakeOut { user, number, .. } => {
@@ -111,6 +141,16 @@ fn command(app: AppId, group: GroupId, request: FenceRequest, proposed_ms: u64) 
             since,
             proposed_ms,
         },
+        FenceRequest::Remove {
+            members,
+            joined_after_ms,
+        } => ManagementCommand::Remove(RemoveMembers {
+            app,
+            group,
+            members,
+            joined_after_ms,
+            proposed_ms,
+        }),
         FenceRequest::Mute {
             user,
             number,
@@ -231,31 +271,21 @@ fn unacked(replica: &Replica, waits: &[Outgoing]) -> Result<Vec<Outgoing>, Refus
     })
 }
 
-/// The answer, which names the channels of shards that are late.
-fn answer(
+/// The `pending` and `more` of the answer: the channels of shards that are late.
+fn late_channels(
     ctx: &Context,
     replica: &Replica,
     app: &AppId,
     group: &GroupId,
-    version: u64,
     of_member: bool,
     late: &[ShardId],
-) -> Answer {
+) -> Result<(Vec<ChannelId>, u32), Refusal> {
     if late.is_empty() {
-        return Ok(Reply::Fenced {
-            version,
-            pending: Vec::new(),
-            more: 0,
-        });
+        return Ok((Vec::new(), 0));
     }
     ctx.cluster.counters().fences_pending.inc();
     let channels = replica.read(|view| query::channels_on(view, app, group, late))?;
-    let (pending, more) = named(&channels, of_member);
-    Ok(Reply::Fenced {
-        version,
-        pending,
-        more,
-    })
+    Ok(named(&channels, of_member))
 }
 
 /// What is told of channels whose shard is late: some names, and how many there are beside them. A channel that the

@@ -195,6 +195,10 @@ async fn attempt(
                 request: FenceRequest::SetListInterval { .. },
                 ..
             } => Err(super::fences::interval_needs_upgrade()),
+            Request::Fence {
+                request: FenceRequest::Remove { .. },
+                ..
+            } => Err(super::fences::removal_needs_upgrade()),
             Request::Group {
                 request: GroupRequest::Delivery { .. } | GroupRequest::SetDelivery { .. },
                 ..

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesOrdered;
 use throng_planted::planted;
 use throng_protocol::cluster::{Answer, Append, Grant, Mentions, Refusal, Reply};
 use throng_protocol::code::Code;
@@ -18,6 +20,7 @@ use throng_state::{ApplyError, Reply as StateReply, View, query};
 use super::Context;
 use super::admission::{Submission, submit};
 use super::authorization::{claims, read_refusal, writer};
+use crate::limits::OUTBOX_BATCH;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
@@ -213,6 +216,31 @@ pub(super) fn channel_unknown(channel: ChannelNumber) -> Refusal {
 pub(super) fn wrong_epoch(channel: ChannelNumber) -> Refusal {
     let text = format!("the log of channel {channel} has a different epoch");
     refused(Code::TargetUnknown, text)
+}
+
+/// Applies consecutive outbox records, up to the first one that is not accepted.
+///
+/// The records are pipelined: each is a command of its own, and group commit lets them share an append. The state machine accepts only
+/// the next number, so those behind a refused or overtaken record have no effect and are sent again.
+pub(super) async fn deliver_batch(
+    ctx: &Context,
+    shard: ShardId,
+    source: ShardId,
+    records: &[(u64, Bytes)],
+) -> Answer {
+    let mut answers = FuturesOrdered::new();
+    for (number, delivery) in records.iter().take(OUTBOX_BATCH) {
+        answers.push_back(deliver(ctx, shard, source, *number, delivery));
+    }
+    let mut count = 0;
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(Reply::Done) => count += 1,
+            other if count == 0 => return other,
+            _ => break,
+        }
+    }
+    Ok(Reply::Delivered { count })
 }
 
 /// Applies an outbox record from another shard.

@@ -15,6 +15,11 @@ pub(super) async fn execute(ctx: &Context, request: NodeRequest) -> Answer {
             number,
             delivery,
         } => message::deliver(ctx, shard, source, number, &delivery).await,
+        NodeRequest::DeliverBatch {
+            shard,
+            source,
+            records,
+        } => message::deliver_batch(ctx, shard, source, &records).await,
         NodeRequest::LeaseNumbers {
             shard,
             count,

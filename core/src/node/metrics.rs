@@ -216,6 +216,11 @@ impl Metrics {
             m.counters.outbox_sent.clone(),
         );
         r.register(
+            "throng_core_outbox_round_trips",
+            "Requests that carried outbox records",
+            m.counters.outbox_round_trips.clone(),
+        );
+        r.register(
             "throng_core_sweeps",
             "Retention passes committed",
             m.counters.sweeps.clone(),

@@ -1,15 +1,17 @@
 //! The sender of a shard's transactional outbox.
 //!
-//! While this node leads a shard, it sends the outbox records to the leaders of their target shards, in order, and retries until
-//! they are committed there; then it acknowledges and deletes them. The records are replicated state, committed with their cause,
-//! so the sender is stateless and any later leader resumes where this one stopped. The receiver deduplicates.
+//! While this node leads a shard, it sends the outbox records to the leaders of their target shards, in order and in batches, and
+//! retries until they are committed there; then it acknowledges and deletes them. The records are replicated state, committed
+//! with their cause, so the sender is stateless and any later leader resumes where this one stopped. The receiver deduplicates.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use throng_planted::planted;
-use throng_protocol::cluster::{NodeRequest, Refusal, Reply, Request};
+use throng_protocol::cluster::{Answer, NodeRequest, Refusal, Reply, Request};
 use throng_protocol::ids::ShardId;
+use throng_protocol::model::Level;
 use throng_protocol::placement::Plane;
 use throng_state::Reply as StateReply;
 use throng_state::command::{Command, ManagementCommand, MessageCommand, SessionCommand};
@@ -20,7 +22,9 @@ use tokio::time::sleep;
 
 use super::leader_task::while_leading;
 use super::{ShardContext, ShardEnv};
-use crate::limits::{OUTBOX_BATCH, OUTBOX_RETRY_PAUSE, OUTBOX_TARGETS_MAX};
+use crate::limits::{
+    OUTBOX_BATCH, OUTBOX_BATCH_BYTES_MAX, OUTBOX_RETRY_PAUSE, OUTBOX_TARGETS_MAX, OUTBOX_UNBATCHED_MAX,
+};
 use crate::shard::replica::Replica;
 
 /// What wakes a shard's sender, and what it tells.
@@ -104,61 +108,117 @@ async fn lead(context: &Arc<ShardContext>, env: &Arc<impl ShardEnv>, replica: &A
 
 /// Sends the records for one shard until none is left.
 async fn drain(context: &ShardContext, env: &impl ShardEnv, replica: &Replica, target: ShardId) {
+    let (source, mut is_retry) = (replica.shard(), false);
     loop {
-        let pending = replica.read(|view| query::outbox_pending(view, target, 0, OUTBOX_BATCH));
-        let pending = match pending {
-            Ok(pending) if pending.is_empty() => return,
-            Ok(pending) => pending,
-            Err(_) => return,
+        let Ok(level) = replica.level() else { return };
+        let limit = match (is_retry, level.batches_outboxes()) {
+            // The target would log every record behind one that it keeps refusing.
+            (true, _) => 1,
+            (false, true) => OUTBOX_BATCH,
+            (false, false) => OUTBOX_UNBATCHED_MAX,
         };
-        let records = pending.len() as u64;
-        let through = send(env, replica, target, &query::coalesce(pending)).await;
-        if through > 0 && acknowledge(replica, target, through).await {
-            replica.outbox().acked.send_replace(());
-            context.counters.outbox_sent.inc_by(records);
-        } else {
+        let Ok(pending) = replica.read(|view| query::outbox_pending(view, target, 0, limit)) else {
+            return;
+        };
+        let Some(first) = pending.first().map(|record| record.number) else {
+            return;
+        };
+        let route = Route {
+            source,
+            target,
+            level,
+        };
+        let through = send(context, env, route, &query::coalesce(pending)).await;
+        is_retry = through < first || !acknowledge(replica, target, through).await;
+        if is_retry {
             sleep(OUTBOX_RETRY_PAUSE).await;
+        } else {
+            context.counters.outbox_sent.inc_by(through - first + 1);
+            replica.outbox().acked.send_replace(());
         }
     }
 }
 
-/// Sends records in order; returns the number of the last one the target has, 0 for none.
-async fn send(env: &impl ShardEnv, replica: &Replica, target: ShardId, pending: &[Pending]) -> u64 {
-    let mut through = 0;
-    let Ok(level) = replica.level() else { return 0 };
-    let source = replica.shard();
-    for record in pending {
-        let request = Request::Node(NodeRequest::Deliver {
-            shard: target,
-            source,
-            number: record.number,
-            delivery: record.delivery.encode(level),
-        });
-        match env.call_leader(target, &request).await {
-            Ok(Reply::Done) => through = record.through(),
-            Ok(Reply::DeliverFrom { expected }) => {
-                tracing::error!(%source, %target, number = record.number, expected,
-                    "the target shard lacks outbox records that it had acknowledged");
+/// The two ends of an outbox, and the cluster version of its source.
+#[derive(Debug, Clone, Copy)]
+struct Route {
+    source: ShardId,
+    target: ShardId,
+    level: Level,
+}
+
+impl Route {
+    /// The request for the leading records, and their count. Below cluster version 3 the target may run a release without batches.
+    fn request(self, pending: &[Pending]) -> (NodeRequest, usize) {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for record in pending {
+            let delivery = record.delivery.encode(self.level);
+            bytes += delivery.len();
+            if !records.is_empty() && (bytes > OUTBOX_BATCH_BYTES_MAX || !self.level.batches_outboxes()) {
                 break;
             }
-            Ok(other) => {
-                tracing::error!(%source, %target, ?other, "unexpected reply to an outbox record");
-                break;
-            }
-            Err(_) if planted!("outbox_acked_early") => through = record.through(),
-            Err(Refusal::NotLeader { .. } | Refusal::RateLimited(_)) => break,
-            Err(Refusal::GrantStale | Refusal::NoAccess) => {
-                tracing::error!(%source, %target, "an outbox record was refused with a grant error");
-                break;
-            }
-            Err(Refusal::Code { code, text }) => {
-                tracing::warn!(%source, %target, number = record.number, code = code.name(), text,
-                    "an outbox record was refused; retrying");
-                break;
-            }
+            records.push((record.number, delivery));
         }
+        let (shard, source, count) = (self.target, self.source, records.len());
+        let request = match <[(u64, Bytes); 1]>::try_from(records) {
+            Ok([(number, delivery)]) => NodeRequest::Deliver {
+                shard,
+                source,
+                number,
+                delivery,
+            },
+            Err(records) => NodeRequest::DeliverBatch {
+                shard,
+                source,
+                records,
+            },
+        };
+        (request, count)
+    }
+}
+
+/// Sends records in order; returns the number of the last one the target has, 0 for none.
+async fn send(context: &ShardContext, env: &impl ShardEnv, route: Route, mut pending: &[Pending]) -> u64 {
+    let mut through = 0;
+    while let Some(first) = pending.first() {
+        let (request, count) = route.request(pending);
+        context.counters.outbox_round_trips.inc();
+        let answer = env.call_leader(route.target, &Request::Node(request)).await;
+        let accepted = accepted(route, first.number, count, answer).min(count);
+        let (sent, rest) = pending.split_at(accepted);
+        through = sent.last().map_or(through, Pending::through);
+        if accepted < count {
+            break;
+        }
+        pending = rest;
     }
     through
+}
+
+/// How many of the `count` records from `number` on the target has committed. Logs a refusal.
+fn accepted(route: Route, number: u64, count: usize, answer: Answer) -> usize {
+    let Route { source, target, .. } = route;
+    match answer {
+        Ok(Reply::Done) => return 1,
+        Ok(Reply::Delivered { count: committed }) => return committed as usize,
+        Ok(Reply::DeliverFrom { expected }) => {
+            tracing::error!(%source, %target, number, expected,
+                "the target shard lacks outbox records that it had acknowledged");
+        }
+        Ok(other) => {
+            tracing::error!(%source, %target, ?other, "unexpected reply to an outbox record");
+        }
+        Err(_) if planted!("outbox_acked_early") => return count,
+        Err(Refusal::NotLeader { .. } | Refusal::RateLimited(_)) => {}
+        Err(Refusal::GrantStale | Refusal::NoAccess) => {
+            tracing::error!(%source, %target, "an outbox record was refused with a grant error");
+        }
+        Err(Refusal::Code { code, text }) => {
+            tracing::warn!(%source, %target, number, code = code.name(), text,
+                "an outbox record was refused; retrying");
+        }
+    }
+    0
 }
 
 /// Commits that the target has records up to `through`.
@@ -178,5 +238,48 @@ async fn acknowledge(replica: &Replica, target: ShardId, through: u64) -> bool {
             tracing::debug!(?refusal, "an outbox acknowledgement was not committed");
             false
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::ids::{ChannelNumber, Epoch, Position, Seq};
+    use throng_state::outbox::Delivery;
+
+    use super::*;
+
+    /// The request for three records with this many quotes each, of four bytes.
+    fn request(level: Level, quotes: usize) -> (NodeRequest, usize) {
+        let (source, target) = (ShardId(101), ShardId(102));
+        let position = Position {
+            epoch: Epoch(1),
+            seq: Seq(1),
+        };
+        let quotes = vec![(ChannelNumber(1), ChannelNumber(2), position); quotes];
+        let delivery = Delivery::Unquotes { quotes };
+        let pending = [1, 2, 3].map(|number| Pending {
+            number,
+            delivery: delivery.clone(),
+        });
+        Route {
+            source,
+            target,
+            level,
+        }
+        .request(&pending)
+    }
+
+    #[test]
+    fn a_batch_needs_cluster_version_3_and_is_bounded_in_bytes() {
+        assert!(matches!(
+            request(Level::SECOND, 1),
+            (NodeRequest::Deliver { number: 1, .. }, 1)
+        ));
+        assert!(matches!(
+            request(Level::THIRD, 1),
+            (NodeRequest::DeliverBatch { .. }, 3)
+        ));
+        assert_eq!(request(Level::THIRD, OUTBOX_BATCH_BYTES_MAX / 10).1, 2);
+        assert_eq!(request(Level::THIRD, OUTBOX_BATCH_BYTES_MAX).1, 1);
     }
 }

@@ -172,6 +172,7 @@ fn management_flow(command: &ManagementCommand) -> Option<Flow> {
         | C::SetListInterval { app, group, .. }
         | C::SetPresence { app, group, .. }
         | C::SetLimits { app, group, .. } => Some(Flow::group(app, group)),
+        C::Remove(remove) => Some(Flow::group(&remove.app, &remove.group).with(Priority::Moderation)),
         C::SetRetention(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetDelivery(set) => Some(Flow::group(&set.app, &set.group)),
         C::SetHeading(set) => Some(Flow::group(&set.app, &set.group)),

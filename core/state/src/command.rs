@@ -91,7 +91,8 @@ impl Command {
                 ManagementCommand::SetListInterval { .. }
                 | ManagementCommand::RegisterUsers { .. }
                 | ManagementCommand::SetDelivery(_)
-                | ManagementCommand::SetPresence { .. },
+                | ManagementCommand::SetPresence { .. }
+                | ManagementCommand::Remove(_),
             ) => Level::THIRD,
             _ => Level::FIRST,
         }
@@ -475,6 +476,23 @@ pub enum ManagementCommand {
         /// The users, at most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX).
         users: Vec<UserId>,
     },
+    /// Kicks many members, all or none. Answer: [`Removed`](crate::reply::Reply::Removed).
+    Remove(RemoveMembers),
+}
+
+/// A bulk removal by the app. Users who are not members are ignored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveMembers {
+    /// The app.
+    pub app: AppId,
+    /// The group.
+    pub group: GroupId,
+    /// At most [`MEMBERS_PAGE_MAX`](throng_protocol::cluster::MEMBERS_PAGE_MAX) users, with their numbers.
+    pub members: Vec<(UserId, UserNumber)>,
+    /// Only members who joined after this time, Unix milliseconds.
+    pub joined_after_ms: Option<u64>,
+    /// The leader's clock when it proposed this, Unix milliseconds.
+    pub proposed_ms: u64,
 }
 
 /// New delivery settings of a group or a channel.

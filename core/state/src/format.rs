@@ -129,6 +129,7 @@ records! {
     HiddenBlocksRecord: FIRST 1;
     OutgoingRecord: FIRST 4;
     OutboxRecord: FIRST 1;
+    OutboxShareRecord: THIRD 1;
     InboxRecord: FIRST 1;
     ClockRecord: SECOND 1;
     LevelRecord: SECOND 1;

@@ -76,6 +76,7 @@
 //! | 0x60 | any        | target shard u32, number u64 | `OutgoingRecord`        | outbox |
 //! | 0x61 | any        | target shard u32             | `OutboxRecord`          | last number issued and acknowledged |
 //! | 0x62 | any        | source shard u32             | `InboxRecord`           | last number received |
+//! | 0x63 | management | app, group, target shard u32 | `OutboxShareRecord`     | a group's pending outbox records |
 //! | 0x80 | session    | app, user, group             | `MentionsRecord`        | how often a user was mentioned by name |
 //! | 0x81 | session    | app, user, group, log index u64 | `MentionRecord`      | mentions by name |
 //! | 0x82 | session    | app, user, channel u64, epoch u32, seq u64 | `MentionedRecord` | the same, indexed by message |
@@ -210,6 +211,7 @@ const DELETED_CHANNELS: u8 = 0x5c;
 pub(crate) const OUTGOING: u8 = 0x60;
 pub(crate) const OUTBOX: u8 = 0x61;
 pub(crate) const INBOX: u8 = 0x62;
+pub(crate) const OUTBOX_SHARE: u8 = 0x63;
 const USER_MENTIONS: u8 = 0x80;
 const USER_MENTION: u8 = 0x81;
 const USER_MENTIONED: u8 = 0x82;
@@ -315,6 +317,11 @@ pub fn outbox(target: ShardId) -> Key {
 /// All outboxes of this shard, as a range.
 pub fn outboxes() -> (Bytes, Bytes) {
     (Parts::new(OUTBOX).bytes(), Parts::new(OUTBOX + 1).bytes())
+}
+
+/// A group's share of the outbox towards one shard.
+pub fn outbox_share(app: &AppId, group: &GroupId, target: ShardId) -> Key {
+    Parts::of_group(OUTBOX_SHARE, app, group).u32(target.0).done()
 }
 
 /// The last number received from another shard.

@@ -8,6 +8,12 @@ use throng_protocol::limits::IDEMPOTENCY_WINDOW_MS;
 /// unavailable: the target has been away for long, and its backlog must not grow without end.
 pub const OUTBOX_PENDING_MAX: u64 = 10_000;
 
+/// Most records of one group in an outbox of a management shard: half, so that one group cannot block the changes of others.
+pub const OUTBOX_GROUP_MAX: u64 = OUTBOX_PENDING_MAX / 2;
+
+/// The part of [`OUTBOX_GROUP_MAX`] that only group deletion and user erasure may use.
+pub const OUTBOX_GROUP_RESERVE: u64 = 100;
+
 /// Most records that wait for a shard when a message quotes one of its messages. More than for anything else: a shard
 /// that is away delays news of what is quoted, and not the messages that quote.
 pub const QUOTES_PENDING_MAX: u64 = 100_000;

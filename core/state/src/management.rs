@@ -23,6 +23,7 @@ pub(crate) mod notifications;
 pub(crate) mod presence;
 mod profile;
 mod push;
+mod removal;
 pub(crate) mod role;
 pub(crate) mod user_group;
 
@@ -69,14 +70,10 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
             user,
             number,
             proposed_ms,
-        } => member::join(
-            view,
-            GroupRef { app, group },
-            user,
-            *number,
-            *proposed_ms,
-            effects,
-        ),
+        } => {
+            let of = GroupRef { app, group };
+            member::join(view, of, user, *number, *proposed_ms, effects)
+        }
         Command::JoinAll {
             app,
             group,
@@ -104,9 +101,12 @@ pub(crate) fn apply(view: &dyn View, bounds: &Bounds, command: &Command, effects
         }
         Command::SetDelivery(set) => delivery::set(view, set, effects),
         Command::SetPresence { app, group, visible } => presence::set(view, app, group, *visible, effects),
+        Command::Remove(command) => removal::remove(view, command, effects),
         Command::Push(command) => push::apply(view, command, effects),
         Command::Purge => purge::purge_small(view, effects),
-        Command::OutboxAcked { target, through } => outbox::acknowledge(view, *target, *through, effects),
+        Command::OutboxAcked { target, through } => {
+            outbox::acknowledge_shares(view, *target, *through, effects)
+        }
     }
 }
 

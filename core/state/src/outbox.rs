@@ -5,6 +5,8 @@
 //! targets would not allow that check. The leader sends stored records in order until the target has
 //! committed them, and acknowledged records are deleted. Sending is implemented outside this crate.
 
+mod share;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use throng_planted::planted;
@@ -16,13 +18,17 @@ use throng_protocol::ids::{
 use throng_protocol::model::Level;
 use throng_protocol::model::{ChannelInfo, Fence, KeptQuote, Retention};
 
+pub(crate) use share::{Quota, acknowledge_shares, reserve_for};
+
 use crate::codec::DecodeError;
 use crate::devices::ownership::TokenMessage;
 use crate::effect::Effects;
 use crate::format::Stored as _;
 use crate::limits::{OUTBOX_ACKED_MAX, OUTBOX_PENDING_MAX};
 use crate::outcome::{Outcome, Stop};
-use crate::record::{InboxRecord, MentionRecord, OutboxRecord, OutgoingRecord, corrupt, read};
+use crate::record::{
+    InboxRecord, MentionRecord, OutboxRecord, OutboxShareRecord, OutgoingRecord, corrupt, read,
+};
 use crate::{ApplyError, Effect, Outgoing, Reply, View, keys};
 
 /// What one shard tells another.
@@ -287,6 +293,8 @@ pub(crate) fn everybody(app: &AppId) -> Result<UserId, ApplyError> {
 pub(crate) struct Slot {
     target: ShardId,
     outbox: OutboxRecord,
+    /// The group's share with this record counted, if it has a quota.
+    share: Option<(keys::Key, OutboxShareRecord)>,
 }
 
 /// Takes the next place in the outbox towards `target`; `None` when too many records wait there.
@@ -302,7 +310,11 @@ pub(crate) fn reserve_within(
     pending_max: u64,
 ) -> Result<Option<Slot>, ApplyError> {
     let outbox = read_outbox(view, target)?;
-    Ok((outbox.last - outbox.acked < pending_max).then_some(Slot { target, outbox }))
+    Ok((outbox.last - outbox.acked < pending_max).then_some(Slot {
+        target,
+        outbox,
+        share: None,
+    }))
 }
 
 impl Slot {
@@ -312,6 +324,9 @@ impl Slot {
         let number = self.outbox.last;
         effects.put(keys::outgoing(self.target, number), &OutgoingRecord { delivery });
         effects.put(keys::outbox(self.target), &self.outbox);
+        if let Some((key, share)) = &self.share {
+            effects.put(key, share);
+        }
         let outgoing = Outgoing {
             number,
             target: self.target,

@@ -390,6 +390,8 @@ impl Rebuild {
             keys::GROUP_SETTINGS => self.group_settings(key, value, put)?,
             // The floor stands for all of them.
             keys::FENCE | keys::FENCED_USER => put.delete(key),
+            // Outbox records may be dropped below. The remaining ones count towards no quota.
+            keys::OUTBOX_SHARE => put.delete(key),
             keys::OUTGOING => {
                 let target = keys::outgoing_target(key).unwrap_or_default();
                 let acked = self

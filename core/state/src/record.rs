@@ -149,6 +149,15 @@ pub struct OutboxRecord {
     pub acked: u64,
 }
 
+/// Management: a group's unacknowledged records in one outbox; absent if there are none.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutboxShareRecord {
+    /// The number of the first record that was counted.
+    pub first: u64,
+    /// The group's records from `first` on that are not acknowledged.
+    pub pending: u64,
+}
+
 /// Any shard: what it has of one source's outbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxRecord {

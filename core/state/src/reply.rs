@@ -150,6 +150,15 @@ pub enum Reply {
     Push(Box<throng_protocol::cluster::push::PushReply>),
     /// To `RegisterUsers`, in its order.
     Users(Vec<UserNumber>),
+    /// To `Remove`.
+    Removed {
+        /// The number of memberships that it ended.
+        removed: u32,
+        /// The group's version afterwards.
+        version: u64,
+        /// The outbox records of the last kick, by target; none if it removed nobody.
+        sent: Vec<Outgoing>,
+    },
 }
 
 impl Reply {

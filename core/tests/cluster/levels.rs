@@ -1,13 +1,14 @@
 //! The level of a cluster: it rises when all nodes know it, and not before.
 
 use throng_protocol::cluster::{
-    BACKUP_LANE, BackupEvent, ClusterVersions, FIRST_VERSION, HoldsBack, NodeRequest, PeerId, Reply, Request,
-    UpgradeReply, UpgradeRequest, decode,
+    BACKUP_LANE, BackupEvent, ClusterVersions, FIRST_VERSION, FenceRequest, HoldsBack, NodeRequest, PeerId,
+    Reply, Request, UpgradeReply, UpgradeRequest, decode,
 };
+use throng_protocol::code::Code;
 use throng_protocol::ids::{EdgeId, NodeId};
 use throng_protocol::model::Level;
 
-use crate::support::{TestCluster, TestPeer, until_async};
+use crate::support::{TestCluster, TestPeer, app, group, until_async};
 
 const EDGE: PeerId = PeerId::Edge(EdgeId(2));
 
@@ -63,6 +64,12 @@ async fn upgrade_past_an_edge_of(versions: &[u16]) {
     let admin = cluster.peer(PeerId::Admin);
     let older = cluster.peer_speaking(EDGE, versions);
     assert!(!older.map_of(0).await.shards.is_empty());
+    let removal = FenceRequest::Remove {
+        members: Vec::new(),
+        joined_after_ms: None,
+    };
+    let removal = removal.of(&app(), &group("town"));
+    assert_eq!(admin.ask(&removal).await, Err(Code::NotSupported));
     assert_eq!(
         admin.finish(&[2]).await,
         (1, vec![(EDGE, HoldsBack::Older)]),

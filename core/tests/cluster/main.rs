@@ -29,6 +29,7 @@ mod rate_limits;
 mod readiness;
 mod recover;
 mod refill;
+mod removals;
 mod replicas;
 mod retention;
 mod signals;

@@ -286,6 +286,22 @@ pub enum Reply {
     Typing(Vec<Result<(), Refusal>>),
     /// To `Numbers`, in its order.
     Users(Vec<UserNumber>),
+    /// To `DeliverBatch`.
+    Delivered {
+        /// The number of leading records that the shard has committed, now or earlier.
+        count: u32,
+    },
+    /// To `Remove`.
+    Removed {
+        /// The number of memberships that it ended.
+        removed: u32,
+        /// The group's version afterwards.
+        version: u64,
+        /// As in `Fenced`.
+        pending: Vec<ChannelId>,
+        /// As in `Fenced`.
+        more: u32,
+    },
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

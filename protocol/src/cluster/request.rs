@@ -361,6 +361,13 @@ pub enum FenceRequest {
         /// Within [`LIST_INTERVALS_S`](crate::limits::LIST_INTERVALS_S).
         seconds: u8,
     },
+    /// Kicks those of the users who are members. Not from edges. Answer: `Removed`.
+    Remove {
+        /// At most [`MEMBERS_PAGE_MAX`](super::MEMBERS_PAGE_MAX) users, with their numbers.
+        members: Vec<(UserId, UserNumber)>,
+        /// Only members who joined after this time, Unix milliseconds.
+        joined_after_ms: Option<u64>,
+    },
 }
 
 impl FenceRequest {
@@ -756,6 +763,15 @@ pub enum NodeRequest {
     },
     /// Records that a backup was completed and verified. For the leader of the meta shard. Admin only.
     RecordBackup,
+    /// Consecutive outbox records, each as in `Deliver`. Answer: `Delivered`, or that of `Deliver` if the first one is not accepted.
+    DeliverBatch {
+        /// The target shard.
+        shard: ShardId,
+        /// The shard whose outbox they are from.
+        source: ShardId,
+        /// The number and the encoded delivery of each record, ascending.
+        records: Vec<(u64, Bytes)>,
+    },
 }
 
 impl From<NodeRequest> for Request {

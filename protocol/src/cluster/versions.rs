@@ -118,7 +118,7 @@ impl Request {
                 ..
             } => Some(THIRD_LEVEL_SINCE),
             Self::Fence {
-                request: super::FenceRequest::SetListInterval { .. },
+                request: super::FenceRequest::SetListInterval { .. } | super::FenceRequest::Remove { .. },
                 ..
             } => Some(THIRD_LEVEL_SINCE),
             Self::Channel {
@@ -144,7 +144,9 @@ impl Request {
                 request: ShardRequest::Typing(_),
                 ..
             } => Some(super::AUDIENCE_SINCE),
-            Self::Meta(super::MetaRequest::Apps(_)) => Some(THIRD_LEVEL_SINCE),
+            Self::Meta(super::MetaRequest::Apps(_)) | Self::Node(NodeRequest::DeliverBatch { .. }) => {
+                Some(THIRD_LEVEL_SINCE)
+            }
             _ => None,
         }
     }

@@ -90,6 +90,24 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether management shards remove many members in one command.
+    #[inline]
+    pub fn removes_in_bulk(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
+    /// Whether management shards limit a group's share of each outbox.
+    #[inline]
+    pub fn limits_outbox_shares(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
+    /// Whether all core nodes accept several outbox records in one request.
+    #[inline]
+    pub fn batches_outboxes(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether management shards index memberships by user.
     #[inline]
     pub fn indexes_memberships(self) -> bool {

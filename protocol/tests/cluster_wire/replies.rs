@@ -158,6 +158,13 @@ fn node() -> Vec<Reply> {
             }),
         }),
         Reply::DeliverFrom { expected: 4 },
+        Reply::Delivered { count: 2 },
+        Reply::Removed {
+            removed: 2,
+            version: 9,
+            pending: vec![channel()],
+            more: 1,
+        },
         Reply::Clock(NOW_MS),
         Reply::Leads(vec![SHARD]),
         Reply::Leaders(LeadersStatus {
@@ -188,6 +195,7 @@ fn member() -> MemberInfo {
         since: 6,
         muted_until: NOW_MS,
         roles: vec![role()],
+        joined_at_ms: NOW_MS,
     }
 }
 

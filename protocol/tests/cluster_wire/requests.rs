@@ -273,6 +273,10 @@ fn fences() -> Vec<FenceRequest> {
         },
         FenceRequest::SetLimits { limits: limits() },
         FenceRequest::SetListInterval { seconds: 30 },
+        FenceRequest::Remove {
+            members: vec![(user(), NUMBER)],
+            joined_after_ms: Some(NOW_MS),
+        },
     ]
 }
 
@@ -596,6 +600,11 @@ fn node() -> Vec<NodeRequest> {
             index: 20,
         },
         NodeRequest::RecordBackup,
+        NodeRequest::DeliverBatch {
+            shard: SHARD,
+            source: ShardId(1),
+            records: vec![(4, body()), (5, body())],
+        },
     ]
 }
 

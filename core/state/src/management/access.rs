@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use throng_protocol::cluster::{Affected, BADGES_MAX, MEMBERS_PAGE_MAX};
 use throng_protocol::code::Code;
 use throng_protocol::ids::{
-    AppId, Badge, ChannelId, ChannelNumber, Epoch, GroupId, GroupRef, RoleId, UserGroupId, UserId, UserNumber,
+    AppId, Badge, ChannelId, ChannelNumber, Epoch, GroupId, GroupRef, RoleId, ShardId, UserGroupId, UserId,
+    UserNumber,
 };
 use throng_protocol::model::{AccessChange, EVERYONE, Fence, FenceKind, MemberBadge};
 
@@ -19,7 +20,7 @@ use super::access_history::{Badges, MemberHistory, uninterrupted_since};
 use super::fence::{self, Target, unchanged};
 use super::{end, group, profile, role, user_group};
 use crate::effect::Effects;
-use crate::outbox::{self, Delivery, Slot};
+use crate::outbox::{self, Delivery, Quota, Slot};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
     AccessPath, AccessSpan, AssignedRole, AssignedUserGroup, ChannelAccess, ChannelRecord, GroupRecord,
@@ -289,6 +290,10 @@ impl Access<'_> {
         }
     }
 
+    fn reserve(&self, target: ShardId) -> Result<Option<Slot>, ApplyError> {
+        outbox::reserve_for(self.view, self.group_ref(), target, Quota::Regular)
+    }
+
     pub(super) fn group_record(&self) -> Outcome<GroupRecord> {
         let record = read::<GroupRecord>(self.view, &keys::group(self.app, self.group))?;
         record.ok_or_else(|| group::unknown(self.group))
@@ -333,7 +338,7 @@ impl Access<'_> {
         if was_private == private && after == before {
             return Ok(unchanged(before.changed));
         }
-        let Some(slot) = outbox::reserve(self.view, channel.info.shard)? else {
+        let Some(slot) = self.reserve(channel.info.shard)? else {
             return Err(fence::busy(self.group));
         };
         group.private = match (was_private, private) {
@@ -433,7 +438,7 @@ impl Access<'_> {
         if fresh.is_empty() {
             return Ok(unchanged(channel.access.changed));
         }
-        let Some(slot) = outbox::reserve(self.view, channel.info.shard)? else {
+        let Some(slot) = self.reserve(channel.info.shard)? else {
             return Err(fence::busy(self.group));
         };
         for (number, since) in &fresh {
@@ -483,7 +488,7 @@ impl Access<'_> {
         if read::<ListedRecord>(self.view, &key)?.is_none() {
             return Ok(unchanged(existing.channel.access.changed));
         }
-        let Some(slot) = outbox::reserve(self.view, existing.channel.info.shard)? else {
+        let Some(slot) = self.reserve(existing.channel.info.shard)? else {
             return Err(fence::busy(self.group));
         };
         effects.delete(key);
@@ -548,7 +553,7 @@ impl Access<'_> {
         let Some(channel) = channel.filter(|channel| channel.info.number == number) else {
             return Ok(unchanged(group.version));
         };
-        let Some(slot) = outbox::reserve(self.view, channel.info.shard)? else {
+        let Some(slot) = self.reserve(channel.info.shard)? else {
             return Err(fence::busy(self.group));
         };
         let group_key = keys::group(self.app, self.group);

@@ -9,8 +9,8 @@ use throng_protocol::model::{ChannelInfo, GroupLimits, Permissions, Retention};
 use super::access::Entrant;
 use super::{group, role};
 use crate::effect::Effects;
-use crate::limits::{CHANNEL_COUNTER_BITS, OUTBOX_PENDING_MAX};
-use crate::outbox::{self, Delivery};
+use crate::limits::CHANNEL_COUNTER_BITS;
+use crate::outbox::{self, Delivery, Quota};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{
     ChannelAccess, ChannelCounterRecord, ChannelRecord, GroupRecord, GroupShardRecord, one_more, read,
@@ -129,8 +129,8 @@ pub(super) fn create_channel(
         return Err(group::unknown(group));
     };
     wanted.judge(view, &record)?;
-    let Some(slot) = outbox::reserve(view, target)? else {
-        let text = format!("{OUTBOX_PENDING_MAX} records wait for shard {target}");
+    let Some(slot) = outbox::reserve_for(view, GroupRef { app, group }, target, Quota::Regular)? else {
+        let text = format!("too many records wait for shard {target}");
         return Err(Stop::refused(Code::Unavailable, text));
     };
     let (counter, channel_number) = next_number(view, issuer)?;

@@ -7,7 +7,7 @@ use super::{fence, group, manage};
 use crate::command::SetRetention;
 use crate::effect::Effects;
 use crate::limits::Bounds;
-use crate::outbox::{self, Delivery};
+use crate::outbox::{self, Delivery, Quota};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{ChannelRecord, GroupRecord, one_more, read};
 use crate::{Reply, View, keys};
@@ -84,7 +84,8 @@ fn decide(
     if decided == existing {
         return Ok(fence::unchanged(existing.decided));
     }
-    let Some(slot) = outbox::reserve(view, existing.info.shard)? else {
+    let owner = GroupRef { app, group: of };
+    let Some(slot) = outbox::reserve_for(view, owner, existing.info.shard, Quota::Regular)? else {
         return Err(fence::busy(of));
     };
     record.version = one_more(&group_key, record.version)?;

@@ -14,7 +14,7 @@ use super::fence::{self, unchanged};
 use super::{group, notifications, profile, push};
 use crate::effect::Effects;
 use crate::limits::PURGED_SMALL_MAX;
-use crate::outbox::{self, Delivery};
+use crate::outbox::{self, Delivery, Quota};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{ChannelRecord, GoneGroupRecord, GroupRecord, Record, corrupt, one_more, read};
 use crate::{ApplyError, Reply, View, keys, purge};
@@ -37,10 +37,11 @@ pub(super) fn delete(
         // Another one has the name by now.
         return Ok(unchanged(record.since.saturating_sub(1)));
     }
+    let of = GroupRef { app, group: name };
     let mut slots = Vec::new();
     let mut channels = channels_by_shard(view, app, name)?;
     for (shard, channels) in &mut channels {
-        match outbox::reserve(view, *shard)? {
+        match outbox::reserve_for(view, of, *shard, Quota::Whole)? {
             Some(slot) => slots.push((slot, std::mem::take(channels))),
             None => return Err(fence::busy(name)),
         }
@@ -53,7 +54,6 @@ pub(super) fn delete(
     };
     effects.put(gone_key, &gone);
     effects.affects(app, name, Affected::All { version });
-    let of = GroupRef { app, group: name };
     notifications::delete_group(view, of, effects)?;
     push::delete_group(view, of, effects)?;
     let mut ranges = keys::of_group(app, name);

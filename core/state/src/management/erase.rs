@@ -57,7 +57,7 @@ fn leave_group(
     };
     let name = erased_user();
     let target = Target::new(app, group, &name, *number);
-    let change = Change::begin(view, &target, record, now_ms)?;
+    let change = Change::begin(view, &target, record, now_ms)?.with_whole_quota();
     Ok(change.end_membership(FenceKind::Kick, effects)?.is_some())
 }
 

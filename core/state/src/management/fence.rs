@@ -11,7 +11,7 @@ use throng_protocol::model::{CHANNELS_PER_GROUP_MAX, Fence, FenceKind, Permissio
 use super::access_history::MemberHistory;
 use super::{membership, notifications, role, user_group};
 use crate::effect::Effects;
-use crate::outbox::{self, Delivery, Slot, everybody};
+use crate::outbox::{self, Delivery, Quota, Slot, everybody};
 use crate::outcome::{Outcome, Stop};
 use crate::record::{GroupRecord, LedgerRecord, MemberRecord, corrupt, one_more, read};
 use crate::{ApplyError, Outgoing, Reply, View, keys};
@@ -110,6 +110,7 @@ pub(super) struct Change<'a> {
     group: GroupRecord,
     ledger: LedgerRecord,
     at_ms: u64,
+    quota: Quota,
 }
 
 impl<'a> Change<'a> {
@@ -133,7 +134,14 @@ impl<'a> Change<'a> {
             group,
             ledger,
             at_ms,
+            quota: Quota::Regular,
         })
+    }
+
+    /// Lets the change use the reserve of the group's outbox quota.
+    pub(super) fn with_whole_quota(mut self) -> Self {
+        self.quota = Quota::Whole;
+        self
     }
 
     /// Ends the user's membership. Does nothing and returns `None` while a shard cannot be told.
@@ -219,7 +227,7 @@ impl<'a> Change<'a> {
     }
 
     fn reserve(&self) -> Result<Option<Vec<Slot>>, ApplyError> {
-        reserve(self.view, self.target.app, self.target.group)
+        reserve(self.view, self.target.app, self.target.group, self.quota)
     }
 
     fn next_version(&mut self) -> Result<u64, ApplyError> {
@@ -273,13 +281,18 @@ impl<'a> Change<'a> {
 }
 
 /// Takes a place in the outbox of each shard with channels of a group; `None` if one has none left.
-fn reserve(view: &dyn View, app: &AppId, group: &GroupId) -> Result<Option<Vec<Slot>>, ApplyError> {
+fn reserve(
+    view: &dyn View,
+    app: &AppId,
+    group: &GroupId,
+    quota: Quota,
+) -> Result<Option<Vec<Slot>>, ApplyError> {
     let (from, to) = keys::group_shards(app, group);
     let mut slots = Vec::new();
     for (key, _) in view.scan(&from, &to, CHANNELS_PER_GROUP_MAX as usize)? {
         let shard = keys::group_shard_of(&key)
             .ok_or_else(|| corrupt(&key, "the key has no valid shard id".to_owned()))?;
-        match outbox::reserve(view, shard)? {
+        match outbox::reserve_for(view, GroupRef { app, group }, shard, quota)? {
             Some(slot) => slots.push(slot),
             None => return Ok(None),
         }
@@ -313,7 +326,7 @@ pub(super) fn tell_all(
 ) -> Result<Option<Made>, ApplyError> {
     let slots = match loss {
         Loss::Nothing => Some(Vec::new()),
-        Loss::Permissions | Loss::Badge { .. } => reserve(view, app, group)?,
+        Loss::Permissions | Loss::Badge { .. } => reserve(view, app, group, Quota::Regular)?,
     };
     let Some(slots) = slots else { return Ok(None) };
     let group_key = keys::group(app, group);
@@ -353,7 +366,7 @@ pub(super) fn unchanged(version: u64) -> Reply {
     }
 }
 
-/// The refusal while the outbox towards some shard of a group is full.
+/// The refusal while the outbox towards some shard of a group, or the group's share of it, is full.
 pub(super) fn busy(group: &GroupId) -> Stop {
     Stop::refused(
         Code::Unavailable,

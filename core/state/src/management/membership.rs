@@ -5,7 +5,7 @@
 //! not answered until that completes.
 
 use throng_protocol::cluster::Affected;
-use throng_protocol::ids::{AppId, GroupId, UserNumber};
+use throng_protocol::ids::{AppId, GroupId, GroupRef, UserNumber};
 
 use crate::effect::Effects;
 use crate::limits::MEMBERSHIPS_PER_STEP;
@@ -33,6 +33,12 @@ pub(super) fn end(app: &AppId, group: &GroupId, number: UserNumber, effects: &mu
     if effects.level().indexes_memberships() {
         effects.delete(keys::membership(app, group, number));
     }
+}
+
+/// When a member joined, Unix milliseconds; 0 for the group's creator and for a membership from before cluster version 2.
+pub(crate) fn joined_at_ms(view: &dyn View, of: GroupRef<'_>, number: UserNumber) -> Result<u64, ApplyError> {
+    let record = read::<MembershipRecord>(view, &keys::membership(of.app, of.group, number))?;
+    Ok(record.map_or(0, |record| record.at_ms))
 }
 
 /// Whether the groups of every user are known.

@@ -7,7 +7,7 @@ use throng_protocol::ids::{
 };
 use throng_protocol::model::{CHANNELS_PER_GROUP_MAX, ChannelInfo, GroupLimits, MemberBadge, Permissions};
 
-use crate::management::{access, role};
+use crate::management::{access, membership, role};
 
 use crate::record::{
     ChannelRecord, GroupRecord, LedgerRecord, MemberRecord, NumberStockRecord, Record, RoleRecord,
@@ -192,6 +192,7 @@ pub(super) fn member_info(
             .into_iter()
             .map(|(assigned, _)| assigned.role)
             .collect(),
+        joined_at_ms: membership::joined_at_ms(view, GroupRef { app, group }, number)?,
     })
 }
 

@@ -49,6 +49,7 @@ mod qualities;
 mod quotes;
 mod rate_limits;
 mod rebuild;
+mod removals;
 mod replay;
 mod retention;
 mod retention_model;

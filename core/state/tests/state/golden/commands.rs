@@ -103,6 +103,7 @@ fn management_name(command: &ManagementCommand) -> String {
         ManagementCommand::SetListInterval { .. } => "set list interval",
         ManagementCommand::SetDelivery(_) => "set delivery",
         ManagementCommand::SetPresence { .. } => "set presence",
+        ManagementCommand::Remove(_) => "remove",
         ManagementCommand::SetProfile(_) => "set profile",
         ManagementCommand::SetHeading(_) => "set heading",
         ManagementCommand::SetNotifyDefault(_) => "set notification default",
@@ -145,7 +146,7 @@ fn message_name(command: &MessageCommand) -> &'static str {
 
 pub fn all() -> Vec<(String, Command)> {
     let management = of_groups().into_iter().chain(of_rights()).chain(of_access());
-    let management = management.chain(of_policies());
+    let management = management.chain(of_policies()).chain([removal()]);
     let commands = meta().into_iter().map(Command::Meta);
     let commands = commands.chain(app_changes().map(Command::Meta));
     let commands = commands.chain(management.map(Command::Management));
@@ -329,6 +330,16 @@ fn of_rights() -> [ManagementCommand; 9] {
             seconds: 30,
         },
     ]
+}
+
+fn removal() -> ManagementCommand {
+    ManagementCommand::Remove(throng_state::command::RemoveMembers {
+        app: app(),
+        group: group("g"),
+        members: vec![(user(5), UserNumber(5))],
+        joined_after_ms: Some(NOW - 1),
+        proposed_ms: NOW,
+    })
 }
 
 fn of_policies() -> [ManagementCommand; 2] {

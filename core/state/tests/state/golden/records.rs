@@ -17,9 +17,9 @@ use throng_state::record::{
     HiddenRecord, InboxRecord, KeptChannelRecord, LeaseHeadRecord, LeaseRecord, LedgerRecord, LevelRecord,
     ListedRecord, LogRecord, MapRecord, MemberRecord, MemberRolesRecord, MemberUserGroupsRecord,
     MembershipRecord, MembershipsRecord, MentionRecord, MentionedRecord, MentioningRecord, MentionsRecord,
-    NumberRange, NumberStockRecord, OutboxRecord, OutgoingRecord, QuotedByRecord, QuotesRecord,
-    ReadAllRecord, ReadRecord, Record, RecountRecord, RetainedRecord, RoleRecord, SentRecord, SumsRecord,
-    TailRecord, Touched, UpgradedRecord, UserGroupRecord, UserRecord,
+    NumberRange, NumberStockRecord, OutboxRecord, OutboxShareRecord, OutgoingRecord, QuotedByRecord,
+    QuotesRecord, ReadAllRecord, ReadRecord, Record, RecountRecord, RetainedRecord, RoleRecord, SentRecord,
+    SumsRecord, TailRecord, Touched, UpgradedRecord, UserGroupRecord, UserRecord,
 };
 use throng_state::record::{Backfill, ChannelMarkRecord, DeletedChannelsRecord, ForgettingRecord};
 
@@ -53,6 +53,10 @@ fn of_deletions() -> Vec<Sample> {
             channels: vec![ChannelNumber(70_000)],
         }),
         of(ChannelMarkRecord {}),
+        of(OutboxShareRecord {
+            first: 300,
+            pending: 2,
+        }),
         of(ForgettingRecord {
             sources: vec![(ShardId(101), 300)],
             backfill: Backfill::Indexing {
