@@ -15,6 +15,7 @@ pub fn is_exempt(method: &Method, route: &str) -> bool {
             method == Method::DELETE
         }
         "/v1/groups/{group}/members/{user}/mute"
+        | "/v1/groups/{group}/removals"
         | "/v1/groups/{group}/channels/{channel}/messages/{message}/recall" => true,
         _ => route.split('/').any(|segment| segment == "rate-limits"),
     }

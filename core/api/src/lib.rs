@@ -54,6 +54,7 @@ mod profiles;
 pub mod push;
 mod qualities;
 mod rate_limits;
+mod removals;
 mod retention;
 mod roles;
 mod serve;
@@ -145,9 +146,7 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
         .routes(routes!(channels::set_default_channel))
         .routes(routes!(channels::archive_channel, channels::reopen_channel))
         .routes(routes!(retention::set_retention))
-        .routes(routes!(members::list_members, members::add_members))
-        .routes(routes!(members::get_member, members::remove_member))
-        .routes(routes!(members::mute_member, members::unmute_member))
+        .merge(member_routes())
         .routes(routes!(mentions::list_mentions))
         .routes(routes!(roles::list_roles))
         .routes(routes!(roles::put_role, roles::remove_role))
@@ -195,6 +194,15 @@ pub fn router(cluster: Arc<dyn Cluster>) -> Router {
             parameters,
             document: openapi::rendered(document),
         })
+}
+
+/// The endpoints of a group's members.
+fn member_routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::default()
+        .routes(routes!(members::list_members, members::add_members))
+        .routes(routes!(members::get_member, members::remove_member))
+        .routes(routes!(members::mute_member, members::unmute_member))
+        .routes(routes!(removals::remove_members))
 }
 
 /// The endpoints of a user's tokens, erasure, groups and unread counts.

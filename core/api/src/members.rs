@@ -39,6 +39,8 @@ pub struct Member {
     user: String,
     /// The version of the group at which the membership began.
     since: u64,
+    /// When the membership began, in Unix milliseconds; null if it began with the group's creation or before cluster version 2.
+    joined_at_ms: Option<u64>,
     /// The end of the mute in Unix milliseconds; null if the member is not muted.
     muted_until_ms: Option<u64>,
     /// The member's roles, sorted by name.
@@ -50,6 +52,7 @@ impl Member {
         Self {
             user: info.user.to_string(),
             since: info.since,
+            joined_at_ms: (info.joined_at_ms != 0).then_some(info.joined_at_ms),
             muted_until_ms: (info.muted_until > now_ms).then_some(info.muted_until),
             roles: info.roles.iter().map(RoleId::to_string).collect(),
         }

@@ -95,6 +95,9 @@ async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     world.done("PUT", mute, json!({"seconds": 60})).await;
     world.done("DELETE", mute, Value::Null).await;
     world
+        .done("POST", "/v1/groups/town/removals", json!({"users": []}))
+        .await;
+    world
         .done("DELETE", "/v1/groups/town/members/bob", Value::Null)
         .await;
     world.done("PATCH", limits, json!({"api_call": null})).await;

@@ -17,5 +17,6 @@ mod push;
 mod push_engine;
 mod push_options;
 mod rate_limits;
+mod removals;
 mod support;
 mod wrong_values;

@@ -50,7 +50,7 @@ fn valid_body(operation: &Operation) -> Value {
         "put_group" => json!({"creator": "ann"}),
         "send_message" | "modify_message" => json!({"text": "hello"}),
         "expand_message" => json!({"set": {"key": "value"}}),
-        "add_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
+        "add_members" | "remove_members" | "let_in" | "fill" => json!({"users": ["bob"]}),
         "set_presence_visibility" => json!({"visible": true}),
         "query_profiles" | "query_presence" => json!({"users": ["bob"]}),
         "update_profiles" => json!({"profiles": []}),

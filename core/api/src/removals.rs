@@ -1,0 +1,101 @@
+//! The endpoint that removes many members of a group at once.
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use throng_protocol::cluster::{FenceRequest, MEMBERS_PAGE_MAX, Reply};
+use throng_protocol::ids::{ChannelId, GroupId, UserId, UserNumber};
+use utoipa::ToSchema;
+
+use crate::caller::Caller;
+use crate::error::{ApiError, ErrorBody};
+use crate::input::{Input, Names};
+use crate::limits::LOOKUPS_AT_ONCE;
+use crate::people::number_or_nobody;
+use crate::{Api, unexpected};
+
+/// Users to remove.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Removal {
+    /// User names, at most 500.
+    #[schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"]))]
+    users: Vec<UserId>,
+    /// Removes only members whose `joined_at_ms` is greater than this, in Unix milliseconds.
+    joined_after_ms: Option<u64>,
+}
+
+/// The result of a bulk removal, with its propagation status.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RemovalResult {
+    /// The number of members that this call removed.
+    removed: u32,
+    /// The group version after the removals.
+    version: u64,
+    /// Whether the removals are in effect in every channel. If not, each channel in `pending` applies them before
+    /// it accepts another message.
+    done: bool,
+    /// Channels whose shard has not acknowledged the removals yet.
+    pending: Vec<String>,
+    /// The number of further pending channels that are not listed.
+    more: u32,
+}
+
+/// Remove (kick) many members from a group
+///
+/// Atomic and idempotent. Users who are not members are ignored. Needs cluster version 3.
+#[utoipa::path(
+    post,
+    path = "/v1/groups/{group}/removals",
+    tag = "members",
+    params(("group" = String, Path, description = "The group")),
+    request_body = Removal,
+    responses(
+        (status = OK, description = "Committed; see `done` and `pending`", body = RemovalResult),
+        (status = NOT_FOUND, description = "No such group", body = ErrorBody),
+    ),
+)]
+pub async fn remove_members(
+    State(api): State<Api>,
+    caller: Caller,
+    Names(group): Names<GroupId>,
+    Input(removal): Input<Removal>,
+) -> Result<Json<RemovalResult>, ApiError> {
+    if removal.users.len() > MEMBERS_PAGE_MAX as usize {
+        let text = format!(
+            "{} users, at most {MEMBERS_PAGE_MAX} are allowed per request",
+            removal.users.len()
+        );
+        return Err(ApiError::invalid(text).in_fields(&["users"]));
+    }
+    let (api, app, joined_after_ms) = (&api, &caller.app, removal.joined_after_ms);
+    let numbered = removal.users.into_iter().map(|user| async move {
+        let number = number_or_nobody(api, app, &user).await?;
+        Ok::<_, ApiError>((user, number))
+    });
+    let mut members: Vec<(UserId, UserNumber)> = stream::iter(numbered)
+        .buffered(LOOKUPS_AT_ONCE)
+        .try_collect()
+        .await?;
+    members.retain(|(_, number)| *number != UserNumber::default());
+    let request = FenceRequest::Remove {
+        members,
+        joined_after_ms,
+    };
+    match api.ask(request.of(app, &group)).await? {
+        Reply::Removed {
+            removed,
+            version,
+            pending,
+            more,
+        } => Ok(Json(RemovalResult {
+            removed,
+            version,
+            done: pending.is_empty() && more == 0,
+            pending: pending.iter().map(ChannelId::to_string).collect(),
+            more,
+        })),
+        other => Err(unexpected(&other)),
+    }
+}

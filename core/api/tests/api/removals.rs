@@ -1,0 +1,49 @@
+//! Bulk removal, and the join time of members.
+
+use serde_json::{Value, json};
+use throng_protocol::cluster::{Reply, Request, UserRequest};
+use throng_protocol::ids::UserId;
+
+use crate::support::World;
+
+const REMOVALS: &str = "/v1/groups/town/removals";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_are_removed_in_bulk_and_by_their_join_time() {
+    let world = World::start().await;
+    world.town().await;
+    let members = async || world.done("GET", "/v1/groups/town/members", Value::Null).await["members"].clone();
+    let before = members().await;
+    let joined = |name: &str| {
+        let mut members = before.as_array().unwrap().iter();
+        members.find(|member| member["user"] == name).unwrap()["joined_at_ms"].as_u64()
+    };
+    assert_eq!(joined("ann"), None);
+    let joined_ms = joined("bob").unwrap();
+
+    let users = ["ann", "bob", "stranger", "eve", "bob"];
+    let remove = async |after_ms: u64| {
+        let body = json!({"users": users, "joined_after_ms": after_ms});
+        world.done("POST", REMOVALS, body).await
+    };
+    let version = remove(joined_ms).await["version"].as_u64().unwrap() + 2;
+    assert_eq!(members().await, before);
+    for removed in [2, 0] {
+        let result = json!({"removed": removed, "version": version, "done": true, "pending": [], "more": 0});
+        assert_eq!(remove(joined_ms - 1).await, result);
+    }
+    assert_eq!(members().await.as_array().unwrap().len(), 1);
+    let rest = world.done("POST", REMOVALS, json!({"users": users})).await;
+    assert_eq!(rest["removed"], 1);
+
+    let stranger = Request::User(UserRequest::KnownNumber {
+        app: world.keys[0].app().clone(),
+        user: UserId::new("stranger").unwrap(),
+    });
+    assert_eq!(world.as_admin(stranger).await, Ok(Reply::KnownUser(None)));
+    let too_many = json!({"users": vec!["bob"; 501]});
+    assert!(world.invalid("POST", REMOVALS, too_many).await.contains("500"));
+    let nowhere = world.refused("POST", "/v1/groups/nowhere/removals", json!({"users": []}));
+    assert_eq!(nowhere.await.0, 404);
+    world.node.stop().await;
+}
