@@ -169,7 +169,8 @@ impl World {
         let mut is_doubtful = false;
         let is_done = loop {
             match self.attempt(change).await {
-                Ok(Reply::Fenced { pending, more, .. }) if !pending.is_empty() || more > 0 => {}
+                Ok(Reply::Fenced { pending, more, .. } | Reply::Removed { pending, more, .. })
+                    if !pending.is_empty() || more > 0 => {}
                 Ok(_) => break true,
                 Err(Answer::Refused { code, unknown: false }) if code != Code::Unavailable.number() => {
                     break false;
@@ -201,6 +202,11 @@ impl World {
                 let members = vec![member(user)];
                 GroupRequest::JoinAll { members }.of(&self.app, &group.id())
             }
+            Change::Member(group, user, false) if user.0 % 2 == 1 => FenceRequest::Remove {
+                members: vec![member(user)],
+                joined_after_ms: None,
+            }
+            .of(&self.app, &group.id()),
             Change::Member(group, user, false) => {
                 let ((user, number), by, since) = (member(user), None, None);
                 FenceRequest::Kick {
