@@ -61,6 +61,8 @@ struct StoreCounts {
     bytes: Counter,
     /// How long the transactions took together.
     seconds: Counter<f64, AtomicU64>,
+    records_read: Counter,
+    records_written: Counter,
     old_commits: Gauge,
     old_batches: Gauge,
     old_bytes: Gauge,
@@ -112,6 +114,12 @@ impl Metrics {
             let count = from.load(Ordering::Relaxed);
             to.inner().store(count, Ordering::Relaxed);
             old.set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+        for (from, to) in [
+            (&counted.records_read, &store.records_read),
+            (&counted.records_written, &store.records_written),
+        ] {
+            to.inner().store(from.load(Ordering::Relaxed), Ordering::Relaxed);
         }
         let took = Duration::from_micros(counted.commit_micros.load(Ordering::Relaxed));
         let seconds = took.as_secs_f64().to_bits();
@@ -379,6 +387,16 @@ impl Metrics {
             "throng_core_store_synced_seconds",
             "Total duration of those transactions",
             store.seconds.clone(),
+        );
+        r.register(
+            "throng_core_records_read",
+            "State records read; a lookup or scan that finds nothing counts as one",
+            store.records_read.clone(),
+        );
+        r.register(
+            "throng_core_records_written",
+            "State records put or deleted by applied commands",
+            store.records_written.clone(),
         );
         r.register(
             "throng_core_store_commits",

@@ -166,12 +166,15 @@ impl StateMachine {
             }
         };
         let mut reply = ReplyBytes::default();
+        let mut written = 0;
         // Before the first change: what an entry does is there as a whole or not at all.
         for effect in &effects {
             if let Effect::Put { key, .. } | Effect::Delete { key } = effect {
                 self.check_key(key)?;
+                written += 1;
             }
         }
+        self.state.store.metrics().count_written(written);
         let mut change = |key: &[u8], value: Option<&[u8]>| {
             self.cache.change(key, value);
             live.change(key, value);

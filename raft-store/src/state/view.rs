@@ -140,6 +140,7 @@ impl<'a> LiveView<'a> {
             }
             newer = unflushed.next();
         }
+        self.state.store.metrics().count_read(found.len());
         Ok(found)
     }
 }
@@ -147,6 +148,7 @@ impl<'a> LiveView<'a> {
 impl View for LiveView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         self.check()?;
+        self.state.store.metrics().count_read(1);
         if let Some(unflushed) = self.live.overlay.get(key) {
             return Ok(unflushed.map(Bytes::copy_from_slice));
         }

@@ -22,9 +22,24 @@ pub struct StoreMetrics {
     pub queued_bytes: AtomicU64,
     /// Records read with a wrong checksum or an invalid encoding.
     pub corrupt_records: AtomicU64,
+    /// State records read, except from the read cache of `apply`. A lookup or scan that finds nothing counts as one.
+    pub records_read: AtomicU64,
+    /// State records that applied commands have put or deleted.
+    pub records_written: AtomicU64,
 }
 
 impl StoreMetrics {
+    /// Counts a lookup or scan of the state.
+    pub(crate) fn count_read(&self, records: usize) {
+        self.records_read
+            .fetch_add(records.max(1) as u64, Ordering::Relaxed);
+    }
+
+    /// Counts the changes of one command.
+    pub(crate) fn count_written(&self, records: u64) {
+        self.records_written.fetch_add(records, Ordering::Relaxed);
+    }
+
     /// Counts one commit.
     pub(crate) fn committed(&self, batches: usize, bytes: usize, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);

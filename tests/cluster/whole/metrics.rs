@@ -76,6 +76,8 @@ const DOCUMENTED: &[&str] = &[
     "throng_core_log_holds_exceeded",
     "throng_core_peer_received_bytes",
     "throng_core_peer_sent_bytes",
+    "throng_core_records_read",
+    "throng_core_records_written",
     "throng_gateway_ack_seconds",
     "throng_gateway_core_received_bytes",
     "throng_gateway_core_sent_bytes",
