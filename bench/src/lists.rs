@@ -3,7 +3,7 @@
 //! The scenes run against this build and against a release, each on its own cluster. The thresholds apply to this build only.
 
 mod budget;
-mod cluster;
+pub mod cluster;
 mod crowd;
 mod meter;
 mod report;

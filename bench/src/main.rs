@@ -17,6 +17,7 @@ mod kernels;
 mod limits;
 mod list;
 mod lists;
+mod members;
 mod observed;
 mod operator;
 mod push;
@@ -68,6 +69,8 @@ enum Command {
     List(list::ListArgs),
     /// The list requests that ordinary events cause among live conversation lists, beside a release
     Lists(lists::ListsArgs),
+    /// The import of a very large group beside a release, and the cost of serving it
+    Members(members::MembersArgs),
     /// The cost of push rounds in a very large group: records read, CPU time per device, delay of mentions
     Push(push::PushArgs),
     /// Compares the push scheduler and decision with an independent model, over a trace in its own time
@@ -101,6 +104,7 @@ fn main() -> ExitCode {
         Command::Limits(args) => limits::run(&args),
         Command::List(args) => on_tokio(list::run(args)),
         Command::Lists(args) => lists::run(&args),
+        Command::Members(args) => members::run(&args),
         Command::Push(args) => on_tokio(push::run(args)),
         Command::PushModel(args) => push_model::run(&args),
         Command::Readers(args) => on_tokio(readers::run(args)),

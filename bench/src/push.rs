@@ -5,7 +5,7 @@
 mod counting;
 mod groups;
 mod node;
-mod received;
+pub mod received;
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};

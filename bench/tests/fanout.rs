@@ -8,6 +8,8 @@ const BENCH: &str = env!("CARGO_BIN_EXE_throng-bench");
 
 #[path = "fanout/limits.rs"]
 mod limits;
+#[path = "fanout/members.rs"]
+mod members;
 
 #[test]
 fn every_system_delivers_everything_and_its_cost_is_told() {

@@ -50,7 +50,7 @@ pub struct Cluster {
     /// The edge's metrics.
     pub observe: SocketAddr,
     program: PathBuf,
-    dir: PathBuf,
+    pub dir: PathBuf,
     server: Server,
 }
 
@@ -72,6 +72,11 @@ pub struct Requests {
 
 impl Cluster {
     pub async fn start(program: &Path) -> Result<Self> {
+        Self::start_with(program, &[]).await
+    }
+
+    /// Starts with further arguments of `throng up`.
+    pub async fn start_with(program: &Path, more: &[&str]) -> Result<Self> {
         #[derive(Deserialize)]
         struct File {
             app_id: String,
@@ -80,7 +85,7 @@ impl Cluster {
             ca_cert: PathBuf,
         }
         let program = Kind::Throng.program(program).map_err(anyhow::Error::msg)?;
-        let server = Server::start(Kind::Throng, &program, &machine::all()?)?;
+        let server = Server::start_with(Kind::Throng, &program, &machine::all()?, more)?;
         let Target::Throng { cluster: dir } = server.target().clone() else {
             bail!("the server is not throng");
         };
@@ -172,14 +177,17 @@ impl Cluster {
         pid.with_context(|| format!("{node} has no pid"))
     }
 
-    async fn ctl(&self, words: &[&str]) -> Result<Vec<u8>> {
+    /// A `throng ctl` command for this cluster.
+    pub fn ctl_command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.arg("ctl").args(words).arg("--cluster").arg(&self.dir);
-        let output = command
-            .kill_on_drop(true)
-            .output()
-            .await
-            .context("running throng")?;
+        command.kill_on_drop(true);
+        command
+    }
+
+    /// Runs `throng ctl` and returns its stdout.
+    pub async fn ctl(&self, words: &[&str]) -> Result<Vec<u8>> {
+        let output = self.ctl_command(words).output().await.context("running throng")?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
@@ -193,20 +201,27 @@ impl Cluster {
 impl Api {
     /// Calls a path below `/v1/groups/`. `Value::Null` is no body.
     pub async fn call(&self, method: Method, path: &str, body: Value) -> Result<()> {
+        self.request(method, &format!("groups/{path}"), body)
+            .await
+            .map(drop)
+    }
+
+    /// Calls a path below `/v1/`, and returns the body of the response.
+    pub async fn request(&self, method: Method, path: &str, body: Value) -> Result<String> {
         let body = match body {
             Value::Null => Bytes::new(),
             body => body.to_string().into(),
         };
         let request = Request::builder()
             .method(&method)
-            .uri(format!("{}/v1/groups/{path}", self.url))
+            .uri(format!("{}/v1/{path}", self.url))
             .header(header::AUTHORIZATION, format!("Bearer {}", self.key))
             .header(header::CONTENT_TYPE, "application/json")
             .body(body)?;
         let response = self.http.send(request, API_LIMITS).await?;
         let text = String::from_utf8_lossy(response.body());
         ensure!(response.status().is_success(), "{method} {path}: {text}");
-        Ok(())
+        Ok(text.into_owned())
     }
 }
 

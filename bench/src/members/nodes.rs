@@ -1,0 +1,146 @@
+//! Samples the core nodes: Raft entries, records, disk and memory.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use futures_util::future::try_join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::fanout::machine;
+use crate::observed;
+
+/// Applied state is checkpointed to LMDB within this time.
+const CHECKPOINT_TIME: Duration = Duration::from_secs(3);
+
+/// The entries that the periodic tasks of an idle cluster may commit in [`CHECKPOINT_TIME`].
+const IDLE_ENTRIES_MAX: u64 = 10;
+
+/// The time in which outboxes must drain and followers catch up.
+const SETTLE_TIME_MAX: Duration = Duration::from_secs(600);
+const SETTLE_POLL: Duration = Duration::from_millis(5);
+
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
+
+/// The core nodes of a cluster, each with a replica of every shard.
+#[derive(Debug)]
+pub struct Nodes(Vec<Node>);
+
+#[derive(Debug)]
+struct Node {
+    observe: SocketAddr,
+    pid: u32,
+    dir: PathBuf,
+}
+
+/// The resources in use at one time.
+#[derive(Debug)]
+pub struct Usage {
+    /// The Raft entries of all shards.
+    pub entries: u64,
+    /// Of the node that has the most.
+    pub anonymous_bytes: u64,
+    /// By node.
+    disk_bytes: Vec<u64>,
+}
+
+impl Nodes {
+    pub fn of(cluster: &Path) -> Result<Self> {
+        let nodes = observed::nodes(cluster)?.into_iter();
+        let cores = nodes.filter(|node| node.id.starts_with("core-")).map(|node| {
+            Some(Node {
+                observe: node.observe?,
+                pid: node.pid?,
+                dir: cluster.join(&node.id),
+            })
+        });
+        let cores: Option<Vec<Node>> = cores.collect();
+        cores.map(Self).context("a core node has no pid or no metrics")
+    }
+
+    pub async fn usage(&self) -> Result<Usage> {
+        let mut usage = Usage {
+            entries: self.settled_entries().await?,
+            anonymous_bytes: 0,
+            disk_bytes: Vec::new(),
+        };
+        for node in &self.0 {
+            usage.anonymous_bytes = usage.anonymous_bytes.max(machine::anonymous(&[node.pid])?);
+            usage
+                .disk_bytes
+                .push(allocated_bytes(&node.dir).context("measuring a data directory")?);
+        }
+        Ok(usage)
+    }
+
+    /// The state records that all nodes have read and written, once every replica has caught up.
+    pub async fn records(&self) -> Result<u64> {
+        self.settled_entries().await?;
+        let mut records = 0;
+        for metrics in try_join_all(self.0.iter().map(|node| observed::figures(node.observe))).await? {
+            records += observed::count(&metrics, "throng_core_records_read_total")?;
+            records += observed::count(&metrics, "throng_core_records_written_total")?;
+        }
+        Ok(records)
+    }
+
+    /// Waits until the outboxes have drained and the state is checkpointed.
+    pub async fn await_quiet(&self) -> Result<()> {
+        let deadline = Instant::now() + SETTLE_TIME_MAX;
+        loop {
+            let before = self.settled_entries().await?;
+            sleep(CHECKPOINT_TIME).await;
+            if self.settled_entries().await? <= before + IDLE_ENTRIES_MAX {
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "the cluster does not become idle");
+        }
+    }
+
+    /// The Raft entries of all shards, once all nodes have applied the same.
+    async fn settled_entries(&self) -> Result<u64> {
+        let deadline = Instant::now() + SETTLE_TIME_MAX;
+        loop {
+            let scrapes = self.0.iter().map(|node| observed::applied_indexes(node.observe));
+            let mut indexes = try_join_all(scrapes).await?;
+            indexes.dedup();
+            if let [agreed] = indexes.as_slice() {
+                return Ok(agreed.values().sum());
+            }
+            ensure!(Instant::now() < deadline, "the replicas do not catch up");
+            sleep(SETTLE_POLL).await;
+        }
+    }
+}
+
+impl Usage {
+    /// The largest growth of a node's data directory.
+    pub fn disk_growth(&self, before: &Self) -> u64 {
+        let pairs = self.disk_bytes.iter().zip(&before.disk_bytes);
+        pairs
+            .map(|(now, before)| now.saturating_sub(*before))
+            .max()
+            .unwrap_or(0)
+    }
+}
+
+/// The allocated blocks of a file or a directory tree, as `du` counts them.
+fn allocated_bytes(path: &Path) -> io::Result<u64> {
+    let metadata = fs::symlink_metadata(path)?;
+    let mut bytes = metadata.blocks() * BLOCK_BYTES;
+    if metadata.is_dir() {
+        for entry in fs::read_dir(path)? {
+            match allocated_bytes(&entry?.path()) {
+                // The node has removed a temporary file.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                found => bytes += found?,
+            }
+        }
+    }
+    Ok(bytes)
+}

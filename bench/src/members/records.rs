@@ -1,0 +1,97 @@
+//! Compares the records that an operation touches in the large group and in a group of 1,000.
+
+use anyhow::{Context, Result};
+use http::Method;
+use serde::Serialize;
+use serde_json::Value;
+use throng_client::{ChannelId, Direction, GroupId, Seq};
+
+use super::names::Names;
+use super::nodes::Nodes;
+use super::{CHANNEL, GROUP, create_group, import, mention_all};
+use crate::fanout::load::throng::Factory;
+use crate::lists::cluster::Cluster;
+
+const SMALL_GROUP: &str = "small";
+
+/// The small group has the first members of the large one.
+const SMALL_MEMBERS: u64 = 1_000;
+
+/// Background work adds records to some rounds, so the minimum counts. Each round takes its members from another hundred.
+const ROUNDS: u64 = 9;
+
+const OPERATIONS: [&str; 4] = ["grant", "kick", "page", "mention_all"];
+
+/// The records that all nodes together read and write for one operation.
+#[derive(Debug, Serialize)]
+pub struct Records {
+    pub operation: &'static str,
+    pub large: u64,
+    pub small: u64,
+}
+
+/// Creates the small group, and measures both groups in turns.
+pub async fn compare(cluster: &Cluster, nodes: &Nodes, names: Names) -> Result<Vec<Records>> {
+    create_group(cluster, SMALL_GROUP, names).await?;
+    import::by_calls(cluster, SMALL_GROUP, names, 0..SMALL_MEMBERS).await?;
+    let factory = cluster.factory(1)?;
+    let (mut large, mut small) = (Vec::new(), Vec::new());
+    for round in 0..ROUNDS {
+        let [first, second] = names.kicked(round);
+        large.push(measure(cluster, nodes, &factory, GROUP, &first).await?);
+        small.push(measure(cluster, nodes, &factory, SMALL_GROUP, &second).await?);
+    }
+    let compared = OPERATIONS
+        .into_iter()
+        .enumerate()
+        .map(|(column, operation)| Records {
+            operation,
+            large: minimum(&large, column),
+            small: minimum(&small, column),
+        });
+    Ok(compared.collect())
+}
+
+/// One round in one group, in the order of [`OPERATIONS`].
+async fn measure(
+    cluster: &Cluster,
+    nodes: &Nodes,
+    factory: &Factory,
+    group: &str,
+    user: &str,
+) -> Result<[u64; 4]> {
+    let (group_id, channel) = (GroupId::new(group)?, ChannelId::new(CHANNEL)?);
+    let client = factory.client(user).await?;
+    // The edge requests a grant for a member's first read.
+    let grant = touched(nodes, async {
+        let page = client
+            .history(&group_id, &channel, Seq(0), Direction::Before, 1)
+            .await;
+        page.map(drop).context("reading as a member")
+    })
+    .await?;
+    client.close().await;
+    let (member, page) = (
+        format!("{group}/members/{user}"),
+        format!("{group}/members?limit=100"),
+    );
+    Ok([
+        grant,
+        touched(nodes, cluster.api.call(Method::DELETE, &member, Value::Null)).await?,
+        touched(nodes, cluster.api.call(Method::GET, &page, Value::Null)).await?,
+        // Silent, because the push round that would follow reads the devices of the whole group.
+        touched(nodes, mention_all(cluster, group, true)).await?,
+    ])
+}
+
+async fn touched(nodes: &Nodes, operation: impl Future<Output = Result<()>>) -> Result<u64> {
+    let before = nodes.records().await?;
+    operation.await?;
+    let touched = nodes.records().await?.checked_sub(before);
+    touched.context("a core node has restarted")
+}
+
+fn minimum(rounds: &[[u64; 4]], column: usize) -> u64 {
+    let values = rounds.iter().filter_map(|round| round.get(column).copied());
+    values.min().unwrap_or_default()
+}
