@@ -421,6 +421,23 @@ mod tests {
     }
 
     #[test]
+    fn edges_may_not_register_users_or_deliver_records_in_batches() {
+        let numbers = Request::User(UserRequest::Numbers {
+            app: AppId::new("app").unwrap(),
+            users: Vec::new(),
+        });
+        let records = Request::Node(NodeRequest::DeliverBatch {
+            shard: ShardId(101),
+            source: ShardId(1),
+            records: Vec::new(),
+        });
+        let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
+        for (request, may) in [(numbers, [false, true, true]), (records, [false, true, false])] {
+            assert_eq!(peers.map(|peer| permitted(peer, &request)), may, "{request:?}");
+        }
+    }
+
+    #[test]
     fn operators_change_the_nodes_and_core_nodes_look_at_each_other() {
         let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
         for (request, may) in [
