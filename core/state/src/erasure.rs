@@ -93,6 +93,19 @@ impl Checkpoint {
         let (task, cursor) = (0, Bytes::new());
         Self { phase, task, cursor }
     }
+
+    /// The end of the scan: the live data is removed, and the job only waits for held Raft logs.
+    pub fn scrubbed() -> Self {
+        Self {
+            task: u32::MAX,
+            ..Self::start_of(ErasurePhase::Scrubbing)
+        }
+    }
+
+    /// Whether the scan is complete.
+    pub fn is_scrubbed(&self) -> bool {
+        *self >= Self::scrubbed()
+    }
 }
 
 /// Identifies a job without the user's name.

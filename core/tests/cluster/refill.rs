@@ -6,8 +6,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use throng_core::{CoreNode, CoreParts, CoreSettings, Progress, SystemClock};
 use throng_protocol::cluster::{
-    ChannelInfo, ErasurePhase, ErasureReply, ErasureRequest, Grant, PeerId, Reply, Request, SnapshotProgress,
+    ChannelInfo, ErasureNotice, ErasurePhase, ErasureReply, ErasureRequest, Grant, PeerId, Reply, Request,
+    SnapshotProgress,
 };
+use throng_protocol::ids::UserNumber;
 use throng_raft_store::{NodeStore, StoreOptions};
 use throng_transport::{ClusterEndpoint, ClusterTls};
 use tokio::net::TcpListener;
@@ -197,10 +199,37 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
     }
 }
 
-async fn erasure_phase(admin: &TestPeer) -> ErasurePhase {
+/// The number of notices at which edges drop their cached entries.
+async fn scrubbed_notices(peer: &TestPeer) -> usize {
+    let notices = Request::Erasure(ErasureRequest::Notices { after: 0 });
+    let Ok(Reply::Erasure(ErasureReply::Notices(page))) = peer.ask(&notices).await else {
+        panic!("no notices");
+    };
+    let is_scrubbed = |notice: &&ErasureNotice| **notice == ErasureNotice::Scrubbed;
+    page.notices.iter().filter(is_scrubbed).count()
+}
+
+/// Erases a user, and waits until the live data is removed and the job only waits for a hold.
+async fn erase_during_hold(admin: &TestPeer, name: &str, number: UserNumber) {
+    let before = scrubbed_notices(admin).await;
+    let erase = Request::Erasure(ErasureRequest::Begin {
+        app: app(),
+        user: user(name),
+        number: Some(number),
+        messages: true,
+    });
+    admin.ask(&erase).await.unwrap();
+    until_async("edges are notified of the scrub", async || {
+        scrubbed_notices(admin).await > before
+    })
+    .await;
+    assert_eq!(erasure_phase(admin, name).await, ErasurePhase::Scrubbing);
+}
+
+async fn erasure_phase(admin: &TestPeer, name: &str) -> ErasurePhase {
     let status = Request::Erasure(ErasureRequest::Status {
         app: app(),
-        user: user("bob"),
+        user: user(name),
     });
     match admin.ask(&status).await {
         Ok(Reply::Erasure(ErasureReply::Status(status))) => status.phase,
@@ -216,12 +245,11 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
     })
     .await;
     let (admin, shard) = (town.cluster.peer(PeerId::Admin), town.hall.shard);
-    let erase = Request::Erasure(ErasureRequest::Begin {
-        app: app(),
-        user: user("bob"),
-        number: Some(town.edge.create_group("village", "bob").await),
-        messages: true,
-    });
+    let bob = town.edge.create_group("village", "bob").await;
+    let eve = town.edge.create_group("hamlet", "eve").await;
+    let inn = town.edge.create_channel("hamlet", "inn", eve).await;
+    let grant = town.edge.grant("hamlet", "eve", eve).await.unwrap();
+    town.edge.append(&inn, &grant, 1, "secret").await.unwrap();
     town.purged(LEADER, town.applied()).await;
     town.empty().await;
     town.transfer(|transfer| transfer.total_bytes > Some(5_000_000))
@@ -229,11 +257,9 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
 
     town.fill(1_000, 2).await;
     let held = town.applied();
-    admin.ask(&erase).await.unwrap();
-    until_async("the erasure scrubs", async || {
-        erasure_phase(&admin).await >= ErasurePhase::Scrubbing
-    })
-    .await;
+    erase_during_hold(&admin, "bob", bob).await;
+    erase_during_hold(&admin, "eve", eve).await;
+    assert_eq!(town.edge.history(&inn).await, ["", ""]);
     town.purged(1, held).await;
     let before = town.transfer(|_| true).await.received_bytes;
     town.transfer(|transfer| transfer.received_bytes > before + 256 * 1024)
@@ -242,17 +268,18 @@ async fn a_hold_delays_compaction_and_erasure_until_its_bound_or_the_end_of_eith
         town.progress(LEADER).purged <= held - 20,
         "only the follower compacts"
     );
-    assert_eq!(erasure_phase(&admin).await, ErasurePhase::Scrubbing);
+    assert_eq!(erasure_phase(&admin, "bob").await, ErasurePhase::Scrubbing);
 
     town.settings.storage.log_hold_max_bytes = 1 << 20;
     town.reload();
     let observe = town.cluster.node(LEADER).observe_address().unwrap();
     counted(observe, "throng_core_log_holds_exceeded_total").await;
     town.purged(LEADER, held).await;
-    until_async("the erasure is done", async || {
-        erasure_phase(&admin).await == ErasurePhase::Done
-    })
-    .await;
+    for name in ["bob", "eve"] {
+        let is_done = async || erasure_phase(&admin, name).await == ErasurePhase::Done;
+        until_async("the erasure is done", is_done).await;
+    }
+    assert_eq!(scrubbed_notices(&admin).await, 2, "one for each scan");
 
     // The sender loses its leadership: its hold ends, and the next leader gets the slot.
     town.transfer(|transfer| transfer.total_bytes > Some(7_000_000))

@@ -1,12 +1,13 @@
 //! The coordinator of erasure jobs: a saga that the leader of the meta shard drives across all other shards.
 //!
 //! Jobs and their checkpoints are replicated state, and every step is idempotent, so a new leader resumes at the last checkpoint. Each
-//! phase has its own worker, so that a long scan never delays a revocation. A worker takes jobs in batches, which share their steps.
+//! stage has its own worker, so that a long scan never delays a revocation, and a log hold never delays a scan. A worker takes jobs in
+//! batches, which share their steps.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::{join, join_all, join3};
+use futures_util::future::{join, join_all, join4};
 use throng_protocol::cluster::{ErasurePhase, ErasureReply, ErasureRequest, Refusal, Reply, Request};
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
@@ -49,38 +50,60 @@ const SCRUB: [(Task, Plane); 4] = [
     (Task::Scrub, Plane::Session),
 ];
 
+/// The part of a job that one worker completes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Block,
+    Revoke,
+    Scrub,
+    Finish,
+}
+
+impl Stage {
+    fn of(checkpoint: &Checkpoint) -> Self {
+        match checkpoint.phase {
+            ErasurePhase::Requested => Self::Block,
+            ErasurePhase::Revoking => Self::Revoke,
+            ErasurePhase::Scrubbing if !checkpoint.is_scrubbed() => Self::Scrub,
+            ErasurePhase::Scrubbing | ErasurePhase::Done => Self::Finish,
+        }
+    }
+}
+
 /// Runs the jobs whenever this node leads the meta shard. Ends when the replica stops.
 pub(crate) async fn run(ctx: Arc<Context>, meta: Arc<Replica>) {
     let (ctx, meta) = (&*ctx, &*meta);
     while_leading(meta.handle().watch_leadership(), || async move {
-        join3(
-            work(ctx, meta, ErasurePhase::Requested),
-            work(ctx, meta, ErasurePhase::Revoking),
-            work(ctx, meta, ErasurePhase::Scrubbing),
+        join4(
+            work(ctx, meta, Stage::Block),
+            work(ctx, meta, Stage::Revoke),
+            work(ctx, meta, Stage::Scrub),
+            work(ctx, meta, Stage::Finish),
         )
         .await;
     })
     .await;
 }
 
-/// Completes one phase of all jobs that reach it. Returns only if the replica has failed.
-async fn work(ctx: &Context, meta: &Replica, phase: ErasurePhase) {
+/// Completes one stage of all jobs that reach it. Returns only if the replica has failed.
+async fn work(ctx: &Context, meta: &Replica, stage: Stage) {
     let mut applied = meta.watch_applied();
     loop {
         applied.mark_unchanged();
         let Ok(jobs) = meta.read(query::erasure_jobs) else {
             return;
         };
-        let Some(mut batch) = Batch::next(ctx, meta, phase, jobs) else {
+        let Some(mut batch) = Batch::next(ctx, meta, stage, jobs) else {
             match applied.changed().await {
                 Ok(()) => continue,
                 Err(_) => return,
             }
         };
-        let completed = match phase {
-            ErasurePhase::Requested => batch.block().await,
-            ErasurePhase::Revoking => batch.revoke().await,
-            ErasurePhase::Scrubbing | ErasurePhase::Done => batch.scrub().await,
+        let completed = match stage {
+            Stage::Block => batch.block().await,
+            Stage::Revoke => batch.revoke().await,
+            Stage::Scrub => batch.scrub().await,
+            Stage::Finish => batch.finish().await,
         };
         if let Err(refusal) = completed {
             tracing::debug!(?refusal, "an erasure checkpoint was not committed");
@@ -98,14 +121,14 @@ struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// The most advanced jobs of a phase, and of those the oldest.
+    /// The most advanced jobs of a stage, and of those the oldest.
     fn next(
         ctx: &'a Context,
         meta: &'a Replica,
-        phase: ErasurePhase,
+        stage: Stage,
         mut jobs: Vec<ErasureJobRecord>,
     ) -> Option<Self> {
-        jobs.retain(|job| job.checkpoint.phase == phase);
+        jobs.retain(|job| Stage::of(&job.checkpoint) == stage);
         let checkpoint = jobs.iter().map(|job| &job.checkpoint).max()?.clone();
         jobs.retain(|job| job.checkpoint == checkpoint);
         jobs.sort_by_key(|job| job.requested_ms);
@@ -138,7 +161,7 @@ impl<'a> Batch<'a> {
         self.advance(Checkpoint::start_of(ErasurePhase::Scrubbing)).await
     }
 
-    /// Scans one shard at a time.
+    /// Scans one shard at a time. The last checkpoint publishes the notice at which edges drop their cached entries.
     async fn scrub(&mut self) -> Result<(), Refusal> {
         let mut plan = Vec::new();
         for (task, plane) in SCRUB {
@@ -163,18 +186,17 @@ impl<'a> Batch<'a> {
                 next = self.step(task, shard, cursor).await;
             }
         }
-        self.await_log_holds().await?;
-        self.advance(Checkpoint::start_of(ErasurePhase::Done)).await?;
-        tracing::info!(users = self.jobs.len(), "users erased");
-        Ok(())
+        self.advance(Checkpoint::scrubbed()).await
     }
 
     /// Waits until each shard has been without a log hold: a held log and its snapshot may contain the erased data, and do not expire.
-    async fn await_log_holds(&self) -> Result<(), Refusal> {
+    async fn finish(&mut self) -> Result<(), Refusal> {
         let state = self.ctx.cluster.state()?;
         let shards: Vec<ShardId> = state.map.shards.iter().map(|shard| shard.id).collect();
         let released = |shard: ShardId| self.call(shard, None, ErasureRequest::LogReleased { shard });
         join_all(shards.into_iter().map(released)).await;
+        self.advance(Checkpoint::start_of(ErasurePhase::Done)).await?;
+        tracing::info!(users = self.jobs.len(), "users erased");
         Ok(())
     }
 

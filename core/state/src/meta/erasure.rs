@@ -119,7 +119,7 @@ fn advance(
     now_ms: u64,
     effects: &mut Effects,
 ) -> Outcome {
-    let (mut notices, mut is_any_done) = (Vec::new(), false);
+    let (mut notices, mut is_any_scrubbed) = (Vec::new(), false);
     for of in jobs {
         let key = keys::erasure_job(of.digest, of.number);
         let job = read::<ErasureJobRecord>(view, &key)?;
@@ -133,12 +133,12 @@ fn advance(
                 requested_ms: job.requested_ms,
             });
         }
+        is_any_scrubbed |= to.is_scrubbed() && !from.is_scrubbed();
         if to.phase != ErasurePhase::Done {
             job.checkpoint = to.clone();
             effects.put(key, &job);
             continue;
         }
-        is_any_done = true;
         effects.delete(key);
         let mut last: ErasureRecord = read_present(view, &keys::erasure(of.digest))?;
         if last.number == of.number {
@@ -146,7 +146,7 @@ fn advance(
             effects.put(keys::erasure(of.digest), &last);
         }
     }
-    notices.extend(is_any_done.then_some(ErasureNotice::Scrubbed));
+    notices.extend(is_any_scrubbed.then_some(ErasureNotice::Scrubbed));
     if !notices.is_empty() {
         publish(view, notices, effects)?;
     }
