@@ -48,6 +48,11 @@ pub fn moment(unix_ms: u64) -> String {
     }
 }
 
+/// [`moment`] with milliseconds, which [`parse_moment`] reads back unchanged.
+pub fn exact_moment(unix_ms: u64) -> String {
+    moment(unix_ms).replace(" UTC", &format!(".{:03} UTC", unix_ms % 1_000))
+}
+
 /// What the cluster says, with its moments for people: how far off they are, and by the clock.
 pub fn readable(text: &str) -> String {
     readable_at(text, now_ms())
@@ -203,6 +208,13 @@ mod tests {
         assert_eq!(moment(u64::MAX), &far[6..]);
         for same in ["", "no moment", "until soon (Unix milliseconds)"] {
             assert_eq!(readable_at(same, 0), same);
+        }
+    }
+
+    #[test]
+    fn an_exact_moment_is_read_back_unchanged() {
+        for unix_ms in [1_797_762_686_000, 1_797_762_686_007, 1_797_762_686_999] {
+            assert_eq!(parse_moment(&exact_moment(unix_ms)), Ok(unix_ms));
         }
     }
 }

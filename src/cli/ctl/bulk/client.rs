@@ -35,7 +35,7 @@ pub struct Page {
 #[derive(Debug, Deserialize)]
 pub struct Member {
     pub user: UserId,
-    /// `None` if the member joined before cluster version 3.
+    /// `None` for the creator, and if the member joined before cluster version 2.
     pub joined_at_ms: Option<u64>,
     pub roles: Vec<String>,
 }

@@ -71,7 +71,7 @@ fn rows(members: &[Member]) -> io::Result<Vec<u8>> {
     for member in members {
         csv.write_record([
             cell::escape(member.user.as_str()),
-            member.joined_at_ms.map(when::moment).unwrap_or_default(),
+            member.joined_at_ms.map(when::exact_moment).unwrap_or_default(),
             cell::escape_parts(&member.roles.join(";")),
         ])?;
     }

@@ -83,7 +83,7 @@ pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure
     }
     if report.unknown_join_time > 0 {
         tell::note(format_args!(
-            "members who joined before cluster version 3 have no join time and are kept: {}; \
+            "members without a join time are kept (the creator, and those from before cluster version 2): {}; \
              `throng ctl members export` lists them with an empty `joined_at`",
             report.unknown_join_time
         ));
