@@ -195,16 +195,6 @@ impl ServerSession {
         self.transmits.pop_front()
     }
 
-    /// Frees the capacity that earlier requests left behind. A client that pings is probably idle.
-    fn release_buffers(&mut self) {
-        self.events.shrink_to_fit();
-        self.transmits.shrink_to_fit();
-        // An emptied map keeps its root node.
-        if self.in_flight.is_empty() {
-            self.in_flight = BTreeMap::new();
-        }
-    }
-
     /// When [`Self::handle_timeout`] must be called next, and why.
     pub fn poll_timeout(&self) -> Option<(u64, Reason)> {
         let idle = (
@@ -409,14 +399,13 @@ impl ServerSession {
                 self.events
                     .push_back(ServerEvent::Authenticate { token, device, opens });
             }
-            Message::Ping(ping) => {
-                self.release_buffers();
-                let pong = Pong {
+            Message::Ping(ping) => self.transmit(
+                &Pong {
                     nonce: ping.nonce,
                     time_ms: now_ms,
-                };
-                self.transmit(&pong.into());
-            }
+                }
+                .into(),
+            ),
             Message::ClientAck(ack) => self.events.push_back(ServerEvent::ClientAck(ack)),
             // A pong only says that the client is there; a client that reports an error closes.
             Message::Pong(_) | Message::Error(_) => {}

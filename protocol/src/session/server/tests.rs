@@ -549,12 +549,3 @@ fn a_hello_that_trickles_is_given_no_more_time_than_a_silent_client() {
     session.handle_timeout(NOW + 5_000);
     assert_closed(&mut session, Code::Timeout);
 }
-
-#[test]
-fn a_ping_frees_the_buffers_of_an_idle_session() {
-    let mut session = open();
-    assert!(session.events.capacity() > 0);
-    session.handle_frame(NOW, &frame_of(Ping { nonce: 1 }));
-    assert_eq!(session.events.capacity(), 0);
-    assert!(matches!(sent(&mut session)[..], [Message::Pong(_)]));
-}
