@@ -375,6 +375,10 @@ impl Transport for Arc<Peers> {
         self.rpc(node, lane).await.ok().map(|client| client.version())
     }
 
+    fn has_heartbeat(&self, node: NodeId, within: Duration) -> bool {
+        self.is_alive(node, within)
+    }
+
     fn note_draining(&self, node: NodeId) {
         self.mark_leaving(node);
     }

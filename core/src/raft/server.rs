@@ -22,7 +22,7 @@ use super::reconfiguration::Admitted;
 use super::snapshot_receiver::{IncomingSnapshots, Part};
 use super::{ShardHandle, Transport};
 use crate::counters::Counters;
-use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT};
+use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT, SNAPSHOT_STALL_TIMEOUT};
 use crate::settings::CoreSettings;
 
 /// The Raft groups of this node, as targets of RPCs.
@@ -105,8 +105,15 @@ impl RaftServer {
                             Box::pin(group.admit(from, life, &transport.cluster_nodes())).await
                         }
                         body => {
-                            Box::pin(group.handle_other(&self.snapshots, from, version, request.life, body))
-                                .await
+                            Box::pin(group.handle_other(
+                                transport,
+                                &self.snapshots,
+                                from,
+                                version,
+                                request.life,
+                                body,
+                            ))
+                            .await
                         }
                     };
                     answer.unwrap_or_else(RaftAnswer::Failed)
@@ -158,6 +165,7 @@ impl Group {
 
     async fn handle_other(
         &self,
+        transport: &impl Transport,
         snapshots: &IncomingSnapshots,
         from: NodeId,
         version: u16,
@@ -182,8 +190,10 @@ impl Group {
                 answer.map(RaftAnswer::Transfer).map_err(text)
             }
             RaftBody::SnapshotBegin => {
+                let (transport, leadership) = (transport.clone(), self.handle.watch_leadership());
+                let is_sender_alive = move || transport.has_heartbeat(from, SNAPSHOT_STALL_TIMEOUT);
                 snapshots
-                    .begin(from, version, &self.reader, self.handle.watch_leadership())
+                    .begin(from, version, &self.reader, leadership, is_sender_alive)
                     .await
             }
             RaftBody::SnapshotChunk { offset, bytes } => {

@@ -75,12 +75,15 @@ impl IncomingSnapshots {
     }
 
     /// Begins a transfer, in place of an earlier one of the shard. Refuses it unless the shard's turn comes soon.
+    ///
+    /// A sender of an older release sends no keepalives while it spools, so `is_sender_alive` takes their place.
     pub async fn begin(
         &self,
         from: NodeId,
         version: u16,
         reader: &StateReader,
         leadership: watch::Receiver<Leadership>,
+        is_sender_alive: impl Fn() -> bool + Send + 'static,
     ) -> Result<RaftAnswer, String> {
         let (shard, began) = (reader.shard(), Instant::now());
         self.abort(shard);
@@ -106,12 +109,13 @@ impl IncomingSnapshots {
             early: BTreeMap::new(),
             throttle: Throttle { due: began },
         };
-        let first_timeout = match version >= SNAPSHOT_PIPELINE_SINCE {
-            true => SNAPSHOT_STALL_TIMEOUT,
-            false => SNAPSHOT_LEGACY_SPOOL_TIMEOUT,
+        let may_be_spooling = move || {
+            version < SNAPSHOT_PIPELINE_SINCE
+                && began.elapsed() < SNAPSHOT_LEGACY_SPOOL_TIMEOUT
+                && is_sender_alive()
         };
         tokio::spawn(async move {
-            if let Err(reason) = transfer.run(parts, first_timeout).await {
+            if let Err(reason) = transfer.run(parts, may_be_spooling).await {
                 tracing::info!(%shard, %from, reason, "an incoming snapshot was abandoned");
             }
         });
@@ -190,7 +194,7 @@ impl Transfer {
     async fn run(
         mut self,
         mut parts: mpsc::Receiver<(Part, Responder)>,
-        mut limit: Duration,
+        may_be_spooling: impl Fn() -> bool + Send,
     ) -> Result<(), String> {
         loop {
             let (from, term) = (self.from, self.term);
@@ -201,10 +205,12 @@ impl Transfer {
             let next = tokio::select! {
                 biased;
                 _ = deposed => return Err("its sender no longer leads, or its replica stopped".to_owned()),
-                next = timeout(limit, parts.recv()) => next,
+                next = timeout(SNAPSHOT_STALL_TIMEOUT, parts.recv()) => next,
             };
+            if next.is_err() && self.offset == 0 && may_be_spooling() {
+                continue;
+            }
             let next = next.map_err(|_| "its sender stalled")?;
-            limit = SNAPSHOT_STALL_TIMEOUT;
             match next.ok_or("it was superseded, or its replica stopped")? {
                 (Part::Chunk { offset, bytes }, responder) => self.on_chunk(offset, bytes, responder).await?,
                 (Part::End { raft, vote }, responder) => {
@@ -285,7 +291,7 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use throng_protocol::placement::Plane;
-    use throng_raft_store::{NodeStore, Notice, Observer, StoreOptions};
+    use throng_raft_store::{NodeStore, Notice, Observer, SimDisk, StoreOptions};
 
     use super::*;
 
@@ -325,7 +331,7 @@ mod tests {
         let version = SNAPSHOT_PIPELINE_SINCE;
         let (leader, leadership) = watch::channel(Leadership::default());
         incoming
-            .begin(FROM, version, &first.reader, leadership.clone())
+            .begin(FROM, version, &first.reader, leadership.clone(), || true)
             .await
             .unwrap();
         let (late, early) = futures_util::future::join(chunk(4), chunk(0)).await;
@@ -334,7 +340,7 @@ mod tests {
 
         let stalled = Instant::now();
         while incoming
-            .begin(FROM, version, &second.reader, leadership.clone())
+            .begin(FROM, version, &second.reader, leadership.clone(), || true)
             .await
             .is_err()
         {
@@ -346,8 +352,34 @@ mod tests {
 
         leader.send_modify(|known| (known.leader, known.term) = (Some(NodeId(2)), 1));
         let begun = incoming
-            .begin(NodeId(2), version, &first.reader, leadership)
+            .begin(NodeId(2), version, &first.reader, leadership, || true)
             .await;
         assert!(begun.is_ok(), "a deposed sender loses the slot at once");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spooling_sender_of_an_older_release_keeps_the_slot_only_while_its_node_is_alive() {
+        let disk = SimDisk::new(1);
+        let store = NodeStore::in_memory(disk.store());
+        let open = |shard| store.shard(ShardId(shard), Plane::Message, Arc::new(Unobserved));
+        let (first, second) = (open(101).await.unwrap(), open(102).await.unwrap());
+        let (_leader, leadership) = watch::channel(Leadership::default());
+        let version = SNAPSHOT_PIPELINE_SINCE - 1;
+        for alive_for in [Duration::ZERO, Duration::from_secs(95), Duration::MAX] {
+            let incoming = IncomingSnapshots::new(watch::channel(CoreSettings::default()).1);
+            let began = Instant::now();
+            let is_alive = move || began.elapsed() < alive_for;
+            let begun = incoming.begin(FROM, version, &first.reader, leadership.clone(), is_alive);
+            begun.await.unwrap();
+            let expected = alive_for.min(SNAPSHOT_LEGACY_SPOOL_TIMEOUT);
+            let next = || incoming.begin(NodeId(2), version, &second.reader, leadership.clone(), || true);
+            while next().await.is_err() {
+                assert!(
+                    began.elapsed() < expected + 2 * SNAPSHOT_STALL_TIMEOUT,
+                    "{alive_for:?}"
+                );
+            }
+            assert!(began.elapsed() >= expected, "{alive_for:?}");
+        }
     }
 }

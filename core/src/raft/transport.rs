@@ -32,6 +32,9 @@ pub(crate) trait Transport: Clone + Send + Sync + 'static {
     /// The wire version negotiated with a node; `None` if the lane cannot be opened.
     fn wire_version(&self, node: NodeId, lane: u8) -> impl Future<Output = Option<u16>> + Send;
 
+    /// Whether a node heartbeat has arrived from a node within the given time.
+    fn has_heartbeat(&self, node: NodeId, within: Duration) -> bool;
+
     /// Records that a node refused leadership because it is draining.
     fn note_draining(&self, node: NodeId);
 
