@@ -178,3 +178,111 @@ fn reason(answer: RaftAnswer) -> String {
         other => format!("unexpected response from the peer: {other:?}"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
+    use throng_protocol::ids::NodeId;
+    use throng_protocol::placement::Plane;
+    use throng_raft_store::{NodeStore, Notice, Observer, SimDisk};
+    use tokio::sync::watch;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::counters::Counters;
+    use crate::raft::SendError;
+    use crate::settings::CoreSettings;
+
+    const SHARD: ShardId = ShardId(101);
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    struct Unobserved;
+
+    impl Observer for Unobserved {
+        fn applied(&self, _: ShardId, _: u64, _: Vec<Notice>) {}
+        fn installed(&self, _: ShardId, _: u64) {}
+    }
+
+    /// A receiver that accepts each request after a delay.
+    #[derive(Clone)]
+    struct Delayed(fn(&RaftBody) -> Duration);
+
+    impl Transport for Delayed {
+        async fn send(&self, _: NodeId, _: u8, request: Bytes, limit: Duration) -> Result<Bytes, SendError> {
+            let body = RaftRequest::decode(&request).unwrap().body;
+            let delay = (self.0)(&body);
+            timeout(limit, sleep(delay))
+                .await
+                .map_err(|_| SendError::Timeout)?;
+            let answer = match body {
+                RaftBody::SnapshotEnd { vote } => RaftAnswer::SnapshotInstalled { vote },
+                _ => RaftAnswer::SnapshotChunk,
+            };
+            Ok(answer.encode(SNAPSHOT_PIPELINE_SINCE))
+        }
+
+        async fn wire_version(&self, _: NodeId, _: u8) -> Option<u16> {
+            Some(SNAPSHOT_PIPELINE_SINCE)
+        }
+
+        fn has_heartbeat(&self, _: NodeId, _: Duration) -> bool {
+            true
+        }
+
+        fn note_draining(&self, _: NodeId) {}
+
+        fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>> {
+            Arc::default()
+        }
+    }
+
+    /// Makes one attempt. Returns its result, its duration, and whether the log is still held.
+    async fn attempt(receiver: Delayed) -> (Result<Vote, String>, Duration, bool) {
+        let disk = SimDisk::new(1);
+        let store = NodeStore::in_memory(disk.store());
+        let mut shard = store
+            .shard(SHARD, Plane::Message, Arc::new(Unobserved))
+            .await
+            .unwrap();
+        let mut builder = shard.state_machine.get_snapshot_builder().await;
+        let snapshot = builder.build_snapshot().await.unwrap();
+        let (_, settings) = watch::channel(CoreSettings::default());
+        let holds = LogHolds::new(SHARD, settings, Counters::default());
+        let mut sender = SnapshotSender::new(SHARD, Member::first(NodeId(2)), receiver, Arc::clone(&holds));
+        let began = Instant::now();
+        let sent = sender.send(Vote::new_committed(1, 1), snapshot).await;
+        (sent, began.elapsed(), holds.allow_purge(500) < 500)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_receiver_that_stalls_in_any_phase_fails_the_transfer_and_releases_the_log() {
+        let at_begin = Delayed(|_| HOUR);
+        let at_chunk = Delayed(|body| match body {
+            RaftBody::SnapshotChunk { bytes, .. } if !bytes.is_empty() => HOUR,
+            _ => Duration::ZERO,
+        });
+        let at_install = Delayed(|body| match body {
+            RaftBody::SnapshotEnd { .. } | RaftBody::Look => HOUR,
+            _ => Duration::ZERO,
+        });
+        for (phase, receiver) in [("begin", at_begin), ("chunk", at_chunk), ("install", at_install)] {
+            let (sent, took, is_held) = attempt(receiver).await;
+            assert!(sent.is_err() && !is_held, "{phase}: {sent:?}");
+            let expected = SNAPSHOT_STALL_TIMEOUT..2 * SNAPSHOT_STALL_TIMEOUT;
+            assert!(expected.contains(&took), "{phase}: {sent:?} after {took:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_receiver_that_responds_has_no_deadline() {
+        let slow = Delayed(|body| match body {
+            RaftBody::SnapshotEnd { .. } => HOUR,
+            _ => SNAPSHOT_STALL_TIMEOUT * 9 / 10,
+        });
+        let (sent, took, is_held) = attempt(slow).await;
+        assert!(sent.is_ok() && took > HOUR, "{sent:?} after {took:?}");
+        assert!(is_held, "until the replica has caught up");
+    }
+}

@@ -199,6 +199,35 @@ async fn a_busy_shard_refills_an_emptied_node_with_one_snapshot() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_refill_starts_over_after_its_sender_is_killed() {
+    let mut town = Town::start(2, |settings| {
+        settings.storage.log_max_age_seconds = 1;
+        settings.storage.snapshot_bytes_per_second = 256 * 1024;
+    })
+    .await;
+    let applied = town.applied();
+    town.purged(LEADER, applied).await;
+    town.purged(1, applied).await;
+    town.empty().await;
+    let sender = town.cluster.configs[LEADER].id;
+    town.transfer(|transfer| transfer.from == sender && transfer.received_bytes > 0)
+        .await;
+    town.cluster.kill(LEADER).await;
+
+    town.settings.storage.snapshot_bytes_per_second = 1 << 30;
+    town.reload();
+    town.cluster.closed_store(LEADER).await;
+    assert_eq!(town.progress(EMPTIED).installed, 0, "a partial snapshot");
+    // The emptied replica has no vote yet, so the shard needs the sender for a quorum.
+    start_node(&mut town.cluster, LEADER, &town.settings).await;
+    until("a snapshot is installed", || {
+        town.progress(EMPTIED).installed >= applied
+    })
+    .await;
+    town.cluster.ready().await;
+}
+
 /// The number of notices at which edges drop their cached entries.
 async fn scrubbed_notices(peer: &TestPeer) -> usize {
     let notices = Request::Erasure(ErasureRequest::Notices { after: 0 });

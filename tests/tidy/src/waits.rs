@@ -113,6 +113,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "for how long a commit waits for entries is what is tested; the clock is paused",
     ),
     (
+        "core/src/raft/snapshot_sender.rs",
+        "injects slow and stalled responses; the clock is paused",
+    ),
+    (
         "core/src/raft/group_commit.rs",
         "for how long a crowd is waited for is what is tested; the clock is paused",
     ),
