@@ -99,6 +99,16 @@ pub struct Mute {
     seconds: u64,
 }
 
+/// Refuses a `users` field with more names than one request may have.
+pub fn check_user_count(users: &[UserId]) -> Result<(), ApiError> {
+    let count = users.len();
+    if count > MEMBERS_PAGE_MAX as usize {
+        let text = format!("{count} users, at most {MEMBERS_PAGE_MAX} are allowed per request");
+        return Err(ApiError::invalid(text).in_fields(&["users"]));
+    }
+    Ok(())
+}
+
 /// Add members to a group
 ///
 /// Atomic: either all users are added or none. Existing members are unchanged.
@@ -119,13 +129,7 @@ pub async fn add_members(
     Names(group): Names<GroupId>,
     Input(new): Input<NewMembers>,
 ) -> Result<Json<Joined>, ApiError> {
-    if new.users.len() > MEMBERS_PAGE_MAX as usize {
-        let text = format!(
-            "{} users, at most {MEMBERS_PAGE_MAX} are allowed per request",
-            new.users.len()
-        );
-        return Err(ApiError::invalid(text).in_fields(&["users"]));
-    }
+    check_user_count(&new.users)?;
     let (api, app) = (&api, &caller.app);
     // First: users are not made known for a group that does not exist.
     let group_there = GroupRequest::Info.of(app, &group);

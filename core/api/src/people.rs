@@ -1,8 +1,14 @@
 //! Resolves user names to user numbers and to the grants under which requests run.
 
-use throng_protocol::cluster::{By, Grant, GroupRequest, Reply, Request, UserRequest};
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use throng_protocol::cluster::push::{PushReply, PushRequest};
+use throng_protocol::cluster::{By, Grant, GroupRequest, MetaRequest, Reply, Request, UserRequest};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, GroupId, UserId, UserNumber};
+use throng_protocol::ids::{AppId, GroupId, ShardId, UserId, UserNumber};
+use throng_protocol::placement::PlacementKey;
+use throng_protocol::push::PAGE_USERS_MAX;
 
 use crate::error::ApiError;
 use crate::{Api, unexpected};
@@ -29,6 +35,54 @@ pub async fn numbers(api: &Api, app: &AppId, users: Vec<UserId>) -> Result<Vec<U
         Reply::Users(numbers) => Ok(numbers),
         other => Err(unexpected(&other)),
     }
+}
+
+/// Those of the users who exist, with their numbers, in no particular order. Unlike [`numbers`], it registers no name. It uses the push
+/// engine's batched lookup, which takes one request per shard and needs cluster version 3.
+pub async fn existing_users(
+    api: &Api,
+    app: &AppId,
+    users: Vec<UserId>,
+) -> Result<Vec<(UserId, UserNumber)>, ApiError> {
+    let map = match api.ask(Request::Meta(MetaRequest::Map)).await? {
+        Reply::Map(map) => map,
+        other => return Err(unexpected(&other)),
+    };
+    let mut by_shard = BTreeMap::<ShardId, Vec<UserId>>::new();
+    for user in users {
+        if let Some(shard) = map.shard_of(PlacementKey::Directory(app, &user)) {
+            by_shard.entry(shard.id).or_default().push(user);
+        }
+    }
+    let mut lookups = Vec::new();
+    for (shard, users) in by_shard {
+        for page in users.chunks(PAGE_USERS_MAX) {
+            lookups.push(existing_in_shard(api, app, shard, page.to_vec()));
+        }
+    }
+    Ok(try_join_all(lookups).await?.concat())
+}
+
+async fn existing_in_shard(
+    api: &Api,
+    app: &AppId,
+    shard: ShardId,
+    users: Vec<UserId>,
+) -> Result<Vec<(UserId, UserNumber)>, ApiError> {
+    let request = PushRequest::Numbers {
+        shard,
+        app: app.clone(),
+        users: users.clone(),
+    };
+    let numbers = match api.ask(request.into()).await? {
+        Reply::Push(reply) => match *reply {
+            PushReply::Numbers(numbers) => numbers,
+            other => return Err(unexpected(&other.into())),
+        },
+        other => return Err(unexpected(&other)),
+    };
+    let pairs = users.into_iter().zip(numbers);
+    Ok(pairs.filter_map(|(user, number)| Some((user, number?))).collect())
 }
 
 /// A user's number, or the reserved number of no user if the name is unknown.

@@ -2,17 +2,17 @@
 
 use axum::Json;
 use axum::extract::State;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use throng_protocol::cluster::{FenceRequest, MEMBERS_PAGE_MAX, Reply};
-use throng_protocol::ids::{ChannelId, GroupId, UserId, UserNumber};
+use throng_protocol::cluster::{FenceRequest, Reply};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, GroupId, UserId};
 use utoipa::ToSchema;
 
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
 use crate::input::{Input, Names};
-use crate::limits::LOOKUPS_AT_ONCE;
-use crate::people::number_or_nobody;
+use crate::members::check_user_count;
+use crate::people::existing_users;
 use crate::{Api, unexpected};
 
 /// Users to remove.
@@ -62,23 +62,16 @@ pub async fn remove_members(
     Names(group): Names<GroupId>,
     Input(removal): Input<Removal>,
 ) -> Result<Json<RemovalResult>, ApiError> {
-    if removal.users.len() > MEMBERS_PAGE_MAX as usize {
-        let text = format!(
-            "{} users, at most {MEMBERS_PAGE_MAX} are allowed per request",
-            removal.users.len()
-        );
-        return Err(ApiError::invalid(text).in_fields(&["users"]));
-    }
+    check_user_count(&removal.users)?;
     let (api, app, joined_after_ms) = (&api, &caller.app, removal.joined_after_ms);
-    let numbered = removal.users.into_iter().map(|user| async move {
-        let number = number_or_nobody(api, app, &user).await?;
-        Ok::<_, ApiError>((user, number))
-    });
-    let mut members: Vec<(UserId, UserNumber)> = stream::iter(numbered)
-        .buffered(LOOKUPS_AT_ONCE)
-        .try_collect()
-        .await?;
-    members.retain(|(_, number)| *number != UserNumber::default());
+    let members = match existing_users(api, app, removal.users).await {
+        // The lookup's own refusal names push.
+        Err(error) if error.code() == Code::NotSupported => {
+            let text = "bulk removal needs cluster version 3; upgrade all nodes, then run `throng ctl upgrade finish`";
+            return Err(ApiError::new(Code::NotSupported, text));
+        }
+        members => members?,
+    };
     let request = FenceRequest::Remove {
         members,
         joined_after_ms,

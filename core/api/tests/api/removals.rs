@@ -36,6 +36,16 @@ async fn members_are_removed_in_bulk_and_by_their_join_time() {
     let rest = world.done("POST", REMOVALS, json!({"users": users})).await;
     assert_eq!(rest["removed"], 1);
 
+    // A full request, whose unknown names lie between the members of each shard.
+    let crowd: Vec<String> = (0..500).map(|n| format!("user-{n}")).collect();
+    let joining: Vec<&String> = crowd.iter().step_by(5).collect();
+    world
+        .done("POST", "/v1/groups/town/members", json!({"users": joining}))
+        .await;
+    let full = world.done("POST", REMOVALS, json!({"users": crowd})).await;
+    assert_eq!(full["removed"], 100);
+    assert_eq!(members().await, json!([]));
+
     let stranger = Request::User(UserRequest::KnownNumber {
         app: world.keys[0].app().clone(),
         user: UserId::new("stranger").unwrap(),
