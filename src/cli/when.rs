@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use throng_server_api::UNIX_MS_MIN;
 use time::{Date, Month, OffsetDateTime};
 
 /// What the cluster writes after a moment that programs read.
@@ -9,9 +10,6 @@ const UNIX: &str = " (Unix milliseconds)";
 
 /// Units of time, and how many seconds each has.
 const UNITS: [(&str, u64); 4] = [("day", 86_400), ("hour", 3_600), ("minute", 60), ("second", 1)];
-
-/// The smallest number accepted as Unix milliseconds, in 2001. A smaller one is probably in seconds.
-const UNIX_MS_MIN: u64 = 1_000_000_000_000;
 
 /// A span in its largest unit and the next one: `1 hour 5 minutes`.
 pub fn span(span: Duration) -> String {

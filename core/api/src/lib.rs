@@ -79,6 +79,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 pub use key::Key;
+pub use limits::UNIX_MS_MIN;
 pub use serve::serve;
 
 use throng_transport::clock::now_ms;

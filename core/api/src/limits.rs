@@ -71,3 +71,6 @@ pub const UNREAD_LISTED_MAX: usize = 1_000;
 
 /// How long a presence query waits for a session shard before its users' state is `unknown`. A later state would be outdated.
 pub const PRESENCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The smallest number accepted as Unix milliseconds, in 2001. A smaller one is probably in seconds.
+pub const UNIX_MS_MIN: u64 = 1_000_000_000_000;

@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 use crate::caller::Caller;
 use crate::error::{ApiError, ErrorBody};
 use crate::input::{Input, Names};
+use crate::limits::UNIX_MS_MIN;
 use crate::members::check_user_count;
 use crate::people::existing_users;
 use crate::{Api, unexpected};
@@ -22,7 +23,8 @@ pub struct Removal {
     /// User names, at most 500.
     #[schema(value_type = Vec<String>, max_items = 500, example = json!(["bob", "eve"]))]
     users: Vec<UserId>,
-    /// Removes only members whose `joined_at_ms` is greater than this, in Unix milliseconds.
+    /// Removes only members whose `joined_at_ms` is greater than this, in Unix milliseconds. A value of fewer than 13 digits
+    /// is refused, since it is probably in seconds.
     joined_after_ms: Option<u64>,
 }
 
@@ -64,6 +66,12 @@ pub async fn remove_members(
 ) -> Result<Json<RemovalResult>, ApiError> {
     check_user_count(&removal.users)?;
     let (api, app, joined_after_ms) = (&api, &caller.app, removal.joined_after_ms);
+    if let Some(time) = joined_after_ms.filter(|time| *time < UNIX_MS_MIN) {
+        let text = format!(
+            "{time} looks like Unix seconds and would select every join time; pass milliseconds (13 digits)"
+        );
+        return Err(ApiError::invalid(text).in_fields(&["joined_after_ms"]));
+    }
     let members = match existing_users(api, app, removal.users).await {
         // The lookup's own refusal names push.
         Err(error) if error.code() == Code::NotSupported => {

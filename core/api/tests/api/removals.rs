@@ -26,6 +26,14 @@ async fn members_are_removed_in_bulk_and_by_their_join_time() {
         let body = json!({"users": users, "joined_after_ms": after_ms});
         world.done("POST", REMOVALS, body).await
     };
+    for seconds in [0, joined_ms / 1_000] {
+        let body = json!({"users": users, "joined_after_ms": seconds});
+        let text = world.invalid("POST", REMOVALS, body).await;
+        assert!(
+            text.contains("`joined_after_ms`") && text.contains("Unix seconds"),
+            "{text}"
+        );
+    }
     let version = remove(joined_ms).await["version"].as_u64().unwrap() + 2;
     assert_eq!(members().await, before);
     for removed in [2, 0] {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use throng_protocol::ids::UserId;
+use throng_server_api::UNIX_MS_MIN;
 
 use super::client::Client;
 use super::progress::Progress;
@@ -130,7 +131,9 @@ async fn remove(client: &Client<'_>, users: Vec<UserId>, report: &mut Report) ->
         }
         tell::said()?;
     } else if !users.is_empty() {
-        let body = json!({ "users": users, "joined_after_ms": report.joined_after_ms });
+        // The server would take an earlier date for Unix seconds. Both select the same members.
+        let joined_after_ms = report.joined_after_ms.max(UNIX_MS_MIN);
+        let body = json!({ "users": users, "joined_after_ms": joined_after_ms });
         let response = client.post::<Removed>("removals", &body).await?;
         report.removed += response.removed;
         report.done &= response.done;
