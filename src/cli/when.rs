@@ -56,7 +56,8 @@ pub fn readable(text: &str) -> String {
     readable_at(text, now_ms())
 }
 
-fn now_ms() -> u64 {
+/// The current time in Unix milliseconds.
+pub fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }

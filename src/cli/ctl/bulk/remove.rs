@@ -1,5 +1,7 @@
 //! `throng ctl members remove`: removes the members who joined after a given time, for example in a raid.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use throng_protocol::ids::UserId;
@@ -78,6 +80,13 @@ pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure
         tell::note(format_args!("{found}; nothing was changed"));
     } else {
         tell::say(format_args!("{found}; removed: {}", report.removed));
+    }
+    let ahead = Duration::from_millis(args.joined_after.saturating_sub(when::now_ms()));
+    if matched == 0 && !ahead.is_zero() {
+        tell::note(format_args!(
+            "--joined-after is {} in the future; check its date and time zone, and this machine's clock",
+            when::span(ahead)
+        ));
     }
     if !report.done {
         tell::note("some channels were still pending; they apply the removals once their shard has a quorum");
