@@ -7,6 +7,7 @@
 pub mod audit;
 pub mod clock;
 pub mod crash;
+pub mod ctl;
 pub mod devices;
 pub mod disk;
 pub mod figures;
@@ -20,6 +21,7 @@ pub mod operate;
 mod preload;
 pub mod process;
 pub mod proxy;
+pub mod raid;
 pub mod regions;
 pub mod s3;
 pub mod sdk;

@@ -16,6 +16,7 @@ use throng_cluster::leader_kill;
 use throng_cluster::linearizable;
 use throng_cluster::operate;
 use throng_cluster::process::Binary;
+use throng_cluster::raid;
 use throng_cluster::regions::{self, Phase};
 use throng_cluster::upgrade::{self, released, released::Release, released::Released};
 
@@ -90,6 +91,20 @@ enum Command {
     Upgrade(Upgrade),
     /// Check that reconnecting devices write nothing, and that push tokens claimed by three users while leaders are killed end with one owner
     Devices(Devices),
+    /// Undo a raid with one `ctl members remove` across slow links; measure outbox batches and kicks in another group
+    Raid(Raid),
+}
+
+#[derive(Debug, Args)]
+struct Raid {
+    /// Users who join and are removed
+    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(1..))]
+    users: u32,
+    /// Round-trip time between core nodes; the default election timeouts suit up to 150
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(0..=150))]
+    latency_ms: u64,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -229,6 +244,7 @@ fn run(command: Command) -> Result<ExitCode> {
             tell(&report, json, report.holds(&orders.phases))
         }
         Command::Devices(args) => runtime.block_on(args.run()),
+        Command::Raid(args) => runtime.block_on(args.run()),
     }
 }
 
@@ -275,6 +291,20 @@ impl Devices {
         };
         let report = devices::run(&orders).await?;
         tell(&report, self.common.json, report.holds(&orders))
+    }
+}
+
+impl Raid {
+    async fn run(self) -> Result<ExitCode> {
+        let orders = raid::Orders {
+            binary: self.common.binary()?,
+            users: self.users.try_into()?,
+            latency_ms: self.latency_ms,
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = raid::run(&orders).await?;
+        tell(&report, self.common.json, report.holds())
     }
 }
 
