@@ -21,6 +21,7 @@ mod errors;
 mod first_day;
 mod hangup;
 mod hidden;
+mod import_faults;
 mod large_groups;
 mod leaders;
 mod limits;
