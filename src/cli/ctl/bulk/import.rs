@@ -18,6 +18,7 @@ use super::reader::{Reader, Row};
 use super::refused::{Refused, RefusedFile};
 use super::{BATCH_USERS, GroupArgs};
 use crate::cli::failure::{Exit, Failure};
+use crate::cli::signals::Signals;
 use crate::cli::tell;
 
 const REQUESTS_IN_FLIGHT: usize = 8;
@@ -63,6 +64,7 @@ pub async fn run(client: &Client<'_>, args: &ImportArgs) -> Result<Exit, Failure
     let (input, place, mut refused) = open(args)?;
     // Reports an unknown group before the file is read.
     client.page(None).await?;
+    let mut signals = Signals::listen(false)?;
     let (queue, mut batches) = mpsc::channel(QUEUE_BATCHES);
     let (layout, name) = (args.layout.clone(), place.clone());
     let parser = tokio::task::spawn_blocking(move || parse(Reader::new(input, &layout, &name)?, &queue));
@@ -70,7 +72,17 @@ pub async fn run(client: &Client<'_>, args: &ImportArgs) -> Result<Exit, Failure
     let mut results = pin!(requests.buffer_unordered(REQUESTS_IN_FLIGHT));
     let (mut accepted, mut joined) = (0_usize, 0_usize);
     let mut progress = Progress::start();
-    while let Some(result) = results.next().await {
+    loop {
+        let result = tokio::select! {
+            // First: Ctrl-C also ends the producer of a pipe, which must not pass for the end of the file.
+            biased;
+            () = signals.next() => {
+                refused.flush()?;
+                return Err(interrupted(&place, joined, &refused));
+            }
+            result = results.next() => result,
+        };
+        let Some(result) = result else { break };
         let batch = result.inspect_err(|_| note_stop(joined))?;
         accepted += batch.accepted;
         joined += batch.joined;
@@ -195,6 +207,21 @@ async fn add(client: &Client<'_>, mut batch: Batch) -> Result<Batch, Failure> {
         }
     }
     Ok(batch)
+}
+
+fn interrupted(place: &str, joined: usize, refused: &RefusedFile) -> Failure {
+    if refused.rows > 0 {
+        tell::note(format_args!(
+            "refused so far: {}; see {}",
+            refused.rows,
+            refused.path.display()
+        ));
+    }
+    Failure::new(
+        format!("the import was interrupted and is incomplete; it added at least {joined} members"),
+        place,
+        "run the command again; that is safe",
+    )
 }
 
 fn note_stop(joined: usize) {
