@@ -30,6 +30,8 @@ pub mod clock;
 #[cfg(feature = "server")]
 pub mod cluster;
 #[cfg(feature = "server")]
+mod compact_keys;
+#[cfg(feature = "server")]
 mod congestion;
 #[cfg(feature = "server")]
 pub mod dev_ca;

@@ -14,6 +14,7 @@ use x509_parser::asn1_rs::{Any, Class};
 use x509_parser::prelude::{FromDer, Validity};
 
 use super::{TlsError, any_client_builder, config_error, load_certificates, read};
+use crate::compact_keys;
 use crate::in_use::Certificate;
 use crate::socket::ResetSecret;
 use crate::tls_session::ServerCrypto;
@@ -88,7 +89,7 @@ pub fn fingerprint(path: &Path) -> Result<[u8; 32], TlsError> {
 
 /// For clients: the server's certificate only, tickets without state.
 pub(crate) fn tcp_config(identity: &Identity, alpn: &[&[u8]]) -> Result<ServerConfig, TlsError> {
-    let mut config = ServerConfig::builder_with_provider(provider())
+    let mut config = ServerConfig::builder_with_provider(Arc::new(compact_keys::provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(config_error)?
         .with_no_client_auth()
