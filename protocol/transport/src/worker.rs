@@ -15,6 +15,7 @@ mod connection;
 mod driver;
 mod link;
 mod ready;
+mod slab;
 mod steering;
 mod timers;
 mod waits;
@@ -32,8 +33,9 @@ use quinn_proto::{ConnectionHandle, Endpoint, Incoming, Transmit};
 #[cfg(test)]
 pub(crate) use alone::Alone;
 pub(crate) use carrier::WorkerCarrier;
-use connection::Connection;
+use connection::{Connection, State};
 use ready::Ready;
+use slab::Slab;
 pub use steering::HandedCounts;
 pub(crate) use steering::Seat;
 
@@ -52,6 +54,7 @@ struct Core {
     endpoint: Endpoint,
     /// By the endpoint's keys.
     connections: Vec<Option<Arc<Connection>>>,
+    states: Slab<State>,
     open: usize,
     /// Connections of all workers of the port.
     port_open: Arc<AtomicUsize>,
@@ -75,6 +78,7 @@ impl Core {
         Self {
             endpoint,
             connections: Vec::new(),
+            states: Slab::default(),
             open: 0,
             port_open,
             incoming: VecDeque::new(),

@@ -52,7 +52,8 @@ impl Alone {
                 let accepted = self.endpoint.accept(incoming, now, &mut answer, None);
                 let (key, quic) = accepted.map_err(|error| error.cause).unwrap();
                 let came = (!self.proved).then_some(data.len());
-                let connection = Connection::new(key, quic, came, Arc::clone(&self.ready));
+                let connection =
+                    Connection::new(key, quic, came, Arc::clone(&self.ready), &super::Slab::default());
                 connection.touch();
                 let handle = Handle::new(Arc::clone(&connection));
                 self.client = Some((connection, handle));

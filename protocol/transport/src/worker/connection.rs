@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::MappedMutexGuard;
 use quinn_proto::{
     ConnectionError, ConnectionHandle, Dir, Endpoint, Event, FinishError, ReadableError, StreamEvent,
     StreamId, Transmit, VarInt,
@@ -19,6 +19,7 @@ use quinn_proto::{
 use super::batch::Batch;
 use super::browser;
 use super::ready::Ready;
+use super::slab::{Slab, Slot};
 use super::waits::{Wait, Waits};
 use crate::link::{LinkClosed, ReadError, WriteError};
 use crate::unproven::{Unproven, answer};
@@ -34,7 +35,7 @@ const SMALL: usize = 600;
 /// A connection on a worker.
 pub(super) struct Connection {
     pub key: ConnectionHandle,
-    state: Mutex<State>,
+    state: Slot<State>,
     /// It is in the list of those to be driven.
     listed: AtomicBool,
     ready: Arc<Ready>,
@@ -80,12 +81,13 @@ impl Connection {
         quic: quinn_proto::Connection,
         came: Option<usize>,
         ready: Arc<Ready>,
+        states: &Slab<State>,
     ) -> Arc<Self> {
         // Others may have come before the connection was accepted; those are counted by quinn-proto.
         let came = came.map(|first| first as u64 + quic.stats().udp_rx.bytes);
         Arc::new(Self {
             key,
-            state: Mutex::new(State {
+            state: states.insert(State {
                 quic,
                 waits: Waits::default(),
                 connected: false,
@@ -100,7 +102,7 @@ impl Connection {
         })
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub fn state(&self) -> MappedMutexGuard<'_, State> {
         self.state.lock()
     }
 
@@ -279,7 +281,7 @@ impl Handle {
         Self(connection)
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub fn state(&self) -> MappedMutexGuard<'_, State> {
         self.0.state()
     }
 
