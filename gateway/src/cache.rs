@@ -1,7 +1,8 @@
 //! A bounded cache of replies from the core, with request coalescing (single flight) for concurrent misses.
 
-use std::collections::HashMap;
-use std::hash::Hash;
+use std::borrow::Borrow;
+use std::collections::{HashMap, HashSet};
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -20,16 +21,40 @@ pub(crate) struct Cache<K, V> {
 struct Halves<K, V> {
     /// The capacity of each half.
     half: usize,
-    young: HashMap<K, V>,
-    old: HashMap<K, V>,
+    young: HashSet<Entry<K, V>>,
+    old: HashSet<Entry<K, V>>,
 }
+
+/// A key and its value, compared by the key. It is boxed because up to half of a table's buckets are empty.
+#[derive(Debug)]
+struct Entry<K, V>(Box<(K, V)>);
+
+impl<K, V> Borrow<K> for Entry<K, V> {
+    fn borrow(&self) -> &K {
+        &self.0.0
+    }
+}
+
+impl<K: Hash, V> Hash for Entry<K, V> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.0.0.hash(hasher);
+    }
+}
+
+impl<K: Eq, V> PartialEq for Entry<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.0 == other.0.0
+    }
+}
+
+impl<K: Eq, V> Eq for Entry<K, V> {}
 
 impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
     pub fn new(entries_max: usize) -> Self {
         let halves = Halves {
             half: (entries_max / 2).max(1),
-            young: HashMap::new(),
-            old: HashMap::new(),
+            young: HashSet::new(),
+            old: HashSet::new(),
         };
         Self {
             halves: Mutex::new(halves),
@@ -43,18 +68,19 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
 
     pub fn get(&self, key: &K) -> Option<V> {
         let mut halves = self.halves.lock();
-        if let Some(value) = halves.young.get(key) {
-            return Some(value.clone());
+        if let Some(entry) = halves.young.get(key) {
+            return Some(entry.0.1.clone());
         }
-        let (key, value) = halves.old.remove_entry(key)?;
-        Self::put(&mut halves, key, value.clone());
+        let entry = halves.old.take(key)?;
+        let value = entry.0.1.clone();
+        Self::put(&mut halves, entry);
         Some(value)
     }
 
     pub fn insert(&self, key: K, value: V) {
         let mut halves = self.halves.lock();
         halves.old.remove(&key);
-        Self::put(&mut halves, key, value);
+        Self::put(&mut halves, Entry(Box::new((key, value))));
     }
 
     /// Holds a key from now on; whether it did not before.
@@ -63,8 +89,8 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
         V: Default,
     {
         let mut halves = self.halves.lock();
-        let is_new = !halves.young.contains_key(&key) && halves.old.remove(&key).is_none();
-        Self::put(&mut halves, key, V::default());
+        let is_new = !halves.young.contains(&key) && !halves.old.remove(&key);
+        Self::put(&mut halves, Entry(Box::new((key, V::default()))));
         is_new
     }
 
@@ -77,15 +103,15 @@ impl<K: Hash + Eq + Clone, V: Clone> Cache<K, V> {
     /// Drops the entries whose value fails a test. It visits every entry, so it suits only rare events.
     pub fn retain_values(&self, keep: impl Fn(&V) -> bool) {
         let mut halves = self.halves.lock();
-        halves.young.retain(|_, value| keep(value));
-        halves.old.retain(|_, value| keep(value));
+        halves.young.retain(|entry| keep(&entry.0.1));
+        halves.old.retain(|entry| keep(&entry.0.1));
     }
 
-    fn put(halves: &mut Halves<K, V>, key: K, value: V) {
-        if halves.young.len() >= halves.half && !halves.young.contains_key(&key) {
+    fn put(halves: &mut Halves<K, V>, entry: Entry<K, V>) {
+        if halves.young.len() >= halves.half && !halves.young.contains(&entry) {
             halves.old = std::mem::take(&mut halves.young);
         }
-        halves.young.insert(key, value);
+        halves.young.replace(entry);
     }
 }
 
