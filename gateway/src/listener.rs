@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use throng_transport::server::Handshake;
 use throng_transport::web_socket::{Screened, WebSocketHandshake, WebSocketUpgrade};
 use throng_transport::{HandshakeError, Link, ServerEndpoint, WebSocketPort};
@@ -29,31 +30,45 @@ pub(crate) async fn run(place: Place) {
     while let Some(handshake) = place.endpoint.accept().await {
         let shared = place.shared.get();
         let within = shared.settings.borrow().handshake_timeout();
-        place
-            .clients
-            .spawn(serve(shared, Arc::clone(&place.worker), handshake, within));
+        let opening = open_quic(shared, Arc::clone(&place.worker), handshake, within);
+        place.clients.spawn(serve(Box::pin(opening)));
     }
 }
 
-async fn serve(shared: Arc<Shared>, worker: Arc<Worker>, handshake: Handshake, timeout: Duration) {
-    let from = handshake.remote_address();
-    let link = handshake.finish(timeout).await;
-    begin(shared, worker, from, link).await;
+/// A client whose control stream is open.
+type Client = (Open, Box<session::Connection>);
+
+/// The task of a client. The opening is boxed, so that its memory is freed when the session starts.
+async fn serve(opening: BoxFuture<'static, Option<Client>>) {
+    let Some((_open, connection)) = opening.await else {
+        return;
+    };
+    connection.serve().await;
 }
 
-/// Serves a client whose handshake is over.
-async fn begin(
+async fn open_quic(
+    shared: Arc<Shared>,
+    worker: Arc<Worker>,
+    handshake: Handshake,
+    timeout: Duration,
+) -> Option<Client> {
+    let from = handshake.remote_address();
+    let link = handshake.finish(timeout).await;
+    open(shared, worker, from, link).await
+}
+
+/// Waits for the control stream of a client whose handshake is over.
+async fn open(
     shared: Arc<Shared>,
     worker: Arc<Worker>,
     from: SocketAddr,
     link: Result<Arc<dyn Link>, HandshakeError>,
-) {
-    let link = match link {
-        Ok(link) => link,
-        Err(error) => return count_failure(&shared, from, &error),
-    };
-    let _open = Open::new(&shared, &worker);
-    session::run(Arc::clone(&shared), Arc::clone(&worker), link).await;
+) -> Option<Client> {
+    let link = link
+        .inspect_err(|error| count_failure(&shared, from, error))
+        .ok()?;
+    let open = Open::new(Arc::clone(&shared), Arc::clone(&worker));
+    Some((open, session::accept(shared, worker, link).await?))
 }
 
 fn count_failure(shared: &Shared, from: SocketAddr, error: &HandshakeError) {
@@ -89,34 +104,33 @@ async fn screen(place: Place, handshake: WebSocketHandshake) {
     let is_ready = || observe::missing(&shared).is_none();
     match handshake.screen(&place.endpoint, within, is_ready).await {
         Screened::Upgrade(upgrade) => {
-            place
-                .clients
-                .spawn(serve_web_socket(place.clone(), upgrade, within));
+            let opening = open_web_socket(place.clone(), upgrade, within);
+            place.clients.spawn(serve(Box::pin(opening)));
         }
         Screened::Failed { from, error } => count_failure(&shared, from, &error),
         Screened::Closed => {}
     }
 }
 
-async fn serve_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Duration) {
+async fn open_web_socket(place: Place, upgrade: WebSocketUpgrade, within: Duration) -> Option<Client> {
     let from = upgrade.remote_address();
     let link = timeout(within, upgrade.finish(place.endpoint.origins())).await;
     let link = link.unwrap_or(Err(HandshakeError::Timeout(within)));
-    begin(place.shared.get(), place.worker, from, link).await;
+    open(place.shared.get(), place.worker, from, link).await
 }
 
 /// Counts an open connection while it lives.
-struct Open<'a>(&'a Shared, &'a Worker);
+struct Open(Arc<Shared>, Arc<Worker>);
 
-impl<'a> Open<'a> {
-    fn new(shared: &'a Shared, worker: &'a Worker) -> Self {
+impl Open {
+    fn new(shared: Arc<Shared>, worker: Arc<Worker>) -> Self {
         shared.metrics.connections.inc();
         worker.connections.inc();
         Self(shared, worker)
     }
 }
 
-impl Drop for Open<'_> {
+impl Drop for Open {
     fn drop(&mut self) {
         self.0.metrics.connections.dec();
         self.1.connections.dec();
@@ -127,7 +141,7 @@ impl Drop for Open<'_> {
 mod tests {
     use super::*;
 
-    fn size_of_task<A, B, C, D, F>(_: impl Fn(A, B, C, D) -> F) -> usize {
+    fn size_of_task<A, F>(_: impl Fn(A) -> F) -> usize {
         size_of::<F>()
     }
 
@@ -135,6 +149,6 @@ mod tests {
     #[test]
     fn the_task_of_a_client_stays_small() {
         let bytes = size_of_task(serve);
-        assert!(bytes <= 2_048, "{bytes} bytes");
+        assert!(bytes <= 1_024, "{bytes} bytes");
     }
 }

@@ -38,6 +38,6 @@ mod unread;
 mod versions;
 mod work;
 
-pub(crate) use connection::run;
+pub(crate) use connection::{Connection, accept};
 pub(crate) use outbox::Outbox;
 pub(crate) use rounds::Rounds;

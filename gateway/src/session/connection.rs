@@ -22,7 +22,7 @@ use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::arriving::{self, Arrived};
 use super::attaching::Attaching;
-use super::budget::Budget;
+use super::budget::{Budget, PING};
 use super::member::Member;
 use super::requests::{Answer, Requests};
 use super::work::{Outcome, Part, Work};
@@ -37,24 +37,29 @@ use crate::service::spread_over;
 use crate::shared::{DrainNotice, Shared};
 use crate::workers::Worker;
 
-/// Serves a client until its connection ends.
-pub(crate) async fn run(shared: Arc<Shared>, worker: Arc<Worker>, link: Arc<dyn Link>) {
+/// Waits for a client's control stream; `None` if the client leaves or is late.
+pub(crate) async fn accept(
+    shared: Arc<Shared>,
+    worker: Arc<Worker>,
+    link: Arc<dyn Link>,
+) -> Option<Box<Connection>> {
     // Times count from the handshake: the control stream must not come late either.
     let clock = shared.clock.again();
     let opened_ms = clock.now_ms();
     let opening = link.accept_bi();
     let (send, recv) = match timeout(Duration::from_millis(AUTHENTICATE_TIMEOUT_MS), opening).await {
         Ok(Ok(stream)) => stream,
-        Ok(Err(_)) => return,
+        Ok(Err(_)) => return None,
         Err(_) => {
             shared.metrics.refused(Code::Timeout);
-            return close(&*link, Code::Timeout, "no control stream");
+            close(&*link, Code::Timeout, "no control stream");
+            return None;
         }
     };
     let mut writer = FrameWriter::new(send);
     writer.set_priority(CONTROL_PRIORITY);
     // On the heap: a future that takes it by value holds it twice.
-    let connection = Box::new(Connection {
+    Some(Box::new(Connection {
         session: ServerSession::new(opened_ms, shared.name.clone()),
         flood: shared.floods.watch(&link),
         budget: Budget::default(),
@@ -66,7 +71,7 @@ pub(crate) async fn run(shared: Arc<Shared>, worker: Arc<Worker>, link: Arc<dyn 
         link,
         reader: FrameReader::new(recv),
         writer,
-        work: Work::default(),
+        work: None,
         requests: None,
         key: None,
         unwritten: Vec::new(),
@@ -75,8 +80,7 @@ pub(crate) async fn run(shared: Arc<Shared>, worker: Arc<Worker>, link: Arc<dyn 
         worker,
         clock,
         shared,
-    });
-    connection.serve().await;
+    }))
 }
 
 fn close(link: &dyn Link, code: Code, reason: &str) {
@@ -93,7 +97,8 @@ enum End {
     Close { code: Code, reason: String },
 }
 
-struct Connection {
+/// A client with a control stream.
+pub(crate) struct Connection {
     shared: Arc<Shared>,
     /// The session's own: right when it began, and not set since.
     clock: Clock,
@@ -111,7 +116,8 @@ struct Connection {
     service: watch::Receiver<Service>,
     /// When the client is told whether the edge serves.
     tell_service: Option<Instant>,
-    work: Work,
+    /// Allocated by a request, and freed by a ping.
+    work: Option<Box<Work>>,
     /// There is one once the session is open.
     requests: Option<Requests>,
     /// The key that signed the token of the open session.
@@ -126,7 +132,10 @@ struct Connection {
 }
 
 impl Connection {
-    async fn serve(mut self: Box<Self>) {
+    /// Serves the client until its connection ends.
+    ///
+    /// Every client has this future, so its rare states are boxed.
+    pub async fn serve(mut self: Box<Self>) {
         // An edge that drains takes nobody new.
         self.drain.mark_changed();
         let end = loop {
@@ -143,7 +152,7 @@ impl Connection {
             End::Finished => self.link.close(CLOSE_NORMAL, ""),
             End::Close { code, reason } => {
                 self.shared.metrics.refused(code);
-                self.farewell().await;
+                Box::pin(self.farewell()).await;
                 close(&*self.link, code, &reason);
             }
         }
@@ -154,17 +163,22 @@ impl Connection {
         self.events()?;
         self.flush().await?;
         let due = self.session.poll_timeout().map(|(at, _)| self.clock.instant(at));
-        let wake = [due, self.tell_service, self.tell_drain, self.attaching.retry_at()]
-            .into_iter()
-            .flatten()
-            .min();
+        let wake = [
+            due,
+            self.pause,
+            self.tell_service,
+            self.tell_drain,
+            self.attaching.retry_at(),
+        ]
+        .into_iter()
+        .flatten()
+        .min();
         let watch = self.watch();
         tokio::select! {
             step = self.reader.step(), if self.pause.is_none() => self.steps(step)?,
-            () = at(self.pause) => self.pause = None,
             () = self.flood.flooded() => self.flooded(),
             () = revoked(&mut self.key) => self.key_removed(),
-            outcome = self.work.next(), if !self.work.is_empty() => self.outcomes(outcome),
+            outcome = next_outcome(&mut self.work) => self.outcomes(outcome),
             () = at(wake) => self.wake(),
             told = news(watch) => match told {
                 Told::Ask(channels) => self.session.rows_changed(ListChanged { channels }),
@@ -212,11 +226,14 @@ impl Connection {
                 }
             );
             self.outcome(outcome);
-            next = is_ack.then(|| self.work.next().now_or_never()).flatten();
+            next = is_ack
+                .then(|| next_outcome(&mut self.work).now_or_never())
+                .flatten();
         }
     }
 
     fn wake(&mut self) {
+        self.pause.take_if(|until| *until <= Instant::now());
         self.attaching.wake();
         if self.tell_service.is_some_and(|at| at <= Instant::now()) {
             self.tell_service();
@@ -235,6 +252,9 @@ impl Connection {
                 let wait_ms = self.budget.frame(now_ms, frame.kind);
                 self.hold_back(wait_ms);
                 self.session.handle_frame(now_ms, &frame);
+                if frame.kind == PING {
+                    self.shrink();
+                }
             }
             Ok(Step::End) => return Err(End::Finished),
             Err(FrameReadError::Frame(error)) => self.session.handle_frame_error(error),
@@ -244,6 +264,12 @@ impl Connection {
             Err(FrameReadError::Stream(_)) => return Err(End::Gone),
         }
         Ok(())
+    }
+
+    /// Frees the memory that earlier requests left behind: a client that pings is probably idle.
+    fn shrink(&mut self) {
+        self.session.shrink();
+        self.work.take_if(|work| work.is_empty());
     }
 
     /// Reads nothing for a time.
@@ -299,7 +325,7 @@ impl Connection {
                         continue;
                     }
                     if let Some(requests) = &self.requests {
-                        self.work.start(requests, request);
+                        self.work.get_or_insert_default().start(requests, request);
                     }
                 }
                 ServerEvent::ClientAck(ack) => {
@@ -325,7 +351,7 @@ impl Connection {
                 .try_write(&mut self.unwritten)
                 .map_err(|_| End::Gone)?
             {
-                self.write().await?;
+                Box::pin(self.write()).await?;
             }
         }
         if let Some(requests) = &self.requests {
@@ -375,7 +401,7 @@ impl Connection {
 
     fn authenticate(&mut self, token: String, device: DeviceId, opens: Opens) {
         let (shared, now_ms) = (Arc::clone(&self.shared), self.clock.now_ms());
-        self.work.run(Box::pin(async move {
+        self.work.get_or_insert_default().run(Box::pin(async move {
             Outcome::Authenticated(arriving::arrive(&shared, &token, device, opens, now_ms).await)
         }));
     }
@@ -426,8 +452,10 @@ impl Connection {
     }
 
     fn after(&mut self, request: u64, part: Part) {
-        let Some(requests) = &self.requests else { return };
-        if self.work.after(requests, request, part) {
+        let (Some(requests), Some(work)) = (&self.requests, &mut self.work) else {
+            return;
+        };
+        if work.after(requests, request, part) {
             self.session.respond(&Done { request }.into());
         }
     }
@@ -527,6 +555,14 @@ impl Connection {
     }
 }
 
+/// Waits for the next request to finish; never returns while none is in flight.
+async fn next_outcome(work: &mut Option<Box<Work>>) -> Outcome {
+    match work {
+        Some(work) => work.next().await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Returns when the client is to hear something of its list; never before the session is open.
 async fn news(watch: Option<Arc<Watch>>) -> Told {
     match watch {
@@ -552,9 +588,9 @@ async fn revoked(key: &mut Option<KeyWatch>) {
 }
 
 /// Waits for a moment, or for ever.
-async fn at(moment: Option<Instant>) {
+fn at(moment: Option<Instant>) -> impl Future<Output = ()> {
     match moment {
-        Some(moment) => sleep_until(moment).await,
-        None => std::future::pending().await,
+        Some(moment) => sleep_until(moment).left_future(),
+        None => std::future::pending().right_future(),
     }
 }

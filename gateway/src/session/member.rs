@@ -186,7 +186,10 @@ impl Member {
         let mut subscriptions = self.subscriptions.lock();
         let number = channel.info().number;
         if channel.is_subscribed(self.seat) {
-            subscriptions.insert(number, Subscription::new(channel, history_until));
+            // `insert` would grow a full map even though the reserved key is present.
+            subscriptions
+                .entry(number)
+                .insert_entry(Subscription::new(channel, history_until));
         } else {
             subscriptions.remove(&number);
         }

@@ -195,6 +195,16 @@ impl ServerSession {
         self.transmits.pop_front()
     }
 
+    /// Frees the buffers that earlier requests left behind, except room for a pong. For idle sessions.
+    pub fn shrink(&mut self) {
+        self.events.shrink_to_fit();
+        self.transmits.shrink_to(1);
+        // An emptied map keeps its root node.
+        if self.in_flight.is_empty() {
+            self.in_flight = BTreeMap::new();
+        }
+    }
+
     /// When [`Self::handle_timeout`] must be called next, and why.
     pub fn poll_timeout(&self) -> Option<(u64, Reason)> {
         let idle = (

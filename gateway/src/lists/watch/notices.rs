@@ -14,9 +14,9 @@ use crate::lists::budget::{Budget, Queue, Ticket};
 /// Personal and crowd events wait separately: a mention must not wait for a crowd's turn.
 #[derive(Debug, Default)]
 pub(super) struct Notices {
-    personal: Option<Notice>,
+    personal: Option<Box<Notice>>,
     /// `None` while `personal` is general, and so covers it.
-    crowd: Option<Notice>,
+    crowd: Option<Box<Notice>>,
     /// The earliest time of the next `ListChanged`.
     not_before: Option<Instant>,
 }
@@ -60,14 +60,14 @@ impl Notices {
         match pending {
             Some(notice) => notice.cover(channel),
             None => {
-                *pending = Some(Notice {
+                *pending = Some(Box::new(Notice {
                     cause,
                     channels: channel.into_iter().collect(),
                     ticket: None,
-                });
+                }));
             }
         }
-        if self.personal.as_ref().is_some_and(Notice::is_general) {
+        if self.personal.as_deref().is_some_and(Notice::is_general) {
             self.crowd = None;
         }
         is_new
@@ -88,11 +88,11 @@ impl Notices {
 
     pub fn is_due(&self, now: Instant) -> bool {
         let mut pending = self.personal.iter().chain(&self.crowd);
-        self.not_before.is_none_or(|at| at <= now) && pending.any(Notice::has_turn)
+        self.not_before.is_none_or(|at| at <= now) && pending.any(|notice| notice.has_turn())
     }
 
     /// Takes the notice that is due. A crowd's turn also serves the personal one, but not the reverse.
-    pub fn take(&mut self, now: Instant) -> Option<Notice> {
+    pub fn take(&mut self, now: Instant) -> Option<Box<Notice>> {
         if !self.is_due(now) {
             return None;
         }

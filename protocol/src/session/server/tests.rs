@@ -549,3 +549,18 @@ fn a_hello_that_trickles_is_given_no_more_time_than_a_silent_client() {
     session.handle_timeout(NOW + 5_000);
     assert_closed(&mut session, Code::Timeout);
 }
+
+#[test]
+fn shrinking_frees_buffers_and_keeps_pending_frames() {
+    let mut session = open();
+    assert!(session.events.capacity() > 0);
+    for nonce in [1, 2] {
+        session.handle_frame(NOW, &frame_of(Ping { nonce }));
+    }
+    session.shrink();
+    assert_eq!(session.events.capacity(), 0);
+    assert!(matches!(
+        sent(&mut session)[..],
+        [Message::Pong(_), Message::Pong(_)]
+    ));
+}
