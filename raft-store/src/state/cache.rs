@@ -1,18 +1,24 @@
 //! The read cache of `apply`: a two-generation approximation of LRU, with negative entries.
 //!
 //! Every message reads the records of its channel, group and shard, which rarely change. The cache saves those store lookups, including
-//! the ones for absent keys.
+//! the ones for absent keys. A record is admitted on its second miss, so the records of a crowd that joins neither fill the cache nor
+//! evict those of busy channels.
 
 use std::collections::HashMap;
+use std::hash::BuildHasher as _;
 use std::mem;
 
 use foldhash::fast::RandomState;
+use foldhash::quality::FixedState;
 use smallvec::SmallVec;
 
 use crate::store::keys::MapKey;
 
-/// Records of one generation. Two generations are kept, some 8,000 records of 150 bytes: those of a thousand lively channels.
-const GENERATION: usize = 4_096;
+/// Records of one generation: the most that fit into a table of 4,096 buckets. Two generations hold those of about a thousand busy channels.
+const GENERATION: usize = 3_584;
+
+/// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.
+const MISSES: usize = 8_192;
 
 /// The longest value that is kept.
 const VALUE_BYTES_MAX: usize = 1_024;
@@ -44,8 +50,10 @@ pub(crate) struct ReadCache {
     records: Generations<Option<Value>>,
     /// The last of those whose keys differ in a number at the end alone, by what they have in common.
     lasts: Generations<Option<Record>>,
-    /// Prefixes whose last record was asked for once.
-    asked: Generations<()>,
+    /// Keys that have missed `records`.
+    missed_keys: Doorkeeper,
+    /// Prefixes that have missed `lasts`.
+    missed_prefixes: Doorkeeper,
 }
 
 impl ReadCache {
@@ -54,8 +62,14 @@ impl ReadCache {
         self.records.show(key, |value| to(value.as_deref()))
     }
 
-    /// Takes note of what was read.
-    pub fn note(&mut self, key: &[u8], value: Option<&[u8]>) {
+    /// Caches a record that was read from the store, if it has missed before.
+    pub fn offer(&mut self, key: &[u8], value: Option<&[u8]>) {
+        if self.missed_keys.is_repeat(key) {
+            self.note(key, value);
+        }
+    }
+
+    fn note(&mut self, key: &[u8], value: Option<&[u8]>) {
         if value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX) {
             self.records.note(key, value.map(Value::from_slice));
         }
@@ -77,12 +91,9 @@ impl ReadCache {
         if let Some(known) = self.show_last(prefix, to) {
             return Lookup::Known(known);
         }
-        match self.asked.show(prefix, |()| ()) {
-            Some(()) => Lookup::Again,
-            None => {
-                self.asked.note(prefix, ());
-                Lookup::First
-            }
+        match self.missed_prefixes.is_repeat(prefix) {
+            true => Lookup::Again,
+            false => Lookup::First,
         }
     }
 
@@ -123,6 +134,21 @@ impl ReadCache {
 
 fn record((key, value): (&[u8], &[u8])) -> Record {
     (MapKey::from_slice(key), Value::from_slice(value))
+}
+
+/// An admission filter, as in TinyLFU: a direct-mapped table of the fingerprints of recent misses. An error costs only a lookup.
+#[derive(Debug, Default)]
+struct Doorkeeper(Vec<u16>);
+
+impl Doorkeeper {
+    /// Records a miss, and returns whether the key has missed recently.
+    fn is_repeat(&mut self, key: &[u8]) -> bool {
+        self.0.resize(MISSES, 0);
+        // A fixed seed, so that a simulation repeats its store reads.
+        let [a, b, c, d, ..] = FixedState::default().hash_one(key).to_le_bytes();
+        let (slot, fingerprint) = (u16::from_le_bytes([a, b]), u16::from_le_bytes([c, d]).max(1));
+        mem::replace(&mut self.0[usize::from(slot) % MISSES], fingerprint) == fingerprint
+    }
 }
 
 /// Values by their keys. What is asked for again outlives a generation.
@@ -199,6 +225,19 @@ mod tests {
         }
         assert_eq!(known(&mut cache, 1), None);
         assert!(cache.records.young.len() + cache.records.old.len() <= 2 * GENERATION);
+    }
+
+    #[test]
+    fn records_that_are_read_once_evict_nothing() {
+        let mut cache = ReadCache::default();
+        cache.offer(&key(0), None);
+        assert_eq!(known(&mut cache, 0), None);
+        cache.offer(&key(0), None);
+        for number in 1..5 * GENERATION {
+            cache.offer(&key(number), None);
+        }
+        assert_eq!(known(&mut cache, 0), Some(None));
+        assert!(cache.records.young.len() < 10);
     }
 
     #[test]

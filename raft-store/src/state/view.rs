@@ -226,7 +226,7 @@ impl View for ApplyView<'_> {
         let known = self.cache.borrow_mut().show(key, |value| value.map(&mut *to));
         if known.is_none() {
             let found = self.view.get(key)?;
-            self.cache.borrow_mut().note(key, found.as_deref());
+            self.cache.borrow_mut().offer(key, found.as_deref());
             found.as_deref().map(to);
         }
         Ok(())
