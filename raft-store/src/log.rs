@@ -102,14 +102,12 @@ impl Inner {
         }
     }
 
-    /// Drops durable entries above the budget, oldest first; the last one stays.
-    fn evict(&mut self) {
-        while self.tail_bytes > TAIL_BYTES_MAX
-            && self.tail.len() > 1
-            && self
-                .tail
-                .front()
-                .is_some_and(|front| front.append <= self.durable_append)
+    /// Drops the durable entries that exceed the budget or precede index `before`, oldest first; the last one stays.
+    fn evict(&mut self, before: u64) {
+        while self.tail.len() > 1
+            && let Some(front) = self.tail.front()
+            && front.append <= self.durable_append
+            && (self.tail_bytes > TAIL_BYTES_MAX || front.entry.log_id.index < before)
         {
             let front = self.tail.pop_front();
             self.forget(front);
@@ -509,7 +507,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             if result.is_ok() {
                 let mut inner = inner.lock();
                 inner.durable_append = append;
-                inner.evict();
+                inner.evict(0);
             }
             callback.io_completed(result.map_err(io::Error::from));
         };

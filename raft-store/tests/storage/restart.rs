@@ -128,6 +128,26 @@ async fn a_log_larger_than_the_tail_in_memory_is_read_whole_and_in_bounded_parts
 }
 
 #[tokio::test]
+async fn entries_that_are_trimmed_from_memory_are_read_from_the_store() {
+    let dir = TempDir::new().unwrap();
+    let mut shard = shard(&heed(dir.path()), dir.path()).await;
+    let commands = commands(4);
+    let log = entries(1, 1, &commands);
+    append(&mut shard.log, log.clone()).await.unwrap();
+    // A cached entry shares its command's memory.
+    let is_cached = |entry: &Entry| match &entry.payload {
+        openraft::EntryPayload::Normal(read) => commands.iter().any(|sent| sent.as_ptr() == read.0.as_ptr()),
+        _ => false,
+    };
+    for (before, expected) in [(3, [false, false, true, true]), (99, [false, false, false, true])] {
+        shard.log.size().trim_cache(before);
+        let read = read_all(&mut shard).await;
+        assert_eq!(read, log);
+        assert!(read.iter().map(is_cached).eq(expected), "before {before}");
+    }
+}
+
+#[tokio::test]
 async fn unflushed_and_stored_records_merge_into_one_view() {
     let dir = TempDir::new().unwrap();
     let store = heed(dir.path());
