@@ -46,7 +46,7 @@ pub struct MembersArgs {
     /// The seed of the names and their order
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// The `throng` binary of 524a827 [default: built from the git history once, and kept in target/released]
+    /// The `throng` binary of 524a827 [default: built from the git history once with the release profile, and kept in target/released]
     #[arg(long, value_name = "BINARY")]
     baseline: Option<PathBuf>,
     /// Measure only this build, and do not judge the import rate
@@ -86,7 +86,7 @@ impl MembersArgs {
         match &self.baseline {
             Some(path) => Released::with(release, path).map(Some),
             None if self.no_baseline => Ok(None),
-            None => Released::kept_or_built(release).map(Some),
+            None => Released::optimised(release).map(Some),
         }
     }
 }

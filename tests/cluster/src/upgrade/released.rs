@@ -77,8 +77,18 @@ impl Released {
 
     /// With the cached binary, which is built first if it is missing.
     pub fn kept_or_built(release: Release) -> Result<Self> {
+        Self::with_profile(release, "throng", "dev", "debug")
+    }
+
+    /// The same with the release profile, as a baseline for speed.
+    pub fn optimised(release: Release) -> Result<Self> {
+        Self::with_profile(release, "throng-optimised", "release", "release")
+    }
+
+    /// `output` is the directory to which Cargo writes the profile's binaries.
+    fn with_profile(release: Release, name: &str, profile: &str, output: &str) -> Result<Self> {
         let folder = release.folder();
-        let kept = folder.join("throng");
+        let kept = folder.join(name);
         if !kept.is_file() {
             let source = release.source()?;
             tell(format_args!(
@@ -88,9 +98,9 @@ impl Released {
             ));
             let build = folder.join("build");
             let mut cargo = cargo("build", &source.join("Cargo.toml"), &build);
-            run(cargo.args(["--locked", "--package", "throng"]))?;
+            run(cargo.args(["--locked", "--package", "throng", "--profile", profile]))?;
             // Atomic: an interrupted build leaves no partial binary.
-            std::fs::rename(build.join("debug/throng"), &kept).context("keeping the binary")?;
+            std::fs::rename(build.join(output).join("throng"), &kept).context("keeping the binary")?;
             std::fs::remove_dir_all(&build).context("removing the build directory")?;
         }
         Self::with(release, &kept)
