@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::{throng, up};
@@ -93,6 +95,34 @@ fn members_are_imported_exported_and_removed_in_bulk() {
     assert_eq!(members(dir, &remove, 0)["removed"], 1_100);
     assert_eq!(members(dir, &remove, 0)["matched"], 0);
     assert_eq!(names(dir, "big"), regulars);
+
+    let future = error(dir, "remove|--group|big|--joined-after|2999-01-01 00:00 UTC", 0);
+    assert!(future.contains("in the future"), "{future}");
+    let all = members(dir, "remove|--group|big|--joined-after|1999-01-01 00:00 UTC", 0);
+    assert_eq!(all["removed"], AWKWARD.len());
+    interrupt_an_import(dir);
+}
+
+fn interrupt_an_import(dir: &Path) {
+    let mut import = Command::new(throng().path());
+    import.args(["ctl", "members", "import", "-", "--group", "big", "--cluster"]);
+    import
+        .arg(dir)
+        .current_dir(dir)
+        .stdin(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut import = import.spawn().expect("it runs");
+    let mut stdin = import.stdin.take().expect("a pipe");
+    // More than a pipe holds: the write returns only once the import reads, so its signal handler is installed.
+    let rows = format!("user\n{}", "bob\n".repeat(100_000));
+    stdin.write_all(rows.as_bytes()).expect("written");
+    kill_process(Pid::from_child(&import), Signal::INT).expect("signalled");
+    let output = import.wait_with_output().expect("it ends");
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("incomplete"),
+        "{output:?}"
+    );
 }
 
 /// Adds 1,100 users from a file with a title, a duplicate and two invalid names.
