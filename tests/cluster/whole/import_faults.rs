@@ -15,8 +15,8 @@ use tokio::time::{interval, timeout};
 
 use crate::{START, throng};
 
-/// An import of this many users takes about 20 s under [`JOIN_RATE`].
-const USERS: u64 = 20_000;
+/// An import of this many users takes about a minute under [`JOIN_RATE`], which leaves time for slow restarts.
+const USERS: u64 = 60_000;
 const JOIN_RATE: &str = "1000/s";
 
 /// The number of new members that a fault waits for: two requests.
@@ -175,8 +175,8 @@ async fn an_import_reports_full_disks_and_a_rerun_completes_it() {
     }
     let dir = tempfile::tempdir().expect("a directory");
     let (mut system, ctl) = start_with_limit(dir.path()).await;
-    // A core node retries a request for 10 s, so the import gives up after one failed attempt.
-    let import = start_import(&ctl, "fans", "9s").await;
+    // Longer than a request waits for the rate limit. A core node retries for 10 s, so the import gives up after two attempts.
+    let import = start_import(&ctl, "fans", "18s").await;
     let visible = await_progress(&ctl, "fans").await;
     for disk in &system.disks {
         disk.fill().expect("filled");
