@@ -36,9 +36,11 @@ use crate::store::{Batch, LateChanges, Limit, Store, Table, settle, submit_and_w
 pub use size::LogSize;
 use size::Segments;
 
-/// Bytes of durable entries kept in memory per shard: some thousand messages, enough for followers
-/// that are level and for `apply`, which read what was just written.
+/// Bytes of durable entries kept in memory per shard.
 pub const TAIL_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Durable entries kept in memory per shard: several group commits, enough for `apply` and for followers that are up to date.
+const TAIL_ENTRIES_MAX: usize = 1_000;
 
 /// Bytes of one replication read at most (one entry is always returned). Keeps an append below the
 /// transport's comfortable frame and bounds what a lagging follower makes the leader hold.
@@ -102,12 +104,14 @@ impl Inner {
         }
     }
 
-    /// Drops the durable entries that exceed the budget or precede index `before`, oldest first; the last one stays.
-    fn evict(&mut self, before: u64) {
-        while self.tail.len() > 1
-            && let Some(front) = self.tail.front()
-            && front.append <= self.durable_append
-            && (self.tail_bytes > TAIL_BYTES_MAX || front.entry.log_id.index < before)
+    /// Drops durable entries above the budget, oldest first; the last one stays.
+    fn evict(&mut self) {
+        while (self.tail_bytes > TAIL_BYTES_MAX || self.tail.len() > TAIL_ENTRIES_MAX)
+            && self.tail.len() > 1
+            && self
+                .tail
+                .front()
+                .is_some_and(|front| front.append <= self.durable_append)
         {
             let front = self.tail.pop_front();
             self.forget(front);
@@ -507,7 +511,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             if result.is_ok() {
                 let mut inner = inner.lock();
                 inner.durable_append = append;
-                inner.evict(0);
+                inner.evict();
             }
             callback.io_completed(result.map_err(io::Error::from));
         };

@@ -61,13 +61,6 @@ impl ShardHandle {
         self.group().ok()?.log_size.excess(limit)
     }
 
-    /// Drops the log entries before an index from memory.
-    pub fn trim_log_cache(&self, before: u64) {
-        if let Ok(group) = self.group() {
-            group.log_size.trim_cache(before);
-        }
-    }
-
     /// Purges the applied log entries up to an index, after a snapshot that covers them. A leader defers the purge of entries that
     /// it is replicating, and skips those that it holds.
     pub async fn compact_log(&self, through: u64) -> Result<(), String> {

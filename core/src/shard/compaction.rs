@@ -15,11 +15,8 @@ use crate::shard::replica::Replica;
 
 /// Compacts a replica's log until the replica stops.
 pub(super) async fn run(context: Arc<ShardContext>, replica: Arc<Replica>) {
-    let (mut ages, mut applied_at_last_sweep) = (Ages::default(), 0);
+    let mut ages = Ages::default();
     while replica.failure().is_none() {
-        // A follower that still lacks these entries is served from the store.
-        replica.handle().trim_log_cache(applied_at_last_sweep);
-        applied_at_last_sweep = replica.applied();
         let (max_age, max_bytes) = {
             let storage = &context.settings.borrow().storage;
             (

@@ -12,7 +12,7 @@ use crate::store::{Limit, Store, StoreFailure, Table, keys};
 /// The bytes after which a segment is closed: the granularity of compaction by size, at 16 bytes of memory each.
 const SEGMENT_BYTES: usize = 256 * 1024;
 
-/// Reads the size of a shard's log, and trims its cache. Unlike a [`LogReader`](super::LogReader), it does not keep the store open.
+/// Reads the size of a shard's log. Unlike a [`LogReader`](super::LogReader), it does not keep the store open.
 #[derive(Clone)]
 pub struct LogSize(pub(super) Arc<Mutex<Inner>>);
 
@@ -27,14 +27,6 @@ impl LogSize {
     pub fn excess(&self, limit: u64) -> Option<u64> {
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
         self.0.lock().segments.excess(limit)
-    }
-
-    /// Drops the entries before an index from memory. They remain readable from the store.
-    pub fn trim_cache(&self, before: u64) {
-        let mut inner = self.0.lock();
-        inner.evict(before);
-        let capacity = 2 * inner.tail.len();
-        inner.tail.shrink_to(capacity);
     }
 }
 

@@ -128,23 +128,22 @@ async fn a_log_larger_than_the_tail_in_memory_is_read_whole_and_in_bounded_parts
 }
 
 #[tokio::test]
-async fn entries_that_are_trimmed_from_memory_are_read_from_the_store() {
+async fn only_the_last_thousand_small_entries_stay_in_memory() {
     let dir = TempDir::new().unwrap();
     let mut shard = shard(&heed(dir.path()), dir.path()).await;
-    let commands = commands(4);
+    let commands = commands(1_200);
     let log = entries(1, 1, &commands);
-    append(&mut shard.log, log.clone()).await.unwrap();
+    for part in [&log[..1_199], &log[1_199..]] {
+        append(&mut shard.log, part.to_vec()).await.unwrap();
+    }
+    let read = read_all(&mut shard).await;
+    assert_eq!(read, log);
     // A cached entry shares its command's memory.
-    let is_cached = |entry: &Entry| match &entry.payload {
-        openraft::EntryPayload::Normal(read) => commands.iter().any(|sent| sent.as_ptr() == read.0.as_ptr()),
+    let is_cached = |(entry, sent): (&Entry, &Bytes)| match &entry.payload {
+        openraft::EntryPayload::Normal(read) => sent.as_ptr() == read.0.as_ptr(),
         _ => false,
     };
-    for (before, expected) in [(3, [false, false, true, true]), (99, [false, false, false, true])] {
-        shard.log.size().trim_cache(before);
-        let read = read_all(&mut shard).await;
-        assert_eq!(read, log);
-        assert!(read.iter().map(is_cached).eq(expected), "before {before}");
-    }
+    assert_eq!(read.iter().zip(&commands).position(is_cached), Some(200));
 }
 
 #[tokio::test]
