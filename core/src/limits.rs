@@ -285,7 +285,7 @@ pub const SIGNAL_WAIT_MAX: Duration = Duration::from_secs(2);
 /// newest entry.
 pub const LIST_UPDATE_WEIGHT_MAX: usize = 100_000;
 
-/// Entries in a replica's change log, of 88 bytes each: a busy minute. A poll from an older index is answered with
+/// Entries in a replica's change log, of 40 bytes each: a busy minute. A poll from an older index is answered with
 /// "anything may have changed".
 pub const CHANGE_LOG_MAX: usize = 65_536;
 

@@ -155,7 +155,7 @@ impl Reader<'_> {
                     ask.insert(mark);
                     None
                 }
-                Scope::Group(..) | Scope::Member(..) | Scope::Managed(..) => None,
+                Scope::Group(..) | Scope::Member(..) => None,
             };
             let Some(update) = update else { continue };
             // Of two channels with one name, the later replaces the earlier. It cannot stand in for the deletion if it is private.

@@ -2,7 +2,7 @@
 
 use throng_protocol::cluster::{
     Answer, GroupChange, MEMBERSHIP_CHANNELS_MAX, MEMBERSHIP_TITLE_BYTES_MAX, Membership, Memberships,
-    NamedChannels, OpenGroup, Refusal, Reply, group_mark,
+    NamedChannels, OpenGroup, Refusal, Reply,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserNumber};
@@ -14,7 +14,6 @@ use tokio::task::yield_now;
 use super::Context;
 use super::management::{granted, group_unknown};
 use crate::refusal::refused;
-use crate::shard::change_log::Scope;
 use crate::shard::replica::Replica;
 
 /// What is asked of the groups of a user.
@@ -223,14 +222,8 @@ pub(super) async fn of_group(
 pub(super) async fn changes(ctx: &Context, shard: ShardId, since: u64) -> Answer {
     let replica = ctx.cluster.replica_of(shard, Plane::Management)?;
     replica.check_lease().await?;
-    let (index, scopes) = replica.changes().since(since);
-    let managed = |scope| {
-        let Scope::Managed(app, group, affected) = scope else {
-            return None;
-        };
-        let mark = group_mark(&app, &group);
-        Some(GroupChange { mark, affected })
-    };
-    let changes = scopes.map(|scopes| scopes.into_iter().filter_map(managed).collect());
+    let (index, changes) = replica.changes().managed_since(since);
+    let change = |(mark, affected)| GroupChange { mark, affected };
+    let changes = changes.map(|changes| changes.into_iter().map(change).collect());
     Ok(Reply::GroupChanges { index, changes })
 }

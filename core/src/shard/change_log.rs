@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use parking_lot::Mutex;
-use throng_protocol::cluster::Affected;
+use throng_protocol::cluster::{Affected, group_mark};
 use throng_protocol::ids::{AppId, ChannelId, ChannelNumber, Epoch, GroupId};
 use throng_raft_store::Notice;
 use throng_state::ListChange;
@@ -26,8 +26,15 @@ pub(crate) enum Scope {
     Gone(AppId, GroupId, ChannelId, Epoch),
     /// What a member of the group may do.
     Member(AppId, GroupId),
-    /// A change on a management shard, which has no other scopes.
-    Managed(AppId, GroupId, Affected),
+}
+
+/// An entry of the log. The frequent kinds are stored inline.
+#[derive(Debug, PartialEq, Eq)]
+enum Change {
+    Channel(ChannelNumber),
+    /// A change to the group with this mark on a management shard, which has no other kinds.
+    Managed(u64, Affected),
+    Other(Box<Scope>),
 }
 
 impl Scope {
@@ -38,31 +45,33 @@ impl Scope {
             Self::Group(app, group)
             | Self::Marked(app, group, _)
             | Self::Gone(app, group, ..)
-            | Self::Managed(app, group, _)
             | Self::Member(app, group) => Ok((app, group)),
         }
     }
 }
 
-/// The subjects of a notice.
-fn scopes(notice: &Notice) -> Vec<Scope> {
+/// The changes that a notice stands for.
+fn changes(notice: &Notice) -> Vec<Change> {
+    let other = |scope| Change::Other(Box::new(scope));
     match notice {
-        Notice::Advanced { channel, .. } => vec![Scope::Channel(*channel)],
-        Notice::Listed { app, group, change } => {
-            let of = || (app.clone(), group.clone());
-            match change {
-                ListChange::ForAll => vec![Scope::Group(of().0, of().1)],
-                ListChange::For(marks) => {
-                    let marks = marks.iter();
-                    marks.map(|mark| Scope::Marked(of().0, of().1, *mark)).collect()
-                }
-                ListChange::Managed(affected) => vec![Scope::Managed(of().0, of().1, *affected)],
-                ListChange::Gone(channel, epoch) => {
-                    vec![Scope::Gone(of().0, of().1, channel.clone(), *epoch)]
-                }
+        Notice::Advanced { channel, .. } => vec![Change::Channel(*channel)],
+        Notice::Listed { app, group, change } => match change {
+            ListChange::ForAll => vec![other(Scope::Group(app.clone(), group.clone()))],
+            ListChange::For(marks) => {
+                let marked = |mark: &u64| other(Scope::Marked(app.clone(), group.clone(), *mark));
+                marks.iter().map(marked).collect()
             }
-        }
-        Notice::Fenced { app, group } => vec![Scope::Member(app.clone(), group.clone())],
+            ListChange::Managed(affected) => vec![Change::Managed(group_mark(app, group), *affected)],
+            ListChange::Gone(channel, epoch) => {
+                vec![other(Scope::Gone(
+                    app.clone(),
+                    group.clone(),
+                    channel.clone(),
+                    *epoch,
+                ))]
+            }
+        },
+        Notice::Fenced { app, group } => vec![other(Scope::Member(app.clone(), group.clone()))],
         Notice::Outbox(_) => Vec::new(),
     }
 }
@@ -74,7 +83,7 @@ pub(crate) struct ChangeLog(Mutex<Recent>);
 #[derive(Debug, Default)]
 struct Recent {
     /// By the log index at which they could be read.
-    changes: VecDeque<(u64, Scope)>,
+    changes: VecDeque<(u64, Change)>,
     /// Changes up to this index are no longer known; `None` before the first entry.
     truncated_at: Option<u64>,
     /// The index up to which changes are known.
@@ -90,12 +99,12 @@ impl ChangeLog {
             .truncated_at
             .get_or_insert(index.saturating_sub(1).max(applied_index));
         recent.applied_index = index;
-        for scope in notices.iter().flat_map(scopes) {
+        for change in notices.iter().flat_map(changes) {
             // A lively channel has one place among the newest.
-            if recent.changes.back().is_some_and(|(_, last)| *last == scope) {
+            if recent.changes.back().is_some_and(|(_, last)| *last == change) {
                 recent.changes.pop_back();
             }
-            recent.changes.push_back((index, scope));
+            recent.changes.push_back((index, change));
         }
         while recent.changes.len() > CHANGE_LOG_MAX {
             let gone = recent.changes.pop_front().map(|(index, _)| index);
@@ -114,6 +123,26 @@ impl ChangeLog {
 
     /// The index up to which changes are known, and the changes after `index`; `None` if the log does not cover that index.
     pub fn since(&self, index: u64) -> (u64, Option<BTreeSet<Scope>>) {
+        self.select_since(index, |change| match change {
+            Change::Channel(channel) => Some(Scope::Channel(*channel)),
+            Change::Other(scope) => Some(Scope::clone(scope)),
+            Change::Managed(..) => None,
+        })
+    }
+
+    /// The same for a management shard, with the marks of the changed groups.
+    pub fn managed_since(&self, index: u64) -> (u64, Option<BTreeSet<(u64, Affected)>>) {
+        self.select_since(index, |change| match change {
+            Change::Managed(mark, affected) => Some((*mark, *affected)),
+            Change::Channel(_) | Change::Other(_) => None,
+        })
+    }
+
+    fn select_since<T: Ord>(
+        &self,
+        index: u64,
+        select: impl Fn(&Change) -> Option<T>,
+    ) -> (u64, Option<BTreeSet<T>>) {
         let recent = self.0.lock();
         let known = recent
             .truncated_at
@@ -122,7 +151,7 @@ impl ChangeLog {
         let later = recent.changes.iter().rev().take_while(|(at, _)| *at > index);
         (
             recent.applied_index,
-            known.then(|| later.map(|(_, scope)| scope.clone()).collect()),
+            known.then(|| later.filter_map(|(_, change)| select(change)).collect()),
         )
     }
 }
@@ -166,6 +195,11 @@ mod tests {
         news.replaced(20);
         assert_eq!(channels(news.since(9)), (20, None));
         assert_eq!(channels(news.since(20)), (20, Some(Vec::new())));
+    }
+
+    #[test]
+    fn an_entry_stays_small() {
+        assert!(size_of::<(u64, Change)>() <= 40);
     }
 
     #[test]
