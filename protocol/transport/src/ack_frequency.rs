@@ -71,7 +71,7 @@ fn with_delay(sent: &[u8], delay: Duration) -> Option<Vec<u8>> {
 }
 
 /// Takes a parameter's id and value off.
-fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
+pub(crate) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
     let id = VarInt::decode(rest).ok()?.into_inner();
     let length = usize::try_from(VarInt::decode(rest).ok()?.into_inner()).ok()?;
     let (value, after) = rest.split_at_checked(length)?;
@@ -79,7 +79,7 @@ fn next<'a>(rest: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
     Some((id, value))
 }
 
-fn put(parameters: &mut Vec<u8>, id: u64, value: u64) -> Option<()> {
+pub(crate) fn put(parameters: &mut Vec<u8>, id: u64, value: u64) -> Option<()> {
     let mut encoded = Vec::with_capacity(8);
     VarInt::from_u64(value).ok()?.encode(&mut encoded);
     VarInt::from_u64(id).ok()?.encode(parameters);

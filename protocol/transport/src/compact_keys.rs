@@ -1,7 +1,7 @@
 //! QUIC keys that are stored as raw bytes and expanded for each packet.
 //!
-//! rustls keeps the expanded AES and GHASH tables of four keys, 1.8 KB per connection. Expanding one takes about as long as loading it
-//! into a cold CPU cache, and at an edge most connections are cold. All primitives are ring's, as in rustls's own keys.
+//! rustls keeps the expanded AES and GHASH tables of four keys, 1.8 KB per connection. These keys take 0.2 KB, at the cost of
+//! a key schedule per packet. All primitives are ring's, as in rustls's own keys.
 
 use std::sync::LazyLock;
 

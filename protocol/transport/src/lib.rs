@@ -34,6 +34,8 @@ mod compact_keys;
 #[cfg(feature = "server")]
 mod congestion;
 #[cfg(feature = "server")]
+mod connection_ids;
+#[cfg(feature = "server")]
 pub mod dev_ca;
 #[cfg(feature = "server")]
 mod fair_gate;

@@ -29,6 +29,7 @@ use rustls::quic::{KeyChange, PacketKeySet, Secrets, ServerConnection, Version};
 #[cfg(any(test, feature = "bare"))]
 use crate::ack_frequency::Acks;
 use crate::ack_frequency::client_parameters;
+use crate::connection_ids;
 use crate::settings::CLIENT_ACK_DELAY;
 use crate::unproven::answer;
 
@@ -234,8 +235,9 @@ impl crypto::Session for TlsSession {
         let Some(parameters) = tls.quic_transport_parameters() else {
             return Ok(None);
         };
+        let parameters = connection_ids::limited(parameters);
         Ok(Some(match *ack_delay {
-            Some(delay) => client_parameters(parameters, delay)?,
+            Some(delay) => client_parameters(&parameters, delay)?,
             None => TransportParameters::read(Side::Server, &mut Cursor::new(parameters))?,
         }))
     }

@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
-/// The size of an allocator page, so that a single value pins no more memory than an allocation of its own would.
-const BLOCK_BYTES: usize = 64 * 1024;
+/// A size class that fits nine connections. A single value pins no more than with an allocation of its own, whose page has 64 KiB.
+const BLOCK_BYTES: usize = 56 * 1024;
 
 /// Hands out slots. They may outlive it.
 pub(super) struct Slab<T>(Arc<Vacancies<T>>);
@@ -83,12 +83,12 @@ mod tests {
     use super::*;
 
     /// Ten fit into a block.
-    type Value = (usize, Arc<()>, [u8; 6_300]);
+    type Value = (usize, Arc<()>, [u8; 5_700]);
 
     #[test]
     fn slots_are_reused_and_a_block_is_freed_with_its_last_value() {
         let (slab, alive) = (Slab::<Value>::default(), Arc::new(()));
-        let insert = |number| slab.insert((number, Arc::clone(&alive), [0; 6_300]));
+        let insert = |number| slab.insert((number, Arc::clone(&alive), [0; 5_700]));
         let mut slots: Vec<_> = (0..20).map(insert).collect();
         let [first, second] = [0, 10].map(|number| Arc::downgrade(&slots[number].block));
         assert_eq!((first.strong_count(), second.strong_count()), (10, 10));

@@ -26,6 +26,8 @@ impl Waits {
     pub fn add(&mut self, wait: Wait, context: &Context<'_>) {
         let known = |(other, waker): &(Wait, Waker)| *other == wait && waker.will_wake(context.waker());
         if !self.0.iter().any(known) {
+            // An idle connection has two waits, and `push` would allocate four.
+            self.0.reserve_exact(1);
             self.0.push((wait, context.waker().clone()));
         }
     }
