@@ -42,11 +42,25 @@ type GrantKey = (AppId, GroupId, UserNumber);
 type ChannelKey = (AppId, GroupId, ChannelId);
 type Answered<T> = Result<T, Refused>;
 
+/// A cached grant. The user's number is in its key, which keeps an entry within 160 bytes.
 #[derive(Debug, Clone)]
 struct HeldGrant {
     grant: Grant,
-    rights: Rights,
+    version: u64,
+    fenced: u64,
     until: Instant,
+}
+
+impl HeldGrant {
+    fn new(grant: Grant, rights: Rights, until: Instant) -> Self {
+        let Rights { version, fenced, .. } = rights;
+        Self {
+            grant,
+            version,
+            fenced,
+            until,
+        }
+    }
 }
 
 /// A grant, and whether it was made for this very request.
@@ -192,9 +206,13 @@ impl Directory {
         let key = (who.app.clone(), group.clone(), who.number);
         let held = self.grants.get(&key).filter(|held| held.until > Instant::now());
         match held {
-            Some(HeldGrant { grant, rights, .. }) => Ok(Granted {
-                grant,
-                rights,
+            Some(held) => Ok(Granted {
+                grant: held.grant,
+                rights: Rights {
+                    number: who.number,
+                    version: held.version,
+                    fenced: held.fenced,
+                },
                 fresh: false,
             }),
             // With memory of its own, which a message need not bring with it.
@@ -238,8 +256,8 @@ impl Directory {
         });
         match &granted {
             Ok(Granted { grant, rights, .. }) if question.holds() => {
-                let (grant, rights) = (grant.clone(), *rights);
-                self.grants.insert(key, HeldGrant { grant, rights, until });
+                self.grants
+                    .insert(key, HeldGrant::new(grant.clone(), *rights, until));
             }
             Ok(_) => {}
             Err(_) => self.grants.remove(&key),

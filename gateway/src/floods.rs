@@ -6,11 +6,14 @@
 //! are far above any legitimate rate.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 
+use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 use throng_transport::Link;
-use tokio::sync::Notify;
 
 use crate::limits::{FLOOD_INTERVAL, FLOOD_SIGNALS_MAX};
 
@@ -29,9 +32,16 @@ struct Watched {
 #[derive(Debug)]
 struct Entry {
     link: Weak<dyn Link>,
-    flooded: Arc<Notify>,
+    flooded: Arc<Alarm>,
     /// What the counter said last.
     seen: u64,
+}
+
+/// A flag that one task awaits. Unlike a `Notify`, it needs no waiter in every session's future.
+#[derive(Debug, Default)]
+struct Alarm {
+    is_raised: AtomicBool,
+    waker: AtomicWaker,
 }
 
 /// Connections looked at under one lock: a fraction of a millisecond.
@@ -40,7 +50,7 @@ const LOOKED_AT: usize = 256;
 impl Floods {
     /// Watches a connection until the guard is dropped.
     pub fn watch(self: &Arc<Self>, link: &Arc<dyn Link>) -> FloodGuard {
-        let flooded = Arc::new(Notify::new());
+        let flooded = Arc::<Alarm>::default();
         let mut watched = self.watched.lock();
         let id = watched.next;
         watched.next += 1;
@@ -85,7 +95,8 @@ impl Floods {
             };
             let now = link.signals();
             if now.saturating_sub(entry.seen) > FLOOD_SIGNALS_MAX {
-                entry.flooded.notify_one();
+                entry.flooded.is_raised.store(true, Ordering::Release);
+                entry.flooded.waker.wake();
             }
             entry.seen = now;
         }
@@ -98,13 +109,19 @@ impl Floods {
 pub(crate) struct FloodGuard {
     floods: Arc<Floods>,
     id: u64,
-    flooded: Arc<Notify>,
+    flooded: Arc<Alarm>,
 }
 
 impl FloodGuard {
     /// Waits until the connection floods the edge. Cancel-safe.
-    pub async fn flooded(&self) {
-        self.flooded.notified().await;
+    pub fn flooded(&self) -> impl Future<Output = ()> {
+        poll_fn(|context| {
+            self.flooded.waker.register(context.waker());
+            match self.flooded.is_raised.load(Ordering::Acquire) {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
     }
 }
 

@@ -115,7 +115,7 @@ impl Directory {
             let mut asked = questions.iter().filter(|(group, _)| **group == claims.group);
             if asked.next().is_some_and(|(_, question)| question.holds()) {
                 let key = (claims.app, claims.group, claims.number);
-                self.grants.insert(key, HeldGrant { grant, rights, until });
+                self.grants.insert(key, HeldGrant::new(grant, rights, until));
             }
         }
         for FoundChannel { info, private } in channels {

@@ -16,11 +16,8 @@ fn retains_first(directory: &Directory, count: usize) -> (bool, bool) {
             claims: Bytes::new(),
             seal: [0; 32],
         },
-        rights: Rights {
-            number: UserNumber(1),
-            version: 1,
-            fenced: 0,
-        },
+        version: 1,
+        fenced: 0,
         until: Instant::now(),
     };
     for number in (1..).take(count) {

@@ -295,15 +295,16 @@ impl Watch {
                     .flatten()
                     .min()
             };
+            // Boxed, because every idle session holds this future.
             match due {
                 Some(due) if due <= now => tokio::select! {
                     biased;
-                    _no_list = self.hold() => return self.state.lock().take_due(Instant::now()),
+                    _no_list = Box::pin(self.hold()) => return self.state.lock().take_due(Instant::now()),
                     // A revocation does not wait for a list.
                     () = changed => {}
                 },
                 Some(due) => tokio::select! {
-                    () = sleep_until(due) => {}
+                    () = Box::pin(sleep_until(due)) => {}
                     () = changed => {}
                 },
                 None => changed.await,

@@ -17,26 +17,33 @@ use crate::channels::{Channel, Receiver};
 #[derive(Debug, Default)]
 pub(super) struct Attaching {
     ready: Vec<Arc<Channel>>,
+    delayed: Option<Box<Delayed>>,
+}
+
+#[derive(Debug)]
+struct Delayed {
     /// Bounded by the session's subscriptions and those that ended since the last retry.
-    delayed: BTreeMap<ChannelNumber, Arc<Channel>>,
-    retry_at: Option<Instant>,
+    channels: BTreeMap<ChannelNumber, Arc<Channel>>,
+    retry_at: Instant,
 }
 
 impl Attaching {
     pub fn push(&mut self, channel: Arc<Channel>) {
-        self.delayed.remove(&channel.info().number);
+        if let Some(delayed) = &mut self.delayed {
+            delayed.channels.remove(&channel.info().number);
+        }
         self.ready.push(channel);
     }
 
     /// When [`Self::wake`] has work.
     pub fn retry_at(&self) -> Option<Instant> {
-        self.retry_at
+        self.delayed.as_ref().map(|delayed| delayed.retry_at)
     }
 
     /// Makes the delayed subscriptions ready if their retry is due.
     pub fn wake(&mut self) {
-        if self.retry_at.take_if(|at| *at <= Instant::now()).is_some() {
-            self.ready.extend(std::mem::take(&mut self.delayed).into_values());
+        if let Some(delayed) = self.delayed.take_if(|delayed| delayed.retry_at <= Instant::now()) {
+            self.ready.extend(delayed.channels.into_values());
         }
     }
 
@@ -50,9 +57,13 @@ impl Attaching {
                 }
                 Err(limited) => {
                     let wait_ms = limited.cached_retry_after_ms(rand::random());
-                    let at = Instant::now() + Duration::from_millis(wait_ms.into());
-                    self.retry_at = Some(self.retry_at.map_or(at, |earlier| earlier.min(at)));
-                    self.delayed.insert(channel.info().number, channel);
+                    let retry_at = Instant::now() + Duration::from_millis(wait_ms.into());
+                    let channels = BTreeMap::new();
+                    let delayed = self
+                        .delayed
+                        .get_or_insert_with(|| Box::new(Delayed { channels, retry_at }));
+                    delayed.retry_at = delayed.retry_at.min(retry_at);
+                    delayed.channels.insert(channel.info().number, channel);
                 }
             }
         }

@@ -25,6 +25,12 @@ pub(super) struct Budget {
     frames: Bucket,
     attention: Bucket,
     places: Bucket,
+    /// Allocated on first use.
+    writes: Option<Box<WriteBuckets>>,
+}
+
+#[derive(Debug, Default)]
+struct WriteBuckets {
     setting_writes: Bucket,
     signals: Bucket,
     group_signals: Bucket,
@@ -62,7 +68,11 @@ impl Budget {
             | ServerRequest::SetQuietHours(_)
             | ServerRequest::RegisterDevice(_)
             | ServerRequest::RemoveDevice(_) => {
-                return self.setting_writes.owe(SETTING_WRITES_RATE, now_ms, 1);
+                return self.writes.get_or_insert_default().setting_writes.owe(
+                    SETTING_WRITES_RATE,
+                    now_ms,
+                    1,
+                );
             }
             _ => return 0,
         };
@@ -73,10 +83,11 @@ impl Budget {
     /// the milliseconds after which there is room for another.
     pub fn signal(&mut self, now_ms: u64, signal: &Signal) -> Result<(), u32> {
         let to_few = (1..=FEW_USERS).contains(&signal.users.len());
+        let writes = self.writes.get_or_insert_default();
         let (bucket, rate) = match signal.channel.is_none() && !to_few {
-            false if signal.is_typing() => (&mut self.typing, TYPING_RATE),
-            false => (&mut self.signals, SIGNALS_RATE),
-            true => (&mut self.group_signals, GROUP_SIGNALS_RATE),
+            false if signal.is_typing() => (&mut writes.typing, TYPING_RATE),
+            false => (&mut writes.signals, SIGNALS_RATE),
+            true => (&mut writes.group_signals, GROUP_SIGNALS_RATE),
         };
         match bucket.take(rate, now_ms) {
             true => Ok(()),

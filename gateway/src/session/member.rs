@@ -1,9 +1,9 @@
 //! The authenticated user of a session, and the session's subscriptions.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 use throng_fanout::Seat;
 use throng_protocol::ids::{ChannelNumber, DeviceId, Position, Seq, SessionId};
 use throng_protocol::limits::SUBSCRIPTIONS_MAX;
@@ -59,7 +59,7 @@ pub(super) struct Member {
     pub retries: Mutex<Retries>,
     pub shared: Arc<Shared>,
     slot: ConnectionSlot,
-    subscriptions: Mutex<HashMap<ChannelNumber, Subscription>>,
+    subscriptions: Mutex<FxHashMap<ChannelNumber, Subscription>>,
 }
 
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use throng_fanout::{Advance, Copies, Frames, Seat, Signal, Take};
 use throng_protocol::code::CLOSE_NORMAL;
 use throng_protocol::ids::{ChannelId, GroupId};
@@ -46,7 +46,8 @@ pub(crate) struct Outbox {
     /// It is on the list of those to be served.
     listed: AtomicBool,
     lanes: Mutex<[Lane; LIVE_LANES as usize]>,
-    bulk: Mutex<Bulk>,
+    /// Allocated by the first catch-up.
+    bulk: Mutex<Option<Box<Bulk>>>,
     signals: Mutex<Option<Box<Signals>>>,
     /// Nothing is delivered any more.
     stopped: AtomicBool,
@@ -90,6 +91,10 @@ impl Outbox {
             signals: Mutex::default(),
             stopped: AtomicBool::new(false),
         })
+    }
+
+    fn bulk(&self) -> MappedMutexGuard<'_, Bulk> {
+        MutexGuard::map(self.bulk.lock(), |bulk| &mut **bulk.get_or_insert_default())
     }
 
     /// The session, and the worker that serves it.
@@ -285,7 +290,7 @@ impl Outbox {
 
     /// Serves a channel from pages until its ring has what the session lacks.
     fn catch_up(&self, channel: &Arc<Channel>) {
-        let mut bulk = self.bulk.lock();
+        let mut bulk = self.bulk();
         bulk.queue.push(channel);
         if !bulk.busy
             && let Some(me) = self.me.upgrade()
@@ -310,12 +315,12 @@ impl Outbox {
                         return self.fail(&error);
                     }
                     self.shared.metrics.catch_up_bytes.inc_by(bytes);
-                    self.bulk.lock().queue.push(&channel);
+                    self.bulk().queue.push(&channel);
                 }
                 Err(error) => {
                     let channel_number = channel.info().number;
                     tracing::debug!(channel = %channel_number, %error, "cannot read a catch-up page yet");
-                    self.bulk.lock().queue.push(&channel);
+                    self.bulk().queue.push(&channel);
                     sleep(jittered(PAGE_RETRY)).await;
                 }
             }
@@ -323,7 +328,7 @@ impl Outbox {
     }
 
     fn next_behind(&self, stream: &mut Option<FrameWriter>) -> Option<Arc<Channel>> {
-        let mut bulk = self.bulk.lock();
+        let mut bulk = self.bulk();
         let next = bulk.queue.pop();
         if next.is_none() {
             (bulk.busy, bulk.stream) = (false, stream.take());
