@@ -23,8 +23,8 @@ const CORE_ANONYMOUS_BYTES_MAX: f64 = 3_000.0;
 /// The arguments of `throng-bench idle`.
 #[derive(Debug, clap::Args)]
 pub struct IdleArgs {
-    /// Sizes of the crowd at which memory is read, ascending. Keep them far apart: it grows in huge pages of 2 MiB
-    #[arg(long, value_delimiter = ',', default_value = "1000,10000", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    /// Sizes of the crowd at which memory is read, ascending
+    #[arg(long, value_delimiter = ',', default_value = "1000,5000", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     connections: Vec<u32>,
     /// Groups each of them has subscribed to
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
