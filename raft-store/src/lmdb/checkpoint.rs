@@ -44,9 +44,6 @@ const RECORD_BYTES_MAX: usize = 1024 * 1024;
 /// The bound on the keys of a range delete that goes to the WAL. A Raft log is purged in steps of 256 entries.
 const RANGE_KEYS_MAX: usize = 1_024;
 
-/// The largest key and value that a checkpoint packs. A page holds too few larger ones to fill it without a split.
-const PACKED_BYTES_MAX: usize = 128;
-
 /// Runs a durability callback with its result.
 type Notifier = Box<dyn Fn(OnDurable, Result<(), StoreFailure>) + Send + Sync>;
 
@@ -365,23 +362,11 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes a layer in two passes. Ascending inserts in the middle of the tree leave LMDB's pages half full, so the first pass skips
-    /// four of every nine small records, and the second fills those pages to 90 % with them.
     fn put_all(&self, txn: &mut RwTxn<'_>, layer: &Layer) -> heed::Result<()> {
-        for is_second_pass in [false, true] {
-            let mut position = 0_usize;
-            layer.each(|table: Table, key, value| {
-                position += 1;
-                let is_small = value.is_some_and(|value| key.len() + value.len() <= PACKED_BYTES_MAX);
-                let is_deferred = is_small && position % 9 % 2 == 1;
-                match value {
-                    _ if is_deferred != is_second_pass => Ok(()),
-                    Some(value) => self.tables.of(table).put(txn, key, value),
-                    None => self.tables.of(table).delete(txn, key).map(drop),
-                }
-            })?;
-        }
-        Ok(())
+        layer.each(|table: Table, key, value| match value {
+            Some(value) => self.tables.of(table).put(txn, key, value),
+            None => self.tables.of(table).delete(txn, key).map(drop),
+        })
     }
 
     fn commit(

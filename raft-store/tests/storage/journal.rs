@@ -419,22 +419,3 @@ async fn a_copy_is_made_while_others_write_without_a_pause() {
     copied.await.unwrap().unwrap();
     writer.abort();
 }
-
-#[tokio::test]
-async fn a_checkpoint_packs_ascending_keys_in_the_middle_of_the_tree() {
-    let dir = tempfile::tempdir().unwrap();
-    // With LMDB's 10 bytes of overhead, a record takes 50.
-    for keys in [u64::MAX - 1..u64::MAX, 0..10_000] {
-        let (store, mut batch) = (open(dir.path()).await, Batch::new());
-        for key in keys.map(u64::to_be_bytes) {
-            batch.put(
-                Table::State,
-                Bytes::copy_from_slice(&key),
-                record::seal(&key, &[7; 27]),
-            );
-        }
-        submit_and_wait(&store, batch).await.unwrap();
-    }
-    let bytes = fs::metadata(dir.path().join("data/data.mdb")).unwrap().len();
-    assert!((500_000..700_000).contains(&bytes), "{bytes} bytes");
-}
