@@ -1,12 +1,13 @@
 //! The production [`Store`]: a WAL in front of LMDB, with one environment per node and one table each for log, meta and state.
 //!
 //! Every LMDB commit is fully synced: no `NO_SYNC`, no `NO_META_SYNC` (which may roll back the last commit) and no `WRITE_MAP`. Opening
-//! a store replays its WAL. This file holds the only `unsafe` code of the workspace.
+//! a store replays its WAL.
 
 mod checkpoint;
 pub mod closed;
 mod export;
 mod full;
+mod packing;
 pub(crate) mod pages;
 pub(crate) mod read_only;
 mod reads;
@@ -188,10 +189,7 @@ fn open_env(data: &Path, map_bytes: usize) -> heed::Result<Env<WithoutTls>> {
     open_env_with(data, map_bytes, flags)
 }
 
-#[expect(
-    unsafe_code,
-    reason = "opening a memory map is unsafe in heed; nothing else in the workspace is"
-)]
+#[expect(unsafe_code, reason = "opening a memory map is unsafe in heed")]
 fn open_env_with(data: &Path, map_bytes: usize, flags: EnvFlags) -> heed::Result<Env<WithoutTls>> {
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
     options.map_size(map_bytes).max_readers(READERS_MAX).max_dbs(4);

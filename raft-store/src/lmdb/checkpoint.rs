@@ -19,6 +19,7 @@ use heed::{Env, RwTxn, WithoutTls};
 use parking_lot::{Condvar, Mutex};
 use throng_protocol::model::Level;
 
+use super::packing::packed;
 use super::reads::HeedReads;
 use super::wal_position::WalPosition;
 use super::{Db, Tables, WAL_LEVEL, failure, full, wal_position};
@@ -307,7 +308,7 @@ impl Disk {
             (wal.table, WalPosition { lsn, ..wal.last })
         });
         self.commit(next, |txn| {
-            ops.iter().try_for_each(|op| self.tables.change(txn, op))
+            packed(ops).try_for_each(|op| self.tables.change(txn, op))
         })?;
         if let (Some(open), Some((_, next))) = (&mut *wal, next) {
             open.last = next;
@@ -354,7 +355,7 @@ impl Disk {
             self.commit(None, |txn| {
                 let mut batches = all.into_iter().map(LateChanges::make);
                 batches
-                    .try_for_each(|batch| batch.ops().iter().try_for_each(|op| self.tables.change(txn, op)))
+                    .try_for_each(|batch| packed(batch.ops()).try_for_each(|op| self.tables.change(txn, op)))
             })?;
             self.progress.lock().late_written += count;
             self.changed.notify_all();

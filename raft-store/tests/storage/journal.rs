@@ -419,3 +419,35 @@ async fn a_copy_is_made_while_others_write_without_a_pause() {
     copied.await.unwrap().unwrap();
     writer.abort();
 }
+
+/// Puts of ascending keys. With LMDB's 10 bytes of overhead, a record takes 50.
+fn put_run(batch: &mut Batch, keys: std::ops::Range<u64>) {
+    for key in keys.map(u64::to_be_bytes) {
+        batch.put(
+            Table::State,
+            Bytes::copy_from_slice(&key),
+            record::seal(&key, &[7; 27]),
+        );
+    }
+}
+
+#[tokio::test]
+async fn applied_state_and_large_batches_fill_pages_in_the_middle_of_the_tree() {
+    for is_late in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        for keys in [u64::MAX - 1..u64::MAX, 0..40_000] {
+            let (store, mut batch) = (open(dir.path()).await, Batch::new());
+            put_run(&mut batch, keys);
+            match is_late {
+                true => store.submit_late(LateChanges::new(0, || batch), Box::new(|_| {})),
+                false => submit_and_wait(&store, batch).await.unwrap(),
+            }
+            settle(&store).await.unwrap();
+        }
+        let bytes = fs::metadata(dir.path().join("data/data.mdb")).unwrap().len();
+        assert!(
+            (2_000_000..2_600_000).contains(&bytes),
+            "late: {is_late}, {bytes} bytes"
+        );
+    }
+}
