@@ -56,8 +56,8 @@ pub struct SnapshotData(Source);
 enum Source {
     /// The durable state of a shard, whenever it is asked for.
     Live(Arc<ShardState>),
-    /// A stream that was checked.
-    Spooled(SpooledSnapshot),
+    /// A verified stream. Boxed, because it would double the size of the 4,096 commands that openraft preallocates per shard.
+    Spooled(Box<SpooledSnapshot>),
 }
 
 impl SnapshotData {
@@ -68,7 +68,7 @@ impl SnapshotData {
     /// The snapshot as a stream.
     pub async fn spool(self) -> io::Result<SpooledSnapshot> {
         match self.0 {
-            Source::Spooled(spooled) => Ok(spooled),
+            Source::Spooled(spooled) => Ok(*spooled),
             Source::Live(state) => {
                 let place = state.spool.clone();
                 place.run(move || spool(&state)).await
@@ -210,12 +210,12 @@ impl SnapshotReceiver {
             records.expect_end()?;
             Ok(Snapshot {
                 meta: meta.clone(),
-                snapshot: SnapshotData(Source::Spooled(SpooledSnapshot {
+                snapshot: SnapshotData(Source::Spooled(Box::new(SpooledSnapshot {
                     level,
                     meta,
                     file,
                     bytes,
-                })),
+                }))),
             })
         };
         self.file.run(check).await

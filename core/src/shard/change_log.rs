@@ -90,6 +90,18 @@ struct Recent {
     applied_index: u64,
 }
 
+impl Recent {
+    fn push(&mut self, index: u64, change: Change) {
+        if self.changes.len() == CHANGE_LOG_MAX {
+            let gone = self.changes.pop_front().map(|(index, _)| index);
+            self.truncated_at = self.truncated_at.max(gone);
+        }
+        // Allocated once: untouched pages are not resident, whereas the buffers left behind by doubling are.
+        self.changes.reserve_exact(CHANGE_LOG_MAX - self.changes.len());
+        self.changes.push_back((index, change));
+    }
+}
+
 impl ChangeLog {
     /// Entries up to a log index were applied.
     pub fn applied(&self, index: u64, notices: &[Notice]) {
@@ -104,11 +116,7 @@ impl ChangeLog {
             if recent.changes.back().is_some_and(|(_, last)| *last == change) {
                 recent.changes.pop_back();
             }
-            recent.changes.push_back((index, change));
-        }
-        while recent.changes.len() > CHANGE_LOG_MAX {
-            let gone = recent.changes.pop_front().map(|(index, _)| index);
-            recent.truncated_at = recent.truncated_at.max(gone);
+            recent.push(index, change);
         }
     }
 
@@ -211,5 +219,6 @@ mod tests {
         }
         assert_eq!(channels(news.since(4)), (kept + 5, None));
         assert_eq!(channels(news.since(5)), (kept + 5, Some(vec![0, 1])));
+        assert_eq!(news.0.lock().changes.capacity(), CHANGE_LOG_MAX);
     }
 }
