@@ -65,6 +65,14 @@ impl SnapshotData {
         Self(Source::Live(state))
     }
 
+    /// The progress of [`Self::spool`].
+    pub fn spool_steps(&self) -> SnapshotSteps {
+        SnapshotSteps(match &self.0 {
+            Source::Live(state) => Arc::clone(&state.snapshot_steps),
+            Source::Spooled(_) => Arc::default(),
+        })
+    }
+
     /// The snapshot as a stream.
     pub async fn spool(self) -> io::Result<SpooledSnapshot> {
         match self.0 {
@@ -151,11 +159,11 @@ impl SnapshotChunks {
     }
 }
 
-/// A counter that advances while a snapshot is verified or installed, for stall detection.
+/// A counter that advances while a snapshot is spooled, verified or installed, for stall detection.
 #[derive(Debug)]
-pub struct InstallSteps(Arc<AtomicU64>);
+pub struct SnapshotSteps(Arc<AtomicU64>);
 
-impl InstallSteps {
+impl SnapshotSteps {
     /// The current value; only its changes have a meaning.
     pub fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -177,13 +185,13 @@ impl SnapshotReceiver {
             shard: state.shard,
             file: state.spool.create(state.shard)?,
             at: 0,
-            steps: Arc::clone(&state.install_steps),
+            steps: Arc::clone(&state.snapshot_steps),
         })
     }
 
     /// The progress of [`Self::finish`] and of the install that follows it.
-    pub fn install_steps(&self) -> InstallSteps {
-        InstallSteps(Arc::clone(&self.steps))
+    pub fn install_steps(&self) -> SnapshotSteps {
+        SnapshotSteps(Arc::clone(&self.steps))
     }
 
     /// Takes the next chunk.
@@ -378,6 +386,7 @@ fn write_state(state: &ShardState, reads: &dyn Reads, to: &mut Checked) -> Spool
     let mut count = 0_u64;
     loop {
         let page = reads.scan(Table::State, &from, &end, PAGE)?;
+        state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
         let Some((last, _)) = page.last() else {
             return Ok(to.tail(count).map(|()| (level, meta)));
         };

@@ -155,8 +155,8 @@ pub(crate) struct ShardState {
     pub live: Arc<RwLock<Live>>,
     pub flushed: watch::Sender<Flushed>,
     pub digests: Digests,
-    /// Counts the records verified and the batches written by snapshot installs.
-    pub install_steps: Arc<AtomicU64>,
+    /// Advances while a snapshot is spooled, verified or installed.
+    pub snapshot_steps: Arc<AtomicU64>,
     /// The last batch that is durable, whose records may leave the overlay.
     durable: Arc<AtomicU64>,
     /// Serialises flushes, so that batches reach the writer in order.
@@ -185,7 +185,7 @@ impl ShardState {
             store,
             health,
             spool,
-            install_steps: Arc::default(),
+            snapshot_steps: Arc::default(),
             flushed: watch::Sender::new(Flushed {
                 applied: applied.clone(),
                 ..Flushed::default()

@@ -3,17 +3,20 @@
 //! An empty chunk is a keepalive. Peers from wire version 11 on read its offset as the size of the snapshot, reorder chunks, and detect
 //! a stalled install themselves. Older ones get one chunk at a time, because a lane runs its requests concurrently.
 
+use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt as _;
+use futures_util::future::FusedFuture as _;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use throng_protocol::ids::ShardId;
 use throng_raft_store::types::{Snapshot, Vote};
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest};
-use throng_raft_store::{Member, SnapshotData, SpooledSnapshot};
-use tokio::time::{sleep, timeout};
+use throng_raft_store::{Member, SpooledSnapshot};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::lanes::SNAPSHOT_LANE;
 use super::log_hold::LogHolds;
@@ -25,6 +28,8 @@ use crate::limits::{
 
 /// The deadline of calls that are ended by stall detection instead.
 const NO_DEADLINE: Duration = Duration::from_secs(30 * 24 * 3_600);
+
+const DISK_STALLED: &str = "this node's disk made no progress with the snapshot";
 
 /// Sends snapshots of one shard to one member.
 #[derive(Debug)]
@@ -50,11 +55,31 @@ impl<T: Transport> SnapshotSender<T> {
 
     /// Makes one attempt, and returns the receiver's vote.
     pub async fn send(&mut self, vote: Vote, snapshot: Snapshot) -> Result<Vote, String> {
+        // openraft resumes replication at this index, even if the spooled state is newer.
+        let floor = snapshot.meta.last_log_id.map_or(0, |last| last.index);
+        let steps = snapshot.snapshot.spool_steps();
+        let mut spooling = pin!(snapshot.snapshot.spool().fuse());
+        let sent = self
+            .attempt(vote, floor, &mut spooling, move || steps.count())
+            .await;
+        if sent.as_ref().is_err_and(|reason| reason == DISK_STALLED) && !spooling.is_terminated() {
+            // The log is released by now. Each retry before the disk responds would block another thread.
+            let _ = spooling.await;
+        }
+        sent
+    }
+
+    /// `spooling` writes the state to a temporary file, and `steps` advances meanwhile.
+    async fn attempt(
+        &mut self,
+        vote: Vote,
+        floor: u64,
+        spooling: impl Future<Output = io::Result<SpooledSnapshot>>,
+        steps: impl Fn() -> u64,
+    ) -> Result<Vote, String> {
         if self.holds.is_paused() {
             return Err("the last transfer exceeded the bound of the log hold".to_owned());
         }
-        // openraft resumes replication at this index, even if the spooled state is newer.
-        let floor = snapshot.meta.last_log_id.map_or(0, |last| last.index);
         let member = self.target.id();
         // The log is held while the request waits for its turn, but not for a node that is down.
         let early = match self.is_responding {
@@ -68,7 +93,7 @@ impl<T: Transport> SnapshotSender<T> {
         let hold = early.or_else(|| self.holds.acquire(member, floor));
         let hold = hold.ok_or("the entries after the snapshot were purged")?;
         hold.on_accepted();
-        let transfer = self.transfer(vote, snapshot.snapshot);
+        let transfer = self.transfer(vote, self.with_keepalives(spooling, steps));
         let vote = tokio::select! {
             biased;
             () = hold.exceeded.cancelled() => Err("the log hold exceeded its bound".to_owned()),
@@ -83,11 +108,15 @@ impl<T: Transport> SnapshotSender<T> {
         vote
     }
 
-    async fn transfer(&self, vote: Vote, data: SnapshotData) -> Result<Vote, String> {
+    async fn transfer(
+        &self,
+        vote: Vote,
+        spooling: impl Future<Output = Result<SpooledSnapshot, String>>,
+    ) -> Result<Vote, String> {
         let version = self.transport.wire_version(self.target.node, SNAPSHOT_LANE);
         let version = timeout(SNAPSHOT_STALL_TIMEOUT, version).await.ok().flatten();
         let is_pipelined = version.ok_or("the connection was lost")? >= SNAPSHOT_PIPELINE_SINCE;
-        let spooled = self.spool(data).await?;
+        let spooled = spooling.await?;
         let end = RaftBody::SnapshotEnd { vote };
         let answer = if is_pipelined {
             self.chunk(spooled.bytes(), Bytes::new(), SNAPSHOT_STALL_TIMEOUT)
@@ -108,14 +137,24 @@ impl<T: Transport> SnapshotSender<T> {
         }
     }
 
-    /// Writes the state to a temporary file, and keeps the receiver's slot meanwhile.
-    async fn spool(&self, data: SnapshotData) -> Result<SpooledSnapshot, String> {
-        let mut spooling = std::pin::pin!(data.spool());
+    /// Awaits the spooling of the state, and keeps the receiver's slot for as long as `steps` advances.
+    async fn with_keepalives(
+        &self,
+        spooling: impl Future<Output = io::Result<SpooledSnapshot>>,
+        steps: impl Fn() -> u64,
+    ) -> Result<SpooledSnapshot, String> {
+        let mut spooling = pin!(spooling);
+        let (mut seen, mut advanced) = (steps(), Instant::now());
         loop {
-            match timeout(SNAPSHOT_KEEPALIVE, &mut spooling).await {
-                Ok(spooled) => return spooled.map_err(|error| error.to_string()),
-                Err(_) => self.chunk(0, Bytes::new(), SNAPSHOT_STALL_TIMEOUT).await?,
+            if let Ok(spooled) = timeout(SNAPSHOT_KEEPALIVE, &mut spooling).await {
+                return spooled.map_err(|error| error.to_string());
             }
+            if steps() != seen {
+                (seen, advanced) = (steps(), Instant::now());
+            } else if advanced.elapsed() >= SNAPSHOT_STALL_TIMEOUT {
+                return Err(DISK_STALLED.to_owned());
+            }
+            self.chunk(0, Bytes::new(), SNAPSHOT_STALL_TIMEOUT).await?;
         }
     }
 
@@ -125,7 +164,10 @@ impl<T: Transport> SnapshotSender<T> {
         let mut in_flight = FuturesUnordered::new();
         loop {
             while in_flight.len() < window
-                && let Some(bytes) = chunks.next().await.map_err(|error| error.to_string())?
+                && let read = timeout(SNAPSHOT_STALL_TIMEOUT, chunks.next()).await
+                && let Some(bytes) = read
+                    .map_err(|_| DISK_STALLED)?
+                    .map_err(|error| error.to_string())?
             {
                 let length = bytes.len() as u64;
                 in_flight.push(self.chunk(offset, bytes, NO_DEADLINE));
@@ -188,7 +230,6 @@ mod tests {
     use throng_protocol::placement::Plane;
     use throng_raft_store::{NodeStore, Notice, Observer, SimDisk};
     use tokio::sync::watch;
-    use tokio::time::Instant;
 
     use super::*;
     use crate::counters::Counters;
@@ -273,6 +314,28 @@ mod tests {
             let expected = SNAPSHOT_STALL_TIMEOUT..2 * SNAPSHOT_STALL_TIMEOUT;
             assert!(expected.contains(&took), "{phase}: {sent:?} after {took:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spool_that_stalls_fails_the_transfer_and_releases_the_log() {
+        let (_, settings) = watch::channel(CoreSettings::default());
+        let holds = LogHolds::new(SHARD, settings, Counters::default());
+        let receiver = Delayed(|_| Duration::ZERO);
+        let mut sender = SnapshotSender::new(SHARD, Member::first(NodeId(2)), receiver, Arc::clone(&holds));
+        let began = Instant::now();
+        let hangs_after_30_s = || began.elapsed().as_secs().min(30);
+        let attempt = sender.attempt(
+            Vote::new_committed(1, 1),
+            0,
+            std::future::pending(),
+            hangs_after_30_s,
+        );
+        assert_eq!(
+            timeout(HOUR, attempt).await.unwrap(),
+            Err(DISK_STALLED.to_owned())
+        );
+        assert_eq!(began.elapsed().as_secs(), 30 + SNAPSHOT_STALL_TIMEOUT.as_secs());
+        assert_eq!(holds.allow_purge(500), 500);
     }
 
     #[tokio::test(start_paused = true)]

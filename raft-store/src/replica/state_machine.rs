@@ -246,7 +246,7 @@ impl StateMachine {
                 return Ok(());
             }
             records = left;
-            self.state.install_steps.fetch_add(1, Ordering::Relaxed);
+            self.state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
             batch.needs(spooled.level());
             // Not awaited: the record that makes this generation count comes after it.
             self.state.store.submit(batch, Box::new(|_| {}));
@@ -261,7 +261,7 @@ impl StateMachine {
         );
         while let Some(batch) = leftovers.next_batch(&*self.state.store)? {
             submit_and_wait(&*self.state.store, batch).await?;
-            self.state.install_steps.fetch_add(1, Ordering::Relaxed);
+            self.state.snapshot_steps.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
     }
