@@ -20,6 +20,9 @@ const GENERATION: usize = 3_584;
 /// Recent misses that a [`Doorkeeper`] remembers, at two bytes each.
 const MISSES: usize = 8_192;
 
+/// Misses after which a [`Doorkeeper`] changes its hash function. Most of its table has been overwritten by then.
+const MISSES_PER_SEED: u64 = 2 * MISSES as u64;
+
 /// The longest value that is kept.
 const VALUE_BYTES_MAX: usize = 1_024;
 
@@ -138,16 +141,22 @@ fn record((key, value): (&[u8], &[u8])) -> Record {
 
 /// An admission filter, as in TinyLFU: a direct-mapped table of the fingerprints of recent misses. An error costs only a lookup.
 #[derive(Debug, Default)]
-struct Doorkeeper(Vec<u16>);
+struct Doorkeeper {
+    fingerprints: Vec<u16>,
+    misses: u64,
+}
 
 impl Doorkeeper {
     /// Records a miss, and returns whether the key has missed recently.
     fn is_repeat(&mut self, key: &[u8]) -> bool {
-        self.0.resize(MISSES, 0);
-        // A fixed seed, so that a simulation repeats its store reads.
-        let [a, b, c, d, ..] = FixedState::default().hash_one(key).to_le_bytes();
+        self.fingerprints.resize(MISSES, 0);
+        self.misses += 1;
+        // The seed rotates, or two hot keys that share a slot would evict each other for ever. It is not random, so that a simulation
+        // repeats its store reads.
+        let hasher = FixedState::with_seed(self.misses / MISSES_PER_SEED);
+        let [a, b, c, d, ..] = hasher.hash_one(key).to_le_bytes();
         let (slot, fingerprint) = (u16::from_le_bytes([a, b]), u16::from_le_bytes([c, d]).max(1));
-        mem::replace(&mut self.0[usize::from(slot) % MISSES], fingerprint) == fingerprint
+        mem::replace(&mut self.fingerprints[usize::from(slot) % MISSES], fingerprint) == fingerprint
     }
 }
 
@@ -238,6 +247,18 @@ mod tests {
         }
         assert_eq!(known(&mut cache, 0), Some(None));
         assert!(cache.records.young.len() < 10);
+    }
+
+    #[test]
+    fn keys_that_are_read_in_a_fixed_order_are_admitted_despite_collisions() {
+        let mut cache = ReadCache::default();
+        for number in (0..3_000).cycle().take(600_000) {
+            if known(&mut cache, number).is_none() {
+                cache.offer(&key(number), None);
+            }
+        }
+        let admitted = cache.records.young.len();
+        assert!(admitted > 2_900, "{admitted}");
     }
 
     #[test]
