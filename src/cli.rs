@@ -2,6 +2,7 @@
 
 mod about;
 mod admin;
+mod allocator;
 mod api_client;
 mod called;
 mod chat;
@@ -118,12 +119,10 @@ pub fn run() -> ExitCode {
         Command::Up { log, .. } | Command::Core { log, .. } | Command::Gateway { log, .. } => log.log_format,
         _ => log::Format::Text,
     });
-    // Huge pages double a core node's resident memory, which is mostly short-lived buffers. A refusal costs only that memory.
-    #[cfg(target_os = "linux")]
-    if matches!(cli.command, Command::Core { .. }) {
-        let _ = rustix::thread::disable_transparent_huge_pages(true);
-    }
     let is_node = matches!(cli.command, Command::Core { .. } | Command::Gateway { .. });
+    if is_node {
+        allocator::release_free_memory();
+    }
     let mut runtime = match threads() {
         // One thread has nobody to share tasks with, and is spared the bookkeeping for that.
         Ok(Some(1)) if is_node => tokio::runtime::Builder::new_current_thread(),

@@ -1,11 +1,15 @@
 //! Small rules about Rust files: no `mod.rs`, no skipped test, no unbounded queue, no unfinished
-//! code, `unsafe` in one known place, and a module doc at the top of every file.
+//! code, `unsafe` only in listed files, and a module doc at the top of every file.
 use crate::rust::{code, lines_with};
 use crate::{File, Finding, Tree};
 
 /// Files that may say `unsafe`, and why.
 const UNSAFE_IN: &[(&str, &str)] = &[
     ("raft-store/src/lmdb.rs", "opening a memory map is unsafe in heed"),
+    (
+        "src/cli/allocator.rs",
+        "the mimalloc crate does not wrap `mi_collect`",
+    ),
     (
         "tests/sim/src/entropy.rs",
         "a function of the C library is replaced, which takes a pointer and a name",
