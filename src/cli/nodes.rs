@@ -291,6 +291,7 @@ pub async fn gateway(args: NodeArgs) -> Result<Exit, Failure> {
 /// it starts the next node, without which there is no quorum. `/readyz` and the log report full readiness.
 async fn say_ready(supervised: bool, serves: impl Future<Output = ()>) -> Infallible {
     if supervised {
+        tell::announce("started");
         serves.await;
     }
     tell::announce("ready");

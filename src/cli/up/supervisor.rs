@@ -2,7 +2,7 @@
 //! before core nodes.
 //!
 //! A child's stdin is an idle pipe that closes when this process exits for any reason, which makes the child exit too. A child
-//! prints `ready` on stdout once it has started.
+//! prints `ready` on stdout once it serves. Before that, which may take a whole resync, it prints `started` once it handles SIGHUP.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -132,7 +132,7 @@ async fn run(
     events: &mpsc::Sender<Event>,
 ) -> Ended {
     let mut lines = child.stdout.take().map(|stdout| BufReader::new(stdout).lines());
-    let mut was_ready = false;
+    let (mut has_started, mut was_ready) = (false, false);
     let mut told = *stop.borrow();
     loop {
         tokio::select! {
@@ -145,11 +145,11 @@ async fn run(
                     was_ready = true;
                     let _ = events.send(Event::Ready { name: plan.name.clone() }).await;
                 }
-                Some(_) => {}
+                Some(line) => has_started |= line == "started",
                 None => lines = None,
             },
-            // One that is not ready may not listen to the signal yet, and would end by it.
-            Ok(()) = hangups.changed(), if was_ready => signal(child, Signal::HUP),
+            // SIGHUP would kill a child that has not installed its handler yet.
+            Ok(()) = hangups.changed(), if has_started || was_ready => signal(child, Signal::HUP),
             now = stop_after(stop, told) => {
                 told = now;
                 signal(child, if told == Stop::Now { Signal::KILL } else { Signal::TERM });
@@ -227,4 +227,34 @@ fn last_words(plan: &Plan) -> String {
     }
     let tail: Vec<&str> = tail.into_iter().rev().collect();
     format!("its log ends with:\n{}", tail.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_child_that_has_started_gets_sighup_before_it_is_ready() {
+        let plan = Plan {
+            name: "core-1".to_owned(),
+            args: Vec::new(),
+            log: PathBuf::new(),
+            threads: 1,
+        };
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", "echo started; exec cat"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        // A handler here resets the child's to the default, even under `nohup`.
+        let _handler = crate::cli::signals::Hangups::listen().unwrap();
+        let mut child = command.spawn().unwrap();
+        let _stdin = child.stdin.take();
+        let ((_stop, mut stop), (reload, mut hangups)) = (watch::channel(Stop::No), watch::channel(()));
+        let (events, _events) = mpsc::channel(1);
+        reload.send_replace(());
+        let running = run(&plan, &mut child, &mut stop, &mut hangups, &events);
+        let ended = tokio::time::timeout(READY_TIMEOUT, running).await.unwrap();
+        assert!(ended.how.contains("SIGHUP") && !ended.was_ready, "{}", ended.how);
+    }
 }
