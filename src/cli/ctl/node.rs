@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use serde::Serialize;
-use throng_protocol::cluster::{ClusterNodes, NodeStanding, SnapshotProgress};
+use throng_protocol::cluster::{ClusterNodes, NodeStanding, NodeStatus, SnapshotProgress};
 use throng_protocol::ids::NodeId;
 
 use self::change::Change;
@@ -192,26 +192,55 @@ fn progress(node: &NodeStanding, shards: u32) -> String {
 async fn list(args: ListArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
     let seen = admin.core_nodes().await?;
-    let snapshots = incoming_snapshots(&admin, &seen).await;
+    let refills = refills(&admin, &seen).await;
     if args.json {
-        tell::say(serde_json::to_string(&Report::of(&seen, &snapshots)).unwrap_or_default());
+        tell::say(serde_json::to_string(&Report::of(&seen, &refills)).unwrap_or_default());
     } else {
         for node in &seen.nodes {
-            let snapshot = snapshots.get(&node.node).map(snapshot_text);
-            tell::say(line(node, seen.shards) + snapshot.as_deref().unwrap_or_default());
+            let refill = refills.get(&node.node).map(Refill::text);
+            tell::say(line(node, seen.shards) + refill.as_deref().unwrap_or_default());
         }
     }
     let is_whole = seen.changing().next().is_none() && seen.nodes.iter().all(|node| node.answers);
     Ok(if is_whole { Exit::Holds } else { Exit::Broken })
 }
 
-/// The snapshot that each responding node is receiving.
-async fn incoming_snapshots(admin: &Admin, seen: &ClusterNodes) -> BTreeMap<NodeId, SnapshotProgress> {
+/// A node's progress in catching up with its peers.
+#[derive(Debug)]
+struct Refill {
+    /// Replicas that do not vote yet. The shards still count the votes that an emptied node had before.
+    waiting_replicas: usize,
+    snapshot: Option<SnapshotProgress>,
+}
+
+impl Refill {
+    fn of(status: &NodeStatus) -> Self {
+        Self {
+            waiting_replicas: status
+                .shards
+                .iter()
+                .filter(|shard| shard.waits().is_some())
+                .count(),
+            snapshot: status.snapshot,
+        }
+    }
+
+    fn text(&self) -> String {
+        let snapshot = self.snapshot.as_ref().map(snapshot_text).unwrap_or_default();
+        match self.waiting_replicas {
+            0 => snapshot,
+            count => format!("; waiting replicas: {count}{snapshot}"),
+        }
+    }
+}
+
+/// The progress of each responding node.
+async fn refills(admin: &Admin, seen: &ClusterNodes) -> BTreeMap<NodeId, Refill> {
     let responding = seen.nodes.iter().filter(|node| node.answers);
     let statuses = join_all(responding.map(|node| admin.status(node.node))).await;
     let statuses = statuses.into_iter().flatten();
     statuses
-        .filter_map(|status| Some((status.node, status.snapshot?)))
+        .map(|status| (status.node, Refill::of(&status)))
         .collect()
 }
 
@@ -337,6 +366,9 @@ struct NodeReport {
     /// In how many shards it has a vote.
     votes: u32,
     leads: u32,
+    /// Its replicas that do not vote yet, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_replicas: Option<usize>,
     /// The snapshot that it is receiving.
     #[serde(skip_serializing_if = "Option::is_none")]
     snapshot: Option<SnapshotReport>,
@@ -353,21 +385,28 @@ struct SnapshotReport {
 }
 
 impl Report {
-    fn of(seen: &ClusterNodes, snapshots: &BTreeMap<NodeId, SnapshotProgress>) -> Self {
+    fn of(seen: &ClusterNodes, refills: &BTreeMap<NodeId, Refill>) -> Self {
         let node = |node: &NodeStanding| NodeReport {
             id: format!("core-{}", node.node),
             address: node.address.clone(),
             answers: node.answers,
             votes: node.votes,
             leads: node.leads,
-            snapshot: snapshots.get(&node.node).map(|snapshot| SnapshotReport {
-                shard: snapshot.shard.0,
-                from: format!("core-{}", snapshot.from),
-                received_bytes: snapshot.received_bytes,
-                total_bytes: snapshot.total_bytes,
-                installing: snapshot.installing,
-                waiting: snapshot.waiting,
-            }),
+            waiting_replicas: refills
+                .get(&node.node)
+                .map(|refill| refill.waiting_replicas)
+                .filter(|count| *count > 0),
+            snapshot: refills
+                .get(&node.node)
+                .and_then(|refill| refill.snapshot)
+                .map(|snapshot| SnapshotReport {
+                    shard: snapshot.shard.0,
+                    from: format!("core-{}", snapshot.from),
+                    received_bytes: snapshot.received_bytes,
+                    total_bytes: snapshot.total_bytes,
+                    installing: snapshot.installing,
+                    waiting: snapshot.waiting,
+                }),
         };
         Self {
             shards: seen.shards,
@@ -378,6 +417,8 @@ impl Report {
 
 #[cfg(test)]
 mod tests {
+    use throng_protocol::cluster::ShardStatus;
+
     use super::*;
 
     fn node(id: u64, is_member: bool, votes: u32, answers: bool) -> NodeStanding {
@@ -434,15 +475,29 @@ mod tests {
             installing: false,
             waiting: 3,
         };
+        let replica = |failed| ShardStatus {
+            shard: snapshot.shard,
+            leader: None,
+            term: 0,
+            last_log: 0,
+            applied: 0,
+            failed,
+        };
+        let refill = Refill::of(&NodeStatus {
+            node: NodeId(4),
+            shards: vec![replica(None), replica(Some(ShardStatus::waiting("no vote yet")))],
+            snapshot: Some(snapshot),
+        });
         assert_eq!(
-            snapshot_text(&snapshot),
-            "; snapshot of shard 101 from core-1: 120.5 of 500.0 MB, 3 more queued"
+            refill.text(),
+            "; waiting replicas: 1; snapshot of shard 101 from core-1: 120.5 of 500.0 MB, 3 more queued"
         );
         let nodes = seen(vec![node(1, true, 15, true), node(4, true, 3, true)]);
-        let report = Report::of(&nodes, &BTreeMap::from([(NodeId(4), snapshot)]));
+        let report = Report::of(&nodes, &BTreeMap::from([(NodeId(4), refill)]));
         let report = serde_json::to_value(report).unwrap();
         assert!(report["nodes"][0].get("snapshot").is_none());
         assert_eq!(report["nodes"][1]["snapshot"]["received_bytes"], 120_500_000);
+        assert_eq!(report["nodes"][1]["waiting_replicas"], 1);
     }
 
     #[test]
