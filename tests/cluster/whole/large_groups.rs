@@ -101,6 +101,22 @@ fn members_are_imported_exported_and_removed_in_bulk() {
     let all = members(dir, "remove|--group|big|--joined-after|1999-01-01 00:00 UTC", 0);
     assert_eq!(all["removed"], AWKWARD.len());
     interrupt_an_import(dir);
+
+    let cutoff = "2001-02-03 04:05:06.789 UTC";
+    let line = format!("members|remove|--group|big|--joined-after|{cutoff}");
+    let output = ctl(dir, &line, Stdio::null());
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains(cutoff),
+        "{output:?}"
+    );
+
+    fs::write(dir.join("sum.csv"), "user,age\nann,1\n#N/A,2\nTotal,3\n").expect("written");
+    for file in ["sum.csv", "sum.refused.csv"] {
+        assert_eq!(
+            members(dir, &format!("import|{file}|--group|big"), 1)["refused"],
+            2
+        );
+    }
 }
 
 fn interrupt_an_import(dir: &Path) {

@@ -76,8 +76,14 @@ impl RefusedFile {
                 cell::writer(file)
             }
         };
+        // Escaping would turn these into names, which an import of this file would add. None of them starts a formula.
+        let is_no_name = cell::is_total(&row.user) || cell::is_artifact(&row.user);
         out.write_record([
-            cell::escape(&row.user),
+            if is_no_name {
+                row.user.clone()
+            } else {
+                cell::escape(&row.user)
+            },
             row.line.to_string(),
             cell::escape_parts(&row.reason),
         ])?;

@@ -70,7 +70,7 @@ pub async fn run(client: &Client<'_>, args: &RemoveArgs) -> Result<Exit, Failure
         return Err(failure);
     }
     let (group, matched, members) = (&report.group, report.matched, report.members);
-    let time = when::moment(args.joined_after);
+    let time = when::exact_moment(args.joined_after);
     let found = format!("{matched} of {members} members of {group} joined after {time}");
     if args.common.json {
         tell::say(escape_controls(
