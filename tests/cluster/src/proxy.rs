@@ -69,6 +69,7 @@ struct Shared {
     post: Post,
     passed: AtomicU64,
     lost: AtomicU64,
+    delayed: AtomicU64,
 }
 
 /// Where a front hands its packets to.
@@ -93,6 +94,7 @@ impl Net {
                 post,
                 passed: AtomicU64::new(0),
                 lost: AtomicU64::new(0),
+                delayed: AtomicU64::new(0),
             }),
             tasks,
         }
@@ -140,6 +142,11 @@ impl Net {
         self.shared.heard.lock().get(&party).copied()
     }
 
+    /// The number of packets that a link has delayed.
+    pub fn delayed(&self) -> u64 {
+        self.shared.delayed.load(Ordering::Relaxed)
+    }
+
     /// Packets that passed and packets that were lost on purpose.
     pub fn counted(&self) -> (u64, u64) {
         let Shared { passed, lost, .. } = &*self.shared;
@@ -181,7 +188,10 @@ impl Shared {
             Fate::Lost => {}
             // A full socket loses packets, as networks do.
             Fate::Arrives(Duration::ZERO) => drop(socket.try_send_to(packet, at)),
-            Fate::Arrives(after) => self.post.take(later(after)),
+            Fate::Arrives(after) => {
+                self.delayed.fetch_add(1, Ordering::Relaxed);
+                self.post.take(later(after));
+            }
             Fate::Twice(one, two) => {
                 self.post.take(later(one));
                 self.post.take(later(two));

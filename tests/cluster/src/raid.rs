@@ -89,6 +89,8 @@ pub struct Report {
     pub outbox_round_trips: u64,
     /// The quotient of the two.
     pub records_per_round_trip: f64,
+    /// Packets between core nodes that the proxy delayed during the removal.
+    pub delayed_packets: u64,
     /// Kicks in the other group, which follow each other for as long as the command runs.
     pub kicks: Kicks,
 }
@@ -107,9 +109,10 @@ pub struct Kicks {
 impl Report {
     /// Whether the run met its conditions and thresholds.
     pub fn holds(&self) -> bool {
-        // Fewer records would mean that the raid missed a message shard, and faster kicks that the links were not delayed.
+        // Fewer records would mean that the raid missed a message shard, and fewer packets or faster kicks that the links were not delayed.
         let is_valid = self.leaders_apart
             && self.outbox_records >= self.users as u64 * u64::from(SHAPE.message)
+            && (self.latency_ms == 0 || self.delayed_packets >= 2 * self.outbox_round_trips)
             && self.kicks.latency_ms.count > 0
             && self.kicks.latency_ms.median >= self.latency_ms;
         is_valid
@@ -176,6 +179,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
 
     let before = Status::ask(system.binary(), &system.cluster())?;
     let (records_before, round_trips_before) = outbox_counters(system).await?;
+    let delayed_before = system.net.delayed();
     let has_ended = AtomicBool::new(false);
     let remove = [
         "members",
@@ -193,6 +197,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
         (result, began.elapsed())
     };
     let ((removed, took), kicks) = tokio::join!(removal, kick_until(&ctl, &has_ended, &mut others));
+    let delayed_packets = system.net.delayed() - delayed_before;
     let after = Status::ask(system.binary(), &system.cluster())?;
     let (records, round_trips) = outbox_counters(system).await?;
 
@@ -212,6 +217,7 @@ async fn measure(system: &System, orders: &Orders) -> Result<Report> {
         outbox_records: records,
         outbox_round_trips: round_trips,
         records_per_round_trip: records as f64 / round_trips.max(1) as f64,
+        delayed_packets,
         kicks: kicks?,
     })
 }
@@ -298,6 +304,8 @@ mod tests {
                 done: true,
                 exact: true,
                 outbox_records: 2_000,
+                outbox_round_trips: 40,
+                delayed_packets: 80,
                 records_per_round_trip: 50.0,
                 ..Report::default()
             };
@@ -309,6 +317,7 @@ mod tests {
         assert!(!holds(|report| report.records_per_round_trip = 49.9));
         assert!(!holds(|report| report.kicks.refused = 1));
         assert!(!holds(|report| report.kicks.pending = 1));
+        assert!(!holds(|report| report.delayed_packets = 79));
         assert!(!holds(|report| report.exact = false));
         assert!(!holds(|report| report.done = false));
         assert!(!holds(|report| report.leaders_apart = false));
