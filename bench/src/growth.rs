@@ -1,8 +1,7 @@
-//! `throng-bench growth`: how what a delivery costs grows with the audience, the groups and the rate.
+//! `throng-bench growth`: the cost of a delivery by audience, number of groups and rate.
 //!
-//! Points of different shape are measured in turns, a law of four figures is fitted to all but one of
-//! them, and the one that was held out must cost what the law says. From the law follows what ten
-//! million would need. It compares with nothing: that is what `fanout` is for.
+//! The points are measured in turns. A model with four coefficients is fitted to all but one, must predict the held-out one, and is
+//! projected to one and ten million clients. Comparisons with peers are the job of `fanout`.
 
 mod law;
 mod plot;
@@ -14,7 +13,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::Serialize;
 
-use self::law::{Law, Load, TenMillion};
+use self::law::{Law, Load, Projection};
 use crate::fanout::machine::Halves;
 use crate::fanout::report::{Report, Row, Sample, spread};
 use crate::fanout::scenario::Scenario;
@@ -152,7 +151,8 @@ struct Growth {
     /// The edge's part of it, the largest audience over the smallest one that gets as many messages each:
     /// without what a message and an idle core cost.
     edge_growth_ratio: f64,
-    ten_million: Vec<TenMillion>,
+    one_million: Vec<Projection>,
+    ten_million: Vec<Projection>,
     failures: Vec<String>,
 }
 
@@ -245,8 +245,10 @@ fn judge(args: &GrowthArgs, points: &[Point], samples: &[Vec<Sample>]) -> Result
         .max_by_key(|one| one.point.subscribers)
         .map_or(0.0, |one| one.row.rss_per_conn);
     let edge_growth_ratio = edge_growth_ratio(&measured, &held_out);
+    let project = |online| Projection::table(&law, online, bytes_per_connection, f64::from(args.size));
     Ok(Growth {
-        ten_million: TenMillion::table(&law, bytes_per_connection, f64::from(args.size)),
+        one_million: project(1e6),
+        ten_million: project(1e7),
         points: measured,
         held_out,
         law,
@@ -322,11 +324,11 @@ fn print(growth: &Growth, json: bool) -> Result<()> {
         growth.growth_ratio,
         growth.edge_growth_ratio
     )?;
-    for one in &growth.ten_million {
+    for one in growth.one_million.iter().chain(&growth.ten_million) {
         writeln!(
             out,
-            "ten million at {:.1} messages/s each: {:.0} edges of {} connections, {:.0} processors at \
-             the edges, {:.0} GiB, {:.2} MB/s out of the core",
+            "projected at {:.1} messages/s: {:.0} edges of {} connections, {:.0} cores at \
+             the edges, {:.0} GiB, {:.3} MB/s of core egress",
             one.messages_per_s,
             one.edges,
             law::EDGE_CONNECTIONS,

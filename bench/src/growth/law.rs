@@ -1,4 +1,4 @@
-//! The law of what a load costs, fitted to measurements, and what ten million need by it.
+//! The CPU cost model: a weighted least-squares fit to measurements, and its projection to millions of clients.
 
 use std::fmt;
 use std::ops::Range;
@@ -9,12 +9,10 @@ use throng_transport::settings::{CLIENT_ACK_DATAGRAMS, CLIENT_ACK_DELAY};
 /// Connections of an edge: the default of `connections_max` of a gateway.
 pub const EDGE_CONNECTIONS: u32 = 100_000;
 
-/// Online members for whom the law is worked out.
-const TEN_MILLION: f64 = 1e7;
-/// Messages a second that each of them gets.
+/// The projected message rates of the one channel that all clients subscribe to, below the rate at which it coalesces.
 const RATES: [f64; 3] = [0.1, 1.0, 10.0];
-/// Bytes of an entry beside its body on the way from the core to an edge: names, numbers and frames.
-const ENTRY_OVERHEAD: f64 = 150.0;
+/// The UDP payload of an entry in a feed, less its body, as `throng-bench feeds` measures it.
+const ENTRY_OVERHEAD: f64 = 101.0;
 /// Edges that one core node can feed (`FEED_LANES_MAX`).
 const FEEDS_OF_A_NODE: f64 = 1_024.0;
 
@@ -142,9 +140,9 @@ fn solve(mut lines: [[f64; FIGURES]; FIGURES], mut right: [f64; FIGURES]) -> Opt
         .then_some(values)
 }
 
-/// What ten million members online, all of one group, need.
+/// The projected resources for the online members of one group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct TenMillion {
+pub struct Projection {
     pub messages_per_s: f64,
     pub edges: f64,
     pub edge_cpus: f64,
@@ -156,13 +154,13 @@ pub struct TenMillion {
     pub relay_depth: f64,
 }
 
-impl TenMillion {
-    pub fn table(law: &Law, bytes_per_connection: f64, body: f64) -> Vec<Self> {
-        let edges = (TEN_MILLION / f64::from(EDGE_CONNECTIONS)).ceil();
+impl Projection {
+    pub fn table(law: &Law, online: f64, bytes_per_connection: f64, body: f64) -> Vec<Self> {
+        let edges = (online / f64::from(EDGE_CONNECTIONS)).ceil();
         let of_rate = |&each: &f64| {
             let load = Load {
                 messages: each,
-                subscribers: TEN_MILLION,
+                subscribers: online,
                 each,
                 pace: 1.0,
             };
@@ -172,7 +170,7 @@ impl TenMillion {
                 edge_cpus: (law.us_per_delivery * load.deliveries()
                     + law.us_per_acknowledgement * load.acknowledgements())
                     / 1e6,
-                gib: TEN_MILLION * bytes_per_connection / f64::from(1 << 30),
+                gib: online * bytes_per_connection / f64::from(1 << 30),
                 core_egress_bytes_per_s: edges * each * (body + ENTRY_OVERHEAD),
                 relay_depth: (edges.ln() / FEEDS_OF_A_NODE.ln()).ceil().max(1.0),
             }
@@ -255,11 +253,20 @@ mod tests {
     }
 
     #[test]
+    fn one_million_need_ten_edges() {
+        let one = &Projection::table(&LAW, 1e6, 24_576.0, 256.0)[1];
+        assert_eq!(
+            [one.edges, one.edge_cpus, one.gib].map(|value| format!("{value:.0}")),
+            ["10", "20", "23"]
+        );
+    }
+
+    #[test]
     fn ten_million_need_a_hundred_edges_and_no_relays() {
-        let table = TenMillion::table(&LAW, 24_576.0, 256.0);
+        let table = Projection::table(&LAW, 1e7, 24_576.0, 256.0);
         let one = &table[1];
         assert!((one.edges - 100.0).abs() < f64::EPSILON && (one.relay_depth - 1.0).abs() < f64::EPSILON);
         assert!((one.edge_cpus - 200.0).abs() < 1e-6, "{one:?}");
-        assert!((one.core_egress_bytes_per_s - 40_600.0).abs() < 1e-6, "{one:?}");
+        assert!((one.core_egress_bytes_per_s - 35_700.0).abs() < 1e-6, "{one:?}");
     }
 }
