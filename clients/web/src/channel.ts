@@ -30,6 +30,8 @@ const EXPANSION_READS_MAX = 3;
 const KEEP_EVERY_MS = 10_000;
 /** While entries are skipped, stale messages are refetched after this time and up to as much jitter: all viewers get the same skips. */
 const REFRESH_EVERY_MS = 1_000;
+/** A catch-up ends after this long without a delivery: its last entries may be targeted at other users. */
+const CATCH_UP_SILENCE_MS = 2_000;
 
 /** A live view of a channel, for a UI. Messages are named by their `seq`. Each array keeps its identity until it changes. */
 export class Channel {
@@ -64,6 +66,8 @@ export class Channel {
   /** The pages in flight. Eviction waits for them: it would drop the buffered changes that they may lack. */
   private pages = 0;
   private prev = 0;
+  /** The head when the subscription last started, and when the wait for it expires. */
+  private backlog = { head: 0, until: 0 };
   private isRefreshing = false;
   /** Whether there was a skip since the last pause of `refresh`. */
   private isHot = false;
@@ -158,6 +162,9 @@ export class Channel {
           this.prev = at.seq;
           if (!from) void this.closeGap(at.seq);
         }),
+      subscribed: (head) => {
+        this.backlog = { head, until: performance.now() + CATCH_UP_SILENCE_MS };
+      },
       told: (one, epoch) => inTurn(() => this.take(one, epoch)),
       skipped: () => inTurn(() => void this.comeBack()),
     });
@@ -193,6 +200,11 @@ export class Channel {
   /** Whether the channel is subscribed. */
   get isOpen(): boolean {
     return this.stop !== undefined;
+  }
+
+  /** Whether entries that were missed before a reconnect are still arriving. It can expire without a notification. */
+  get isCatchingUp(): boolean {
+    return this.prev < this.backlog.head && performance.now() < this.backlog.until;
   }
 
   /** Undoes {@link open}: unsubscribes, unless a chat is open. Loaded messages are kept. */
@@ -471,6 +483,7 @@ export class Channel {
   private take(told: Told, epoch: number): void {
     if ('entries' in told) {
       const { entries } = told;
+      this.backlog.until = performance.now() + CATCH_UP_SILENCE_MS;
       const prev = this.prev || (entries[0] as Entry).seq - 1;
       this.timeline.follow(epoch, prev, entries);
       this.prev = (entries.at(-1) as Entry).seq;
@@ -503,7 +516,7 @@ export class Channel {
   private begin(at: Position): void {
     // The places of another log say nothing of this one.
     if (at.epoch !== this.timeline.epoch) this.head = 0;
-    this.prev = at.seq;
+    this.prev = this.backlog.head = at.seq;
     this.timeline.follow(at.epoch, at.seq, []);
     void this.newest();
   }

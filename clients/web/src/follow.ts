@@ -17,8 +17,8 @@ export interface Follower {
   subscribing?(): void;
   /** The subscription starts after this position: the channel's head, unless a position was given. */
   begun?(at: Position): void;
-  /** Called after each `Subscribed`. */
-  subscribed?(): void;
+  /** Called after each `Subscribed`, with the channel's head. */
+  subscribed?(head: number): void;
   /** `epoch` is the epoch of the log that the entries belong to. */
   told(told: Told, epoch: number): void;
   /** The subscription restarted at the head, because more than `skips` entries were missing. */
@@ -97,7 +97,7 @@ export class Follow {
       }
       this.receiver.subscribed(said, performance.now());
       this.expect(Number(said.head));
-      this.follower.subscribed?.();
+      this.follower.subscribed?.(Number(said.head));
       this.dispatch();
     } catch (error) {
       if (this.isOver || session !== this.session) return;

@@ -6,7 +6,7 @@ import { Group, PHONE, User, unique, WIDTHS } from './app.ts';
 import { launch, type Told } from './browser.ts';
 import { link } from './cluster.ts';
 import { chooseAction, clusterCounts, fill, go, seqOf, shows, titleCounts, type View, viewOf, wheel } from './log.ts';
-import { addressesOf, tcpNetwork } from './network.ts';
+import { addressesOf, type Conditions, tcpNetwork } from './network.ts';
 
 let browser: Browser;
 before(async () => {
@@ -43,16 +43,16 @@ async function jumpToLatest(user: User, head: number): Promise<void> {
 }
 
 /** A WebSocket connection that can be down for the duration of some work. */
-async function unreliable(t: TestContext, delayMs = 0): Promise<{ told: Told; without<T>(work: () => Promise<T>): Promise<T> }> {
+async function unreliable(t: TestContext, delayMs = 0): Promise<{ told: Told; without<T>(work: () => Promise<T>, then?: Conditions): Promise<T> }> {
   const port = Number(new URL((await addressesOf(link)).webSockets[0] ?? '').port);
   let network = tcpNetwork(port, { delayMs });
   t.after(async () => (await network).close());
   return {
     told: { '/connect': async (truth) => JSON.stringify({ ...(await truth.json()), edges: [], webSockets: [`ws://127.0.0.1:${(await network).port}/`] }) },
-    async without(work) {
+    async without(work, then = {}) {
       const old = await network;
       const done = Promise.resolve().then(old.close).then(work);
-      network = done.then(() => tcpNetwork(port, {}));
+      network = done.then(() => tcpNetwork(port, then));
       return done;
     },
   };
@@ -202,6 +202,13 @@ for (const width of WIDTHS) {
       head += 1;
       await shows(bob, head);
       await titleCounts(bob, 0);
+    });
+    await t.test('the messages that trickle in after a reconnect', async () => {
+      const first = head + 1;
+      // The SDK holds deliveries back for up to 1.5 s while it reads the hidden messages. Less than a screenful arrives by then.
+      head = await connection.without(() => fill(group, 'general', ann, 30), { down: 12, segmentBytes: 200 });
+      await readsFrom(bob, first, head);
+      await jumpToLatest(bob, head);
     });
     await t.test('more messages after a reconnect than the SDK catches up on', async () => {
       const first = head + 1;

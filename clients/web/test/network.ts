@@ -11,6 +11,8 @@ export interface Conditions {
   swallows?: boolean;
   up?: number;
   down?: number;
+  /** The size of TCP segments. */
+  segmentBytes?: number;
 }
 
 /** The IP and UDP headers, or about those of TCP. */
@@ -42,14 +44,14 @@ class Bottleneck {
 }
 
 /** Forwards TCP connections to a port of this machine. */
-export async function tcpNetwork(edge: number, { delayMs = 0, up, down }: Conditions): Promise<{ port: number; close(): void }> {
+export async function tcpNetwork(edge: number, { delayMs = 0, up, down, segmentBytes = SEGMENT_BYTES }: Conditions): Promise<{ port: number; close(): void }> {
   const [upwards, downwards] = [new Bottleneck(delayMs, up), new Bottleneck(delayMs, down)];
   const streams: Stream[] = [];
   const forward = (from: Stream, to: Stream, through: Bottleneck): void => {
     streams.push(from.setNoDelay());
     from.on('data', (data) => {
-      for (let at = 0; at < data.length; at += SEGMENT_BYTES) {
-        const segment = data.subarray(at, at + SEGMENT_BYTES);
+      for (let at = 0; at < data.length; at += segmentBytes) {
+        const segment = data.subarray(at, at + segmentBytes);
         through.pass(segment.length, () => to.writable && to.write(segment));
       }
     });

@@ -69,7 +69,12 @@ export function useScrolling({ scroller, channel, segment, reader, focused }: Op
     if (scroller.current && list.scrollRect?.height) viewport.arrange({ element: scroller.current, list, segment, target });
   }, [target, rows, list.getTotalSize(), list.scrollRect?.height]);
 
-  const requestSample = useFrame(() => scroller.current && viewport.sample({ element: scroller.current, list, segment, target }));
+  const requestSample: () => void = useFrame(() => {
+    if (!scroller.current) return;
+    // A catch-up can end without a render.
+    if (channel.isCatchingUp) requestSample();
+    viewport.sample({ element: scroller.current, list, segment, target });
+  });
   // Each render is sampled, and so is the arrival at a row.
   useStore(viewport.aim);
   useLayoutEffect(() => void requestSample());

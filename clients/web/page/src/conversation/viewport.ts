@@ -97,6 +97,8 @@ export class Viewport {
       reader.remember({ epoch: target.epoch, seq: first.seq, offset: first.start - top });
     }
 
+    // A backlog arrives in parts. Counting the first as seen would let the rest scroll it out of view.
+    if (this.isFollowing.get() && channel.isCatchingUp) return;
     // Positions from an unmeasured row on are estimates.
     const measuredTo = Math.min(bottom + AT_END_PX, visible.find(({ seq }) => !list.itemSizeCache.has(seq))?.start ?? Number.POSITIVE_INFINITY);
     // The log may end with entries that are not messages, such as reactions.
