@@ -13,11 +13,8 @@ use crate::limits::{
     SIGNALS_RATE, TYPING_RATE,
 };
 
-/// The frame type of a ping.
-pub(super) const PING: u8 = 20;
-
 /// Frame types that ask for nothing but attention: ping, pong, error.
-const ATTENTION: [u8; 3] = [PING, 21, 23];
+const ATTENTION: [u8; 3] = [20, 21, 23];
 
 /// What a session has asked lately. Methods return the milliseconds to read nothing for.
 #[derive(Debug, Default)]

@@ -22,7 +22,7 @@ use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::arriving::{self, Arrived};
 use super::attaching::Attaching;
-use super::budget::{Budget, PING};
+use super::budget::Budget;
 use super::member::Member;
 use super::requests::{Answer, Requests};
 use super::work::{Outcome, Part, Work};
@@ -116,7 +116,7 @@ pub(crate) struct Connection {
     service: watch::Receiver<Service>,
     /// When the client is told whether the edge serves.
     tell_service: Option<Instant>,
-    /// Allocated by a request, and freed by a ping.
+    /// Allocated only while a request is in flight.
     work: Option<Box<Work>>,
     /// There is one once the session is open.
     requests: Option<Requests>,
@@ -162,6 +162,7 @@ impl Connection {
     async fn turn(&mut self) -> Result<(), End> {
         self.events()?;
         self.flush().await?;
+        self.shrink_if_idle();
         let due = self.session.poll_timeout().map(|(at, _)| self.clock.instant(at));
         let wake = [
             due,
@@ -252,9 +253,6 @@ impl Connection {
                 let wait_ms = self.budget.frame(now_ms, frame.kind);
                 self.hold_back(wait_ms);
                 self.session.handle_frame(now_ms, &frame);
-                if frame.kind == PING {
-                    self.shrink();
-                }
             }
             Ok(Step::End) => return Err(End::Finished),
             Err(FrameReadError::Frame(error)) => self.session.handle_frame_error(error),
@@ -266,10 +264,12 @@ impl Connection {
         Ok(())
     }
 
-    /// Frees the memory that earlier requests left behind: a client that pings is probably idle.
-    fn shrink(&mut self) {
-        self.session.shrink();
+    /// Frees the buffers of completed requests at once. Freed later, they would leave holes between other clients' allocations.
+    fn shrink_if_idle(&mut self) {
         self.work.take_if(|work| work.is_empty());
+        if self.work.is_none() {
+            self.session.shrink();
+        }
     }
 
     /// Reads nothing for a time.
