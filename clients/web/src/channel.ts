@@ -30,8 +30,6 @@ const EXPANSION_READS_MAX = 3;
 const KEEP_EVERY_MS = 10_000;
 /** While entries are skipped, stale messages are refetched after this time and up to as much jitter: all viewers get the same skips. */
 const REFRESH_EVERY_MS = 1_000;
-/** A catch-up ends after this long without a delivery: its last entries may be targeted at other users. */
-const CATCH_UP_SILENCE_MS = 2_000;
 
 /** A live view of a channel, for a UI. Messages are named by their `seq`. Each array keeps its identity until it changes. */
 export class Channel {
@@ -44,6 +42,8 @@ export class Channel {
   readonly typingState: Typists;
   /** The sequence number of the last known entry. */
   head = 0;
+  /** The last entry when the subscription last started. Missed entries arrive up to it, unless the last ones are targeted at others. */
+  expected = 0;
   /** The reason why the channel cannot be read, if any. */
   error: ThrongError | undefined;
   /**
@@ -66,8 +66,6 @@ export class Channel {
   /** The pages in flight. Eviction waits for them: it would drop the buffered changes that they may lack. */
   private pages = 0;
   private prev = 0;
-  /** The head when the subscription last started, and when the wait for it expires. */
-  private backlog = { head: 0, until: 0 };
   private isRefreshing = false;
   /** Whether there was a skip since the last pause of `refresh`. */
   private isHot = false;
@@ -163,7 +161,7 @@ export class Channel {
           if (!from) void this.closeGap(at.seq);
         }),
       subscribed: (head) => {
-        this.backlog = { head, until: performance.now() + CATCH_UP_SILENCE_MS };
+        this.expected = head;
       },
       told: (one, epoch) => inTurn(() => this.take(one, epoch)),
       skipped: () => inTurn(() => void this.comeBack()),
@@ -200,11 +198,6 @@ export class Channel {
   /** Whether the channel is subscribed. */
   get isOpen(): boolean {
     return this.stop !== undefined;
-  }
-
-  /** Whether entries that were missed before a reconnect are still arriving. It can expire without a notification. */
-  get isCatchingUp(): boolean {
-    return this.prev < this.backlog.head && performance.now() < this.backlog.until;
   }
 
   /** Undoes {@link open}: unsubscribes, unless a chat is open. Loaded messages are kept. */
@@ -483,7 +476,6 @@ export class Channel {
   private take(told: Told, epoch: number): void {
     if ('entries' in told) {
       const { entries } = told;
-      this.backlog.until = performance.now() + CATCH_UP_SILENCE_MS;
       const prev = this.prev || (entries[0] as Entry).seq - 1;
       this.timeline.follow(epoch, prev, entries);
       this.prev = (entries.at(-1) as Entry).seq;
@@ -516,7 +508,7 @@ export class Channel {
   private begin(at: Position): void {
     // The places of another log say nothing of this one.
     if (at.epoch !== this.timeline.epoch) this.head = 0;
-    this.prev = this.backlog.head = at.seq;
+    this.prev = at.seq;
     this.timeline.follow(at.epoch, at.seq, []);
     void this.newest();
   }

@@ -79,7 +79,6 @@ export class Follow {
     if (this.isOver) return;
     this.lost();
     this.session = session;
-    const { group, channel } = this;
     this.follower.subscribing?.();
     try {
       let said = await this.subscribe(session, this.last);
@@ -97,7 +96,7 @@ export class Follow {
       }
       this.receiver.subscribed(said, performance.now());
       this.expect(Number(said.head));
-      this.follower.subscribed?.(Number(said.head));
+      this.follower.subscribed?.(this.expected);
       this.dispatch();
     } catch (error) {
       if (this.isOver || session !== this.session) return;
@@ -105,7 +104,7 @@ export class Follow {
       // On the next connection it is asked for again.
       if (why.code === 'closed') return;
       if (why.isTemporary) this.again(session);
-      else this.end(new ThrongError(why.code, `${group}/${channel}: ${why.message}`));
+      else this.end(new ThrongError(why.code, `${this.group}/${this.channel}: ${why.message}`));
     }
   }
 
@@ -131,7 +130,7 @@ export class Follow {
 
   private again(session: Session): void {
     this.host.after(AGAIN_MS, () => {
-      if (!this.isOver && session === this.session) void this.begin(session);
+      if (session === this.session) void this.begin(session);
     });
   }
 

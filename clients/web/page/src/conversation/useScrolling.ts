@@ -72,7 +72,7 @@ export function useScrolling({ scroller, channel, segment, reader, focused }: Op
   const requestSample: () => void = useFrame(() => {
     if (!scroller.current) return;
     // A catch-up can end without a render.
-    if (channel.isCatchingUp) requestSample();
+    if (viewport.isCatchingUp()) requestSample();
     viewport.sample({ element: scroller.current, list, segment, target });
   });
   // Each render is sampled, and so is the arrival at a row.

@@ -13,6 +13,8 @@ const AT_END_PX = 2;
 const LOAD_WITHIN_PX = 1_100;
 /** A channel counts as hot while one of this many last rows is a skip. That spans several notices. */
 const HOT_ROWS = 100;
+/** A catch-up ends after this long without a delivery: its last entries may be targeted at other users. */
+const CATCH_UP_SILENCE_MS = 2_000;
 
 export type List = Virtualizer<HTMLDivElement, HTMLDivElement>;
 
@@ -39,6 +41,8 @@ export class Viewport {
   /** The message at which a burst has stopped the following, while it is in view. A burst's first entries arrive before its first skip. */
   private pausedAt: Row['key'] | undefined;
   private scrollTop = 0;
+  /** The channel's head at the last sample, and since when it has stood there. */
+  private progress = { head: 0, at: 0 };
   /** The row that the list is still scrolling to. The list knows it by its index, which changes when history arrives. */
   readonly aim = new Store<{ key: Row['key'] | undefined; index: number } | undefined>(undefined);
 
@@ -66,6 +70,13 @@ export class Viewport {
   scrolled(element: HTMLElement): void {
     if (element.scrollTop < this.scrollTop && roomBelow(element) > AT_END_PX) this.isFollowing.set(false);
     this.scrollTop = element.scrollTop;
+  }
+
+  /** Whether entries that were missed before a reconnect are still arriving. */
+  isCatchingUp(): boolean {
+    const { head, expected } = this.channel;
+    if (head !== this.progress.head) this.progress = { head, at: performance.now() };
+    return head < expected && performance.now() < this.progress.at + CATCH_UP_SILENCE_MS;
   }
 
   /** Looks at the settled layout, once per frame. */
@@ -98,7 +109,7 @@ export class Viewport {
     }
 
     // A backlog arrives in parts. Counting the first as seen would let the rest scroll it out of view.
-    if (this.isFollowing.get() && channel.isCatchingUp) return;
+    if (this.isFollowing.get() && this.isCatchingUp()) return;
     // Positions from an unmeasured row on are estimates.
     const measuredTo = Math.min(bottom + AT_END_PX, visible.find(({ seq }) => !list.itemSizeCache.has(seq))?.start ?? Number.POSITIVE_INFINITY);
     // The log may end with entries that are not messages, such as reactions.
