@@ -13,6 +13,7 @@ pub(crate) mod map;
 pub(crate) mod membership;
 pub(crate) mod peers;
 pub(crate) mod placement;
+mod planner;
 pub(crate) mod rate_limits;
 pub(crate) mod rtt;
 pub(crate) mod stale;
@@ -32,7 +33,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::counters::Counters;
-use crate::raft::GroupParts;
+use crate::raft::{GroupParts, leaderless_timeout};
 use crate::refusal::refused;
 use crate::settings::CoreSettings;
 use crate::shard::ShardHost;
@@ -101,7 +102,10 @@ impl Cluster {
             .collect();
         if let Some(state) = self.metadata.current() {
             for shard in &state.map.shards {
-                if shard.voters.contains(&self.id()) && self.shards.get(shard.id).is_none() {
+                if shard.voters.contains(&self.id())
+                    && self.shards.get(shard.id).is_none()
+                    && !self.is_remote(shard.id)
+                {
                     missing
                         .entry(shard.id)
                         .or_insert_with(|| "is not running on this node".to_owned());
@@ -159,11 +163,35 @@ impl Cluster {
         nodes.into_iter().filter(|node| *node != self.id()).collect()
     }
 
-    /// The nodes that have a replica of a shard, as the map orders them.
+    /// The nodes that vote in a shard and are to stay, as the map orders them.
     pub fn voters_of(&self, replica: &Replica) -> Vec<NodeId> {
-        match self.metadata.voters(replica.shard()) {
+        let mut voters = match self.metadata.voters(replica.shard()) {
             voters if voters.is_empty() => replica.voters().to_vec(),
             voters => voters,
+        };
+        if let Some(group) = replica.handle().members() {
+            voters.retain(|node| group.voters.contains(node));
+        }
+        voters
+    }
+
+    /// Whether a shard's established replicas are on other nodes. A replica on this node is then incoming, outgoing or still forming.
+    pub fn is_remote(&self, shard: ShardId) -> bool {
+        let Some(state) = self.metadata.current().filter(|_| shard != META_SHARD) else {
+            return false;
+        };
+        let is_wanted = state
+            .map
+            .shard(shard)
+            .is_some_and(|info| info.voters.contains(&self.id()));
+        state.map.has(self.id()) && (!is_wanted || state.placement.is_incoming(shard, self.id()))
+    }
+
+    /// The shards of the map; until there is one, those of this node.
+    pub fn shard_ids(&self) -> Vec<ShardId> {
+        match self.metadata.current() {
+            Some(state) => state.map.shards.iter().map(|shard| shard.id).collect(),
+            None => self.replicas().map(|replica| replica.shard()).collect(),
         }
     }
 
@@ -264,10 +292,18 @@ impl Cluster {
         }
         let voters = self.metadata.voters(shard);
         if voters.is_empty() {
-            return Err(refused(Code::InvalidField, format!("there is no shard {shard}")));
+            // This node's map may predate the addition of a message shard.
+            let may_be_new = self.state().is_ok_and(|state| state.map.may_gain(shard));
+            let code = if may_be_new {
+                Code::Unavailable
+            } else {
+                Code::InvalidField
+            };
+            return Err(refused(code, format!("there is no shard {shard}")));
         }
         // The map may name this node although its replica is stopped.
-        let leader = voters.into_iter().find(|node| *node != self.id());
+        let other = voters.into_iter().find(|node| *node != self.id());
+        let leader = self.claimant(shard).or(other);
         Err(Refusal::NotLeader { leader })
     }
 
@@ -288,9 +324,27 @@ impl Cluster {
         self.replica(self.shard_of(PlacementKey::Group(app, group))?)
     }
 
-    /// The leader of a shard, if this node hosts it and knows.
+    /// The most likely leader of a shard, for routing.
     pub fn known_leader(&self, shard: ShardId) -> Option<NodeId> {
-        self.shards.get(shard)?.handle().leadership().leader
+        match self.shards.get(shard) {
+            Some(replica) if !self.is_remote(shard) => replica.handle().leadership().leader,
+            _ => self.leader_of(shard),
+        }
+    }
+
+    /// The node that leads a shard with a quorum, or did a moment ago.
+    pub fn leader_of(&self, shard: ShardId) -> Option<NodeId> {
+        let own = self.shards.get(shard).and_then(|replica| replica.leader());
+        // A replica that was removed from its group learns of no later leader.
+        match own != Some(self.id()) && self.is_remote(shard) {
+            true => self.claimant(shard).or(own),
+            false => own.or_else(|| self.claimant(shard)),
+        }
+    }
+
+    fn claimant(&self, shard: ShardId) -> Option<NodeId> {
+        self.heartbeats
+            .claimant(shard, leaderless_timeout(self.shards.context().timing))
     }
 
     /// A voter of a shard in round-robin order, for a caller that knows no leader.

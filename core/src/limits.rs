@@ -410,6 +410,18 @@ pub const JOIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The pause between two steps of removing a node from a Raft group.
 pub const RECONCILE_PAUSE: Duration = Duration::from_millis(500);
 
+/// The smallest replication factor that tolerates a failure.
+pub const REPLICAS_MIN: u32 = 3;
+
+/// Voters of the meta shard once shards are placed. The other nodes are learners, so its quorum does not grow with the cluster.
+pub const META_VOTERS_MAX: usize = 5;
+
+/// How long a move waits for its planned leader once the voters are in place: time for several transfers. That node may be drained.
+pub const PLANNED_LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a new shard may take to form before it is abandoned. All its founders must run, and it blocks other changes meanwhile.
+pub const FORMING_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// How often a node whose meta shard has no leader asks its peers whether it was removed; short, because the operator who starts
 /// it is watching its log. A node that its own map lacks waits as long before it logs its removal, and between two requests for a
 /// vote.

@@ -4,6 +4,7 @@ mod backup;
 pub(crate) mod config;
 mod drain;
 pub(crate) mod error;
+mod hosting;
 mod http;
 mod listener;
 mod metrics;
@@ -238,7 +239,7 @@ impl CoreNode {
         if shard == META_SHARD {
             return Err("every node needs its replica of the meta shard".to_owned());
         }
-        match self.cluster.shards.stop(shard).await {
+        match self.cluster.shards.suspend(shard).await {
             true => Ok(()),
             false => Err(format!("shard {shard} is not on this node")),
         }

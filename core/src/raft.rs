@@ -33,6 +33,7 @@ pub(crate) use handle::{GroupParts, Leadership, ProposeError, ShardHandle};
 pub(crate) use lanes::{NODE_HEARTBEAT_LANE, VOTE_LANE, is_raft_lane};
 pub(crate) use liveness::leaderless_timeout;
 pub(crate) use log_hold::LogHolds;
+pub(crate) use reconfiguration::Target;
 pub(crate) use server::{RaftServer, is_log_reverted};
 pub(crate) use transport::{SendError, Transport};
 pub(crate) use watchdog::Position;

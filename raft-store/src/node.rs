@@ -1,5 +1,6 @@
 //! The crate's entry point: a node's store, with its directory, its single writer and the shards opened on it.
 
+mod discard;
 pub mod rebuild;
 mod side_file;
 
@@ -145,15 +146,7 @@ impl NodeStore {
             shard: shard.0,
             reason: error.to_string(),
         };
-        let before = self.states.lock().get(&shard).cloned();
-        if let Some(before) = before {
-            // Whoever had it may have left something to be written, which must not come after what is written from now on.
-            if let Some(state) = before.upgrade() {
-                state.start_flush();
-            }
-            // A store that has failed writes nothing more.
-            let _ = settle(&*self.store).await;
-        }
+        self.flush_previous(shard).await;
         let (store, spool, damage) = (Arc::clone(&self.store), self.spool.clone(), self.damage.clone());
         let lineages = Arc::clone(&self.lineages);
         let load = move || {
@@ -170,6 +163,18 @@ impl NodeStore {
             state_machine: StateMachine::new(Arc::clone(&state), observer, self.bounds),
             reader: StateReader::new(state),
         })
+    }
+
+    /// Completes the pending writes of a shard's previous handles, which must not follow later writes.
+    async fn flush_previous(&self, shard: ShardId) {
+        let Some(before) = self.states.lock().get(&shard).cloned() else {
+            return;
+        };
+        if let Some(state) = before.upgrade() {
+            state.start_flush();
+        }
+        // A store that has failed writes nothing more.
+        let _ = settle(&*self.store).await;
     }
 
     /// The lineages of this store and of its peers' stores.

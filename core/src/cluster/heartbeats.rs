@@ -48,13 +48,44 @@ struct Heartbeat {
 pub(crate) struct Heartbeats {
     /// When each peer last initiated an exchange.
     last_request: Mutex<BTreeMap<NodeId, Instant>>,
+    /// The latest claim to each shard, from which a node knows the leaders of shards that it does not hold.
+    claims: Mutex<BTreeMap<ShardId, Claim>>,
     /// Heartbeats received, as requests or responses.
     received: AtomicU64,
     /// Notified after each round of Raft heartbeats.
     round: Notify,
 }
 
+/// A node's statement that it leads a shard with a quorum.
+#[derive(Debug)]
+struct Claim {
+    node: NodeId,
+    term: u64,
+    at: Instant,
+}
+
 impl Heartbeats {
+    /// The peer that has claimed a shard within the given time.
+    pub fn claimant(&self, shard: ShardId, within: Duration) -> Option<NodeId> {
+        let claims = self.claims.lock();
+        claims
+            .get(&shard)
+            .filter(|claim| claim.at.elapsed() <= within)
+            .map(|claim| claim.node)
+    }
+
+    fn record_claims(&self, node: NodeId, leads: &[(ShardId, u64)], expiry: Duration) {
+        let (at, mut claims) = (Instant::now(), self.claims.lock());
+        for &(shard, term) in leads {
+            if claims
+                .get(&shard)
+                .is_none_or(|known| known.term <= term || at - known.at > expiry)
+            {
+                claims.insert(shard, Claim { node, term, at });
+            }
+        }
+    }
+
     fn record_request(&self, other: NodeId) {
         self.last_request.lock().insert(other, Instant::now());
     }
@@ -197,6 +228,9 @@ fn receive(cluster: &Cluster, from: NodeId, version: u16, beat: &Bytes) {
     };
     cluster.heartbeats.received.fetch_add(1, Ordering::Relaxed);
     stale::receive(cluster, from, version, beat.stores);
+    cluster
+        .heartbeats
+        .record_claims(from, &beat.leads, cluster.peer_timeout);
     let leads: BTreeMap<ShardId, u64> = beat.leads.into_iter().collect();
     for replica in cluster.replicas() {
         match leads.get(&replica.shard()) {

@@ -1,29 +1,28 @@
-//! Joining a Raft group with an empty store: at cluster bootstrap, after a disk was lost, or on a node that was added.
+//! Joining a Raft group with an empty store: at cluster bootstrap, after a disk was lost, or for a new replica.
 //!
 //! These cases look the same locally and must not be confused: two emptied nodes would otherwise form a new group beside the node
 //! that has all the data. A replica therefore queries its peers, and a group is initialized only if all of them respond and none
 //! has data. If one has data, this disk was emptied, and the replica asks the leader to admit it under a new member id. A node
-//! that the group has never known was added by an operator, or is waiting to be.
+//! that the group has never known gets a new generation of ids from the meta shard, which also records that a shard was formed:
+//! one whose disks were all emptied stays closed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use throng_planted::planted;
-use throng_protocol::cluster::{
-    JOIN_SINCE, MetaRequest, NodeRequest, NodesReply, NodesRequest, Reply, Request,
-};
-use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, Plane};
+use throng_protocol::cluster::{JOIN_SINCE, MetaRequest, Reply, Request};
+use throng_protocol::ids::NodeId;
+use throng_protocol::placement::{ClusterMap, META_SHARD};
 use throng_raft_store::Member;
 use throng_raft_store::wire::{RaftAnswer, RaftBody, RaftRequest, Stand};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::{Cluster, identity};
+use crate::cluster::{Cluster, identity, membership};
 use crate::limits::{
     CALL_ATTEMPT_TIMEOUT, JOIN_RETRY_PAUSE, PROPOSE_TIMEOUT, REMOVAL_CHECK_INTERVAL, SOLO_BOOTSTRAP_DELAY,
 };
-use crate::raft::{GroupParts, VOTE_LANE};
+use crate::raft::{GroupParts, Transport as _, VOTE_LANE};
 use crate::shard::replica::Replica;
 use crate::text::{NAMED_MAX, list};
 
@@ -41,6 +40,7 @@ struct PeerStates {
 /// Makes a replica a voter of its shard's group. `parts` is present if its Raft group has not been started.
 pub(crate) async fn run(cluster: Arc<Cluster>, replica: Arc<Replica>, parts: Option<GroupParts>) {
     let state = match parts {
+        Some(_) if cluster.is_remote(replica.shard()) => "this replica is moving here and has no vote yet",
         Some(_) => "this node started with an empty store and has no vote yet",
         None => "this node has data, but no leader has confirmed its vote since it started",
     };
@@ -101,7 +101,15 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
                 Err(reason) => {
                     // Who leads may have come after this configuration was written.
                     let map = learn_nodes(cluster, &others.hold).await;
-                    wait(replica, others.lost(me, map.as_ref(), &reason)).await;
+                    let voters = cluster.peers.target(replica.shard()).voters;
+                    let reason = match map
+                        .as_ref()
+                        .is_some_and(|map| map.has(me) && voters.len() < map.nodes.len())
+                    {
+                        true => others.lost_in_shard(me, &voters, &reason),
+                        false => others.lost(me, map.as_ref(), &reason),
+                    };
+                    wait(replica, reason).await;
                 }
             }
         } else if others.unreachable.is_empty()
@@ -110,8 +118,10 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
         {
             // A node that was alone when its cluster began may not be alone any more, and the others look for it.
             wait(replica, "checking whether peers have this node's data".to_owned()).await;
-        } else if others.unreachable.is_empty() {
+        } else if others.unreachable.is_empty() && membership::may_form(cluster, replica.shard()).await {
             return Member::first(me);
+        } else if is_formed(cluster, replica) {
+            wait(replica, others.no_copy()).await;
         } else {
             wait(replica, others.missing()).await;
         }
@@ -120,79 +130,58 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
 
 /// Fetches the map from peers that have it, and adopts its nodes.
 async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap> {
-    let map = first_reply(
-        cluster,
-        others,
-        Request::Meta(MetaRequest::Map),
-        |reply| match reply {
-            Reply::Map(map) => Some(map),
-            _ => None,
-        },
-    );
-    let map = map.await?;
-    cluster.peers.update(&map);
-    Some(map)
-}
-
-/// The member id of a replica on a node that was added to the cluster.
-async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
-    let map = learn_nodes(cluster, others)
-        .await
-        .ok_or("no peer returned the cluster map")?;
-    let theirs: BTreeSet<ShardId> = map.shards.iter().map(|shard| shard.id).collect();
-    let ours: BTreeSet<ShardId> = cluster.replicas().map(|replica| replica.shard()).collect();
-    if theirs != ours {
-        let of = |plane| map.shards.iter().filter(|shard| shard.plane == plane).count();
-        return Err(format!(
-            "the cluster's shards differ from this node's configuration: set management = {}, message = {} and session = {} \
-             in its [shards], and restart it",
-            of(Plane::Management),
-            of(Plane::Message),
-            of(Plane::Session)
-        ));
-    }
-    let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
-    let version = first_reply(cluster, others, request, |reply| match reply {
-        Reply::Nodes(NodesReply::MapVersion(version)) => Some(version),
-        _ => None,
-    });
-    let version = version
-        .await
-        .ok_or("the meta shard has no leader at the moment")?;
-    let member = Member::added(cluster.id(), version);
-    let member =
-        member.ok_or("the cluster has had too many membership changes to add a former node again")?;
-    tracing::info!(shard = %replica.shard(), "this node was added to the cluster: fetching the shard from its peers");
-    Ok(member)
-}
-
-/// Sends a request to each node in turn, until `take` accepts a reply.
-async fn first_reply<T>(
-    cluster: &Cluster,
-    nodes: &[NodeId],
-    request: Request,
-    take: impl Fn(Reply) -> Option<T>,
-) -> Option<T> {
-    for node in nodes {
+    let request = Request::Meta(MetaRequest::Map);
+    for node in others {
         let time_limit = cluster.peers.timeout_for(*node, CALL_ATTEMPT_TIMEOUT);
-        if let Ok(Ok(reply)) = cluster.peers.request(*node, &request, time_limit).await
-            && let Some(answer) = take(reply)
-        {
-            return Some(answer);
+        if let Ok(Ok(Reply::Map(map))) = cluster.peers.request(*node, &request, time_limit).await {
+            cluster.peers.update(&map);
+            return Some(map);
         }
     }
     None
 }
 
+/// The member id of a replica on a node that its group does not have.
+async fn added_member(cluster: &Cluster, replica: &Replica, others: &[NodeId]) -> Result<Member, String> {
+    learn_nodes(cluster, others)
+        .await
+        .ok_or("no peer returned the cluster map")?;
+    if planted!("returning_replica_keeps_id") {
+        return Ok(Member::first(cluster.id()));
+    }
+    let generation = membership::next_generation(cluster, replica.shard(), others.first().copied()).await;
+    let generation = generation.ok_or("the meta shard has no leader at the moment")?;
+    let member = Member::added(cluster.id(), generation);
+    let member =
+        member.ok_or("the shard has come to this node too often: replace the node by one with another id")?;
+    tracing::info!(shard = %replica.shard(), "the map places the shard on this node: fetching it from its peers");
+    Ok(member)
+}
+
+fn is_formed(cluster: &Cluster, replica: &Replica) -> bool {
+    cluster
+        .metadata
+        .current()
+        .is_some_and(|state| state.placement.is_formed(replica.shard()))
+}
+
 /// Repeats the join request until this replica is a voter and its predecessor is not. `state` begins the wait reason.
 async fn join(cluster: &Cluster, replica: &Replica, member: Member, state: &str) {
     loop {
+        if replica.failure().is_some() {
+            // A stopped replica must not take the vote of a working one.
+            return std::future::pending().await;
+        }
         let voters = peers_of(cluster, replica);
         let reason = match request_join(cluster, replica, &voters, Some(member.life)).await {
             Ok((_, true)) => return,
             Ok(_) => "it is still catching up with its peers".to_owned(),
             // This replica may lead itself.
-            Err(reason) => match replica.handle().complete_own_vote(&cluster.peers.members()).await {
+            Err(reason) => match replica
+                .handle()
+                .complete_own_vote(&cluster.peers.target(replica.shard()))
+                .await
+            {
                 Ok(true) => return,
                 _ => reason,
             },
@@ -208,7 +197,11 @@ async fn join(cluster: &Cluster, replica: &Replica, member: Member, state: &str)
 /// Initializes a shard's group if this node is its first voter in the map. That differs between shards, so leadership starts out
 /// spread.
 async fn initialize_group(cluster: &Cluster, replica: &Replica) {
-    if replica.voters().first() != Some(&cluster.id()) {
+    let voters = match cluster.metadata.voters(replica.shard()) {
+        voters if planted!("shard_formed_twice") && !voters.is_empty() => voters,
+        _ => founders(cluster, replica),
+    };
+    if voters.first() != Some(&cluster.id()) {
         return;
     }
     while replica.handle().stand() == Stand::Founds {
@@ -218,13 +211,20 @@ async fn initialize_group(cluster: &Cluster, replica: &Replica) {
         }
         if others.unreachable.is_empty() && others.new.is_empty() {
             // Fails only when the group has stopped, and then for good.
-            if let Err(error) = replica.handle().initialize(replica.voters()).await {
+            if let Err(error) = replica.handle().initialize(&voters).await {
                 tracing::error!(shard = %replica.shard(), error, "the shard's Raft group could not be initialized");
             }
             return;
         }
         wait(replica, others.missing()).await;
     }
+}
+
+/// The first voters of a shard. An empty node starts its replicas from its configuration, which may predate an added shard's plan.
+fn founders(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
+    let state = cluster.metadata.current();
+    let planned = state.and_then(|state| state.placement.forming.get(&replica.shard()).cloned());
+    planned.unwrap_or_else(|| replica.voters().to_vec())
 }
 
 impl PeerStates {
@@ -251,6 +251,32 @@ impl PeerStates {
             "this node's store is new, and a cluster is bootstrapped only when all core nodes are reachable, since one may \
              have data: start {}",
             list(&self.unreachable, NAMED_MAX)
+        )
+    }
+
+    /// The wait reason while no reachable peer has data of a shard that was formed.
+    fn no_copy(&self) -> String {
+        match self.unreachable.is_empty() {
+            true => "all replicas of the shard have lost their data, so it stays closed: keep any old data directory, and recover \
+                     from a backup (docs/operate/backup.md)".to_owned(),
+            false => format!("no reachable node has the shard's data: start {}", list(&self.unreachable, NAMED_MAX)),
+        }
+    }
+
+    /// Like [`Self::lost`], for a shard on a subset of the nodes. Emptied nodes rejoin their other shards, which outdates their old disks.
+    fn lost_in_shard(&self, me: NodeId, voters: &BTreeSet<NodeId>, reason: &str) -> String {
+        let empty = voters
+            .iter()
+            .filter(|node| **node == me || self.new.contains(node));
+        let advice = match empty.count() * 2 > voters.len() {
+            true => {
+                ". If a majority of its replicas has lost its data, run `throng ctl backup` and recover from that (docs/operate/backup.md)"
+            }
+            false => "",
+        };
+        format!(
+            "this replica is empty, and others have data ({}): {reason}{advice}",
+            list(&self.hold, NAMED_MAX)
         )
     }
 
@@ -284,8 +310,26 @@ impl PeerStates {
     }
 }
 
-fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
+/// The other nodes that may have a replica of a shard, its leader first.
+pub(super) fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
+    let shard = replica.shard();
+    let leader = cluster.leader_of(shard);
     let nodes: BTreeSet<NodeId> = match cluster.state() {
+        Ok(state) if shard != META_SHARD && state.placement.replicas.is_some() => {
+            let wanted = state.map.shard(shard).map(|info| &info.voters);
+            let lists = [
+                wanted,
+                state.placement.moving.get(&shard),
+                state.placement.forming.get(&shard),
+            ];
+            lists
+                .into_iter()
+                .flatten()
+                .flatten()
+                .copied()
+                .chain(leader)
+                .collect()
+        }
         Ok(_) => cluster.others(),
         // The configuration may be older than the cluster: whoever connects is asked too.
         Err(_) => replica
@@ -295,7 +339,9 @@ fn peers_of(cluster: &Cluster, replica: &Replica) -> Vec<NodeId> {
             .chain(cluster.peers.known())
             .collect(),
     };
-    nodes.into_iter().filter(|node| *node != cluster.id()).collect()
+    let mut peers: Vec<NodeId> = nodes.into_iter().filter(|node| *node != cluster.id()).collect();
+    peers.sort_by_key(|node| Some(*node) != leader);
+    peers
 }
 
 async fn query_peers(cluster: &Cluster, replica: &Replica) -> PeerStates {

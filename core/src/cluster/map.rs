@@ -8,7 +8,7 @@ use std::sync::Arc;
 use throng_protocol::cluster::ClusterIdentity;
 use throng_protocol::ids::NodeId;
 use throng_protocol::model::Level;
-use throng_protocol::placement::ClusterMap;
+use throng_protocol::placement::{ClusterMap, Placement};
 use throng_state::command::ClusterKey;
 use throng_state::query;
 use throng_state::{ApplyError, View};
@@ -19,6 +19,8 @@ use tokio::sync::watch;
 pub(crate) struct ClusterState {
     /// The map.
     pub map: ClusterMap,
+    /// The placement record of the map.
+    pub placement: Placement,
     /// The keys that seal grants, the newest last.
     pub keys: Vec<ClusterKey>,
     /// What all nodes can do: that of the meta shard, which the other shards take over.
@@ -33,6 +35,7 @@ impl ClusterState {
         };
         Ok(Some(Self {
             map,
+            placement: query::placement(view)?,
             keys: query::cluster_keys(view)?,
             level: query::level(view)?,
         }))

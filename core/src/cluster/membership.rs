@@ -1,38 +1,46 @@
-//! Online membership changes: adding, replacing and removing core nodes.
+//! Online membership changes: adding, replacing and removing core nodes, and moving or adding shards (`shards`).
 //!
 //! An operator sends the change to the leader of the meta shard, which surveys all nodes and commits a new map if the
 //! preconditions hold (`plan`). Everything else is reconciled from the map: the replicas of a new node request a vote (`join`),
 //! and shard leaders remove the voters that the map no longer has (`reconcile`). An interrupted change therefore leaves nothing
 //! half done. Removing a node that is still joining cancels its change, and the node that it was to replace stays (`regain`).
 
+mod leader_call;
 mod local;
 mod plan;
 mod reconcile;
 mod regain;
+mod shard_plan;
+mod shards;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use throng_protocol::cluster::{
-    Answer, NewNode, NodeGroups, NodeRequest, NodesChange, NodesReply, NodesRequest, Refusal, Reply, Request,
+    Answer, ClusterNodes, NewNode, NodeGroups, NodeRequest, NodesChange, NodesReply, NodesRequest, Refusal,
+    Reply, Request, ShardsReport,
 };
 use throng_protocol::code::Code;
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo};
+use throng_protocol::placement::{META_SHARD, NodeInfo};
 use throng_raft_store::wire::Stand;
 use throng_state::command::{Command, MetaCommand};
 use throng_state::{Reply as StateReply, query};
 
 use crate::cluster::Cluster;
+use crate::cluster::map::ClusterState;
 use crate::cluster::placement::evacuate_all;
 use crate::limits::CALL_ATTEMPT_TIMEOUT;
+use crate::raft::Transport as _;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
+pub(crate) use leader_call::{may_delete, may_form, next_generation};
 pub(crate) use local::LocalNode;
 pub(crate) use reconcile::{follow, watch};
 pub(crate) use regain::regain_votes;
+pub(crate) use shards::complete_changes;
 
 use plan::{Candidate, Survey};
 
@@ -40,66 +48,98 @@ use plan::{Candidate, Survey};
 pub(crate) async fn answer(cluster: &Cluster, request: NodesRequest) -> Answer {
     let reply = match request {
         NodesRequest::Look => NodesReply::Node(groups(cluster)),
-        NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_map(cluster).await?.version),
+        NodesRequest::MapVersion => NodesReply::MapVersion(confirmed_state(cluster).await?.map.version),
         NodesRequest::Directory => NodesReply::Directory(local::directory(cluster)),
         NodesRequest::Drain => NodesReply::Drained(drain(cluster).await),
         NodesRequest::Survey => {
-            let map = confirmed_map(cluster).await?;
-            NodesReply::Cluster(survey(cluster, map).await.report())
+            let state = confirmed_state(cluster).await?;
+            NodesReply::Cluster(survey(cluster, &state).await.report())
         }
         NodesRequest::Change {
             change,
             dry_run,
             force,
         } => change_members(cluster, &change, dry_run, force).await?,
+        NodesRequest::Placement => {
+            let state = cluster.state()?;
+            NodesReply::Shards(Box::new(ShardsReport {
+                map: cluster.peers.with_current_addresses(&state.map),
+                placement: state.placement.clone(),
+                voters: BTreeMap::new(),
+            }))
+        }
+        NodesRequest::Shards { change, dry_run } => shards::change(cluster, change, dry_run).await?,
+        NodesRequest::NextGeneration { shard, node } => {
+            NodesReply::Generation(shards::next_generation(cluster, shard, node).await?)
+        }
+        NodesRequest::MayForm(shard) => {
+            let meta = cluster.replica(META_SHARD)?;
+            meta.linearize().await?;
+            NodesReply::Allowed(!meta.read(query::placement)?.is_formed(shard))
+        }
+        NodesRequest::MayDelete { shard, node } => {
+            let replica = cluster.replica(shard)?;
+            replica.linearize().await?;
+            NodesReply::Allowed(
+                replica.handle().is_without(node) && !cluster.peers.target(shard).contains(node),
+            )
+        }
     };
     Ok(Reply::Nodes(reply))
 }
 
-/// The map by a linearizable read; refused unless this node leads the meta shard.
-async fn confirmed_map(cluster: &Cluster) -> Result<ClusterMap, Refusal> {
+/// The metadata by a linearizable read; refused unless this node leads the meta shard.
+async fn confirmed_state(cluster: &Cluster) -> Result<ClusterState, Refusal> {
     let meta = cluster.replica(META_SHARD)?;
     meta.linearize().await?;
-    let map = meta.read(query::cluster_map)?;
-    map.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
-}
-
-/// The version of the map as the leader of the meta shard has it.
-async fn newest_version(cluster: &Cluster) -> Option<u64> {
-    let leader = cluster.known_leader(META_SHARD)?;
-    if leader == cluster.id() {
-        return confirmed_map(cluster).await.ok().map(|map| map.version);
-    }
-    let request = Request::Node(NodeRequest::Nodes(NodesRequest::MapVersion));
-    let time_limit = cluster.peers.timeout_for(leader, CALL_ATTEMPT_TIMEOUT);
-    match cluster.peers.request(leader, &request, time_limit).await {
-        Ok(Ok(Reply::Nodes(NodesReply::MapVersion(version)))) => Some(version),
-        _ => None,
-    }
+    let state = meta.read(ClusterState::read)?;
+    state.ok_or_else(|| refused(Code::Unavailable, "the cluster is starting and has no map yet"))
 }
 
 /// The Raft groups of this node, and whether it has data and votes in all of them.
 pub(crate) fn groups(cluster: &Cluster) -> NodeGroups {
-    let holds = |stand| stand == Stand::Holds;
-    let takes_part = |replica: Arc<Replica>| {
-        replica.handle().wait_reason().is_none() && replica.failure().is_none() && replica.stall().is_none()
+    let has_joined = |replica: &Replica| replica.handle().wait_reason().is_none();
+    let leads = |replica: &Replica| replica.handle().leadership().leads;
+    // A replica that is moving in or out, and whose vote is unconfirmed, counts neither for its shard nor against this node.
+    let mut replicas = cluster.shards.all();
+    replicas.retain(|replica| has_joined(replica) || leads(replica) || !cluster.is_remote(replica.shard()));
+    let takes_part = |replica: &Arc<Replica>| {
+        has_joined(replica) && replica.failure().is_none() && replica.stall().is_none()
     };
+    let state = cluster.metadata.current();
+    let is_formed = |shard: &ShardId| {
+        let replica = cluster.shards.get(*shard).filter(|replica| leads(replica));
+        replica.is_some_and(|replica| replica.level().is_ok_and(|level| level >= cluster.level()))
+    };
+    let forming = state.iter().flat_map(|state| state.placement.forming.keys());
+    let zone = cluster.settings().borrow().zone.clone();
     NodeGroups {
-        takes_part: cluster.replicas().all(takes_part) && cluster.missing_replicas().is_empty(),
-        holds: cluster.replicas().any(|replica| holds(replica.handle().stand())),
-        groups: cluster
+        takes_part: replicas.iter().all(takes_part) && cluster.missing_replicas().is_empty(),
+        holds: cluster
             .replicas()
+            .any(|replica| replica.handle().stand() == Stand::Holds),
+        groups: replicas
+            .iter()
             .filter_map(|replica| replica.handle().members())
             .collect(),
+        zone: zone.or_else(|| cluster.placement.regions.get(&cluster.id()).cloned()),
+        shards: state
+            .iter()
+            .flat_map(|state| &state.map.shards)
+            .map(|shard| shard.id)
+            .collect(),
+        formed: forming.copied().filter(is_formed).collect(),
     }
 }
 
 /// Queries all nodes of a map, and any voters that it does not list.
-async fn survey(cluster: &Cluster, map: ClusterMap) -> Survey {
+async fn survey(cluster: &Cluster, state: &ClusterState) -> Survey {
+    let map = state.map.clone();
     let nodes = query_nodes(cluster, map.nodes.iter().map(|node| node.id)).await;
     let meta = cluster.shards.get(META_SHARD);
     let mut seen = Survey {
         map,
+        placement: state.placement.clone(),
         nodes,
         leaving: Vec::new(),
         past: meta.and_then(|meta| meta.read(query::past_nodes).ok().flatten()),
@@ -147,42 +187,75 @@ async fn change_members(
     dry_run: bool,
     force: bool,
 ) -> Result<NodesReply, Refusal> {
-    let map = confirmed_map(cluster).await?;
+    let state = confirmed_state(cluster).await?;
     let candidate = match change {
-        NodesChange::Add(new) | NodesChange::Replace { new, .. } if !map.has(new.node) => {
+        NodesChange::Add(new) | NodesChange::Replace { new, .. } if !state.map.has(new.node) => {
             query_candidate(cluster, new).await
         }
         _ => Candidate::Unreachable("it was not queried".to_owned()),
     };
-    let seen = survey(cluster, map).await;
-    if !cluster.replica(META_SHARD)?.level()?.allows_reconfiguration() {
-        return Ok(NodesReply::Hindered(seen.upgrade_unfinished()));
+    let mut seen = survey(cluster, &state).await;
+    if !state.level.allows_reconfiguration() {
+        return Ok(NodesReply::Hindered(
+            seen.upgrade_unfinished("membership changes"),
+        ));
     }
     let map = match seen.plan(change, &candidate, force) {
         Ok(Some(map)) => map,
         Ok(None) => return Ok(NodesReply::Cluster(seen.report())),
         Err(hindrance) => return Ok(NodesReply::Hindered(hindrance)),
     };
-    if dry_run {
-        return Ok(NodesReply::Cluster(seen.report()));
+    let new = map.nodes.iter().find(|node| !seen.map.has(node.id));
+    let new = match (new, candidate) {
+        (Some(new), Candidate::Answers(groups)) => Some((new.id, groups)),
+        _ => None,
+    };
+    seen.nodes
+        .extend(new.clone().map(|(node, groups)| (node, Some(groups))));
+    let mut placed = None;
+    if let Some(replicas) = seen.placement.replicas {
+        let mut after = seen.clone();
+        if let Some((node, mut groups)) = new {
+            // It lacks only the data that the plan gives it.
+            groups.takes_part = true;
+            after.nodes.insert(node, Some(groups));
+        }
+        match after.plan_nodes(map.clone(), replicas) {
+            Ok(plan) => placed = Some(Box::new(plan)),
+            Err(hindrance) => return Ok(NodesReply::Hindered(hindrance)),
+        }
     }
-    let command = MetaCommand::PutMap { map: map.clone() };
+    if !dry_run {
+        let command = placed
+            .as_deref()
+            .map_or_else(|| MetaCommand::PutMap { map: map.clone() }, shards::command);
+        if !commit(cluster, command).await? {
+            return Ok(NodesReply::Hindered(plan::concurrent_change()));
+        }
+        tracing::info!(
+            ?change,
+            version = map.version,
+            "an operator has changed the cluster membership"
+        );
+        seen.map = map;
+    }
+    Ok(NodesReply::Cluster(ClusterNodes {
+        placed,
+        ..seen.report()
+    }))
+}
+
+/// Commits a new map. Returns false if another one has come since its predecessor was read.
+async fn commit(cluster: &Cluster, command: MetaCommand) -> Result<bool, Refusal> {
     match cluster.replica(META_SHARD)?.propose(Command::Meta(command)).await {
-        Ok(StateReply::Done) => {}
-        Ok(other) => return Err(unexpected(&other)),
-        // Another map has come since this one was read.
+        Ok(StateReply::Done) => Ok(true),
+        Ok(other) => Err(unexpected(&other)),
         Err(Refusal::Code {
             code: Code::InvalidField,
             ..
-        }) => return Ok(NodesReply::Hindered(plan::concurrent_change())),
-        Err(refusal) => return Err(refusal),
+        }) => Ok(false),
+        Err(refusal) => Err(refusal),
     }
-    tracing::info!(
-        ?change,
-        version = map.version,
-        "an operator has changed the cluster membership"
-    );
-    Ok(NodesReply::Cluster(Survey { map, ..seen }.report()))
 }
 
 /// Queries a node that is not in the map yet, at the address that the operator gave.

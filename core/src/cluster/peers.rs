@@ -11,14 +11,14 @@ use bytes::Bytes;
 use futures_util::TryFutureExt as _;
 use parking_lot::{Mutex, RwLock};
 use throng_protocol::cluster::{self, Answer, ClusterDecodeError, PeerId, REQUEST_LANE, Request};
-use throng_protocol::ids::NodeId;
-use throng_protocol::placement::{ClusterMap, NodeInfo};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo};
 use throng_transport::{ClusterPool, PathStats, PoolError, RpcClient, RpcError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::limits::ROUND_TRIP_MAX;
-use crate::raft::{SendError, Transport};
+use crate::raft::{SendError, Target, Transport};
 
 /// Why a request to a peer got no response.
 #[derive(Debug, thiserror::Error)]
@@ -52,8 +52,8 @@ pub(crate) enum PeerError {
 pub(crate) struct Peers {
     pool: ClusterPool,
     addresses: RwLock<HashMap<NodeId, NodeAddress>>,
-    /// The nodes of the newest map that was seen, and its version.
-    members: RwLock<(u64, Arc<BTreeSet<NodeId>>)>,
+    /// The newest map that was seen, and its nodes.
+    members: RwLock<(ClusterMap, Arc<BTreeSet<NodeId>>)>,
     /// When each peer's last node heartbeat arrived.
     last_heartbeat: Mutex<HashMap<NodeId, Instant>>,
     /// Peers that accept no leadership because they are stopping or gone; watched while this node drains.
@@ -161,9 +161,9 @@ impl Peers {
         {
             // A replica of the meta shard that catches up goes through older ones.
             let mut members = self.members.write();
-            if map.version >= members.0 {
+            if map.version >= members.0.version && *map != members.0 {
                 *members = (
-                    map.version,
+                    map.clone(),
                     Arc::new(map.nodes.iter().map(|node| node.id).collect()),
                 );
             }
@@ -383,8 +383,15 @@ impl Transport for Arc<Peers> {
         self.mark_leaving(node);
     }
 
-    fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>> {
-        self.members()
+    fn target(&self, shard: ShardId) -> Target {
+        let (map, nodes) = &*self.members.read();
+        let voters = map.shard(shard).into_iter().flat_map(|info| &info.voters);
+        let voters: BTreeSet<NodeId> = voters.copied().collect();
+        let learners = match shard == META_SHARD {
+            true => nodes.difference(&voters).copied().collect(),
+            false => BTreeSet::new(),
+        };
+        Target { voters, learners }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Detects stores that went back in time, such as restored snapshots, and keeps them out of Raft.
 //!
 //! Such a store has forgotten votes and acked entries under an unchanged member id. Node heartbeats therefore carry the
-//! [lineages](Lineage) of all stores whenever the sender's has changed, and a Raft lane is served only after the two nodes have
+//! [lineages](Lineage) of the stores whenever the sender's has changed, and a Raft lane is served only after the two nodes have
 //! compared them on their current connection ([`admit`]). A stale node halts; `throng core` resyncs it once a majority works without
 //! it. A node whose stale peers leave it no majority halts too, and keeps its data for a recovery.
 //!
@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use rand::seq::IteratorRandom as _;
 use serde::{Deserialize, Serialize};
 use throng_planted::planted;
 use throng_protocol::cluster::level_of_wire;
@@ -183,9 +184,20 @@ pub(super) fn check_for(cluster: &Cluster, to: NodeId) -> StoreCheck {
     let peer = checks.peer(to);
     let is_settled = peer.trust == Trust::Trusted && !checks.found_stale.is_cancelled();
     let counter = own_lineage(cluster).map_or(0, |own| own.counter());
+    let mut report = (!is_settled || peer.known_counter != Some(counter)).then(|| report(cluster, to));
+    if let Some(report) = &mut report
+        && is_settled
+        && peer.known_counter.is_some()
+        && report.peers.len() > 2
+    {
+        // After the full comparison, gossip one third node's lineage: all of them would make the cluster's traffic cubic.
+        let thirds = report.peers.keys().copied().filter(|node| *node != to);
+        let third = thirds.choose(&mut rand::rng());
+        report.peers.retain(|node, _| *node == to || Some(*node) == third);
+    }
     StoreCheck {
         known_counter: is_settled.then(|| lineages(cluster).counter_of(to)),
-        report: (!is_settled || peer.known_counter != Some(counter)).then(|| report(cluster, to)),
+        report,
     }
 }
 

@@ -26,8 +26,9 @@ pub(super) async fn answer(ctx: &Context, wanted: Option<(Vec<ShardId>, NodeId)>
         nodes: nodes.into_iter().map(|node| describe(ctx, node)).collect(),
         shards: ctx
             .cluster
-            .replicas()
-            .map(|replica| (replica.shard(), replica.leader()))
+            .shard_ids()
+            .into_iter()
+            .map(|shard| (shard, ctx.cluster.leader_of(shard)))
             .collect(),
         kept,
         too_far: ctx.cluster.rtt.too_far(),

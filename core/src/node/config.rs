@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use throng_protocol::cluster::GroupLimits;
 use throng_protocol::ids::NodeId;
-use throng_protocol::placement::{ClusterMap, NodeInfo, Plane};
+use throng_protocol::placement::{ClusterMap, FIRST_MAP, NodeInfo, Plane};
 use throng_raft_store::heed_store::MAP_BYTES;
 use throng_raft_store::{NODE_MAX, ShardTiming};
 
@@ -201,7 +201,7 @@ impl CoreConfig {
             session,
             replicas,
         } = self.shards;
-        // Every node holds every shard.
+        // Every node holds every shard until an operator balances them.
         let replicas = replicas.max(nodes.len());
         ClusterMap::initial(nodes, (management, message, session), replicas)
     }
@@ -239,6 +239,9 @@ impl CoreConfig {
             ("session", wanted.session as usize, of(Plane::Session)),
         ];
         let other = settings.into_iter().filter(|(_, wanted, has)| wanted != has);
+        // `throng ctl shards add` adds message shards.
+        let other = other
+            .filter(|(name, wanted, has)| *name != "message" || wanted > has || map.version == FIRST_MAP);
         let other = other.map(|(name, wanted, has)| {
             format!(
                 "shards.{name} is {wanted}, and this cluster has {has}: the setting applies only when a cluster is created"
@@ -267,7 +270,7 @@ fn even_advice(nodes: usize) -> Option<String> {
     nodes.is_multiple_of(2).then(|| {
         let (spare, fewer) = ((nodes - 1) / 2, nodes - 1);
         format!(
-            "{nodes} core nodes tolerate the loss of {spare} of them, as {fewer} do: an odd number costs less"
+            "{nodes} core nodes tolerate the loss of {spare} of them, as {fewer} do: an odd number costs less, unless you scale out with `throng ctl shards balance`"
         )
     })
 }

@@ -85,9 +85,6 @@ async fn metrics(State(monitored): State<Arc<Monitored>>) -> Response {
     }
     let gauges: Vec<_> = cluster.replicas().map(|replica| replica.gauges()).collect();
     metrics.observe(&gauges);
-    for shard in cluster.missing_replicas().into_keys() {
-        metrics.forget(shard);
-    }
     metrics.observe_store(cluster.shards.store().metrics());
     metrics.observe_certificates(&certificates.lifetimes());
     metrics.observe_traffic(&traffic.paths(cluster));

@@ -5,7 +5,7 @@ mod certificates;
 mod storage;
 mod traffic;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -40,6 +40,8 @@ pub(super) struct Metrics {
     traffic: TrafficMetrics,
     store: StoreCounts,
     pub storage: StorageMetrics,
+    /// The replicas of the last scrape.
+    exported_shards: parking_lot::Mutex<BTreeSet<ShardId>>,
     halted: Gauge,
     stalled_shards: Gauge,
     push_unserved_shards: Gauge,
@@ -94,10 +96,13 @@ impl Metrics {
                 .get_or_create(&labels)
                 .set(gauge(replica.purged));
         }
+        let running: BTreeSet<ShardId> = replicas.iter().map(|replica| replica.shard).collect();
+        let before = std::mem::replace(&mut *self.exported_shards.lock(), running.clone());
+        before.difference(&running).for_each(|shard| self.forget(*shard));
     }
 
     /// Removes the series of a replica that no longer runs, which would otherwise look stuck.
-    pub fn forget(&self, shard: ShardId) {
+    fn forget(&self, shard: ShardId) {
         let labels = vec![("shard".to_owned(), shard.to_string())];
         self.applied_index.remove(&labels);
         self.purged_index.remove(&labels);

@@ -43,6 +43,8 @@ pub(crate) struct Readiness {
     pub unreachable: Vec<NodeId>,
     /// How many nodes there are, this one among them.
     pub nodes: usize,
+    /// Whether shards are on subsets of the nodes.
+    pub is_placed: bool,
     /// This clock minus the majority's, if the skew is too large; 0 otherwise.
     pub clock_skew_ms: i64,
 }
@@ -51,6 +53,7 @@ impl Readiness {
     /// Looks at a node.
     pub fn of(cluster: &Cluster) -> Self {
         let (replicas, missing) = (cluster.replicas(), cluster.missing_replicas());
+        let shards = cluster.shard_ids();
         // A recovery outdates the remedy of an earlier halt.
         let superseded = cluster.identity.halt_reason();
         let mut readiness = Self {
@@ -59,17 +62,20 @@ impl Readiness {
             released: cluster.is_released(),
             halted: superseded.or_else(|| cluster.shards.halted().map(str::to_owned)),
             has_map: cluster.state().is_ok(),
-            shards: replicas.len() + missing.len(),
+            shards: shards.len(),
             stopped: missing.into_iter().collect(),
             clock_skew_ms: cluster.skew.offset_ms(),
             ..Self::default()
         };
+        let is_lost = |shard: &ShardId| cluster.is_remote(*shard) && cluster.leader_of(*shard).is_none();
+        readiness.leaderless.extend(shards.into_iter().filter(is_lost));
         for replica in replicas {
             match replica.failure() {
                 Some(failure) => {
                     let text = format!("has stopped: {failure}");
                     readiness.stopped.push((replica.shard(), text));
                 }
+                None if cluster.is_remote(replica.shard()) => {}
                 None if let Some(what) = replica.handle().wait_reason() => {
                     readiness.waits(&what, replica.shard())
                 }
@@ -89,6 +95,10 @@ impl Readiness {
             let shards = cluster.replicas().map(|replica| replica.shard());
             readiness.waiting.insert(reason, shards.collect());
         }
+        readiness.leaderless.sort_unstable();
+        readiness.is_placed = cluster
+            .state()
+            .is_ok_and(|state| state.placement.replicas.is_some());
         let others = cluster.others();
         readiness.nodes = others.len() + 1;
         let unreachable = |node: &NodeId| !cluster.peers.is_alive(*node, cluster.peer_timeout);
@@ -174,7 +184,10 @@ impl Readiness {
                 list(&self.leaderless, NAMED_MAX)
             )
         };
-        let majority = self.nodes / 2 + 1;
+        let majority = match self.is_placed {
+            true => "A majority of each shard's nodes".to_owned(),
+            false => format!("{} of {}", self.nodes / 2 + 1, self.nodes),
+        };
         if self.unreachable.is_empty() {
             return format!(
                 "{which}, though all {} core nodes answer; if this persists, check the logs of the other nodes. {RECOVER}",
@@ -182,10 +195,9 @@ impl Readiness {
             );
         }
         format!(
-            "{which}: core nodes that do not answer: {}. {majority} of {} must run and reach each other; start them, or fix \
+            "{which}: core nodes that do not answer: {}. {majority} must run and reach each other; start them, or fix \
              the network to them. {RECOVER}",
-            list(&self.unreachable, NAMED_MAX),
-            self.nodes
+            list(&self.unreachable, NAMED_MAX)
         )
     }
 

@@ -66,15 +66,28 @@ pub fn discard_blocker(peers: &BTreeMap<NodeId, PeerReport>) -> Option<DiscardBl
     }
     let works =
         |node: &NodeId| matches!(peers.get(node), Some(PeerReport::Groups(groups)) if groups.takes_part);
-    let has_majority = |group: &GroupMembers| {
-        group.voters.iter().filter(|node| works(node)).count() * 2 > group.voters.len()
+    let reports = || {
+        peers.iter().filter_map(|(node, report)| match report {
+            PeerReport::Groups(groups) => Some((node, groups)),
+            _ => None,
+        })
     };
-    let groups = peers.values().filter_map(|report| match report {
-        PeerReport::Groups(NodeGroups { groups, .. }) => Some(groups),
-        _ => None,
-    });
-    let mut groups = groups.flatten().peekable();
-    if groups.peek().is_some() && groups.all(has_majority) {
+    // A node that runs may no longer have the replica that an outdated report names.
+    let has_majority = |group: &GroupMembers| {
+        let votes = |(node, report): &(&NodeId, &NodeGroups)| {
+            let own = report.groups.iter().find(|own| own.shard == group.shard);
+            works(node) && group.voters.contains(node) && own.is_some_and(|own| own.voters.contains(node))
+        };
+        !group.is_changing && reports().filter(votes).count() * 2 > group.voters.len()
+    };
+    // Only the newest report of a shard counts: a replica that was removed keeps its last membership.
+    let mut groups: Vec<&GroupMembers> = reports().flat_map(|(_, report)| &report.groups).collect();
+    groups.sort_by_key(|group| (group.term, group.leads));
+    let groups: BTreeMap<_, _> = groups.into_iter().map(|group| (group.shard, group)).collect();
+    // This store may have the last copy of a shard that no peer reports.
+    let mut shards = reports().flat_map(|(_, report)| &report.shards);
+    let is_complete = !groups.is_empty() && shards.all(|shard| groups.contains_key(shard));
+    if is_complete && groups.into_values().all(has_majority) {
         return None;
     }
     let missing = peers.keys().filter(|node| !works(node));
@@ -103,7 +116,43 @@ mod tests {
                 voters: voters.iter().copied().map(NodeId).collect(),
                 is_changing: false,
             }],
+            ..NodeGroups::default()
         })
+    }
+
+    #[test]
+    fn the_outdated_report_of_a_removed_node_is_ignored() {
+        let mut removed = node(true, &[1, 4, 5]);
+        if let PeerReport::Groups(report) = &mut removed {
+            report.groups[0].term = 0;
+        }
+        let peers = [
+            (2, node(true, &[1, 2, 3])),
+            (3, node(true, &[1, 2, 3])),
+            (4, removed),
+        ];
+        assert_eq!(
+            discard_blocker(&peers.map(|(id, report)| (NodeId(id), report)).into()),
+            None
+        );
+    }
+
+    #[test]
+    fn a_shard_that_no_peer_holds_blocks_the_discard() {
+        let report = |id| {
+            let PeerReport::Groups(groups) = node(true, &[1, 2, 3]) else {
+                unreachable!()
+            };
+            let shards = vec![ShardId(1), ShardId(101)];
+            (NodeId(id), PeerReport::Groups(NodeGroups { shards, ..groups }))
+        };
+        let peers = [
+            report(2),
+            report(3),
+            (NodeId(4), Unreachable),
+            (NodeId(5), Unreachable),
+        ];
+        assert!(discard_blocker(&peers.into()).is_some());
     }
 
     #[test]

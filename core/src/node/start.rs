@@ -163,10 +163,12 @@ impl CoreNode {
         self.spawn(list_notifier::run(Arc::clone(&self.ctx)));
         self.spawn(audience::run(cluster(), Arc::clone(&self.ctx.feeds)));
         self.spawn(levels::follow_format(cluster()));
+        self.spawn(super::hosting::run(Arc::clone(&self.ctx)));
         self.spawn(membership::watch(cluster()));
         self.spawn(membership::regain_votes(cluster()));
         if let Some(meta) = self.cluster.shards.get(META_SHARD) {
             self.spawn(coordinator::run(Arc::clone(&self.ctx), Arc::clone(&meta)));
+            self.spawn(membership::complete_changes(cluster(), Arc::clone(&meta)));
             self.spawn(bootstrap::watch(cluster(), Arc::clone(&meta)));
             self.spawn(bootstrap::begin(cluster(), meta, initial));
         }
@@ -237,12 +239,11 @@ async fn load_all(
     let run = stale::run_id(shards.context().clock.now_ms());
     let opened = shards.store().lineages().open(config.id, run);
     opened.map_err(|error| shard_error(META_SHARD, &error))?;
-    // A map without this node may predate its addition. All replicas are loaded then: the meta replica will receive the newer map, and
-    // nothing would start the others later.
-    let is_missing = !map.has(config.id);
     let (mut meta, mut loaded) = (Some(meta), Vec::new());
     for info in &map.shards {
-        if !is_missing && !info.voters.contains(&config.id) {
+        // A replica that the map has moved away may still have its vote.
+        let has_data = || shards.store().holds(info.id).unwrap_or(true);
+        if info.id != META_SHARD && !info.voters.contains(&config.id) && !has_data() {
             continue;
         }
         let id = info.id;

@@ -29,7 +29,7 @@ use super::network::NetworkFactory;
 use super::pre_vote::TieBreaker;
 use super::ticks::Ticks;
 use super::watchdog::{Position, Watchdog};
-use super::{Raft, Transport};
+use super::{Raft, Target, Transport};
 use crate::limits::{
     LEASE_RETRY_PAUSE, LEASE_RETRY_PAUSE_MAX, LINEARIZE_TIMEOUT, PROPOSE_TIMEOUT, SUPERSEDED_AFTER,
 };
@@ -112,6 +112,8 @@ pub(super) struct Group {
     pub member: Member,
     pub tie_breaker: Arc<TieBreaker>,
     pub log_size: LogSize,
+    /// How long a member counts as alive after a response to this leader.
+    pub alive_for: Duration,
     /// Whether its store held anything when it began.
     began_with_entries: bool,
     _tasks: Arc<[AbortOnDropHandle<()>; 2]>,
@@ -216,6 +218,7 @@ impl ShardHandle {
             member,
             tie_breaker,
             log_size,
+            alive_for: super::leaderless_timeout(timing) / 2,
             began_with_entries,
             _tasks: Arc::new([follows, purges]),
         };
@@ -387,28 +390,26 @@ impl ShardHandle {
         self.group.get().map(|group| group.member)
     }
 
-    /// Completes the change by which this replica has got its vote, if it leads itself now. Tells whether that is done. `cluster`
-    /// are the nodes of the map.
-    pub async fn complete_own_vote(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
+    /// Completes the change by which this replica got its vote, if it leads now. Returns whether that is done.
+    pub async fn complete_own_vote(&self, target: &Target) -> Result<bool, String> {
         let group = self.group()?;
-        let admitted = group.admit(self.me, Some(group.member.life), cluster).await?;
+        let admitted = group.admit(self.me, Some(group.member.life), target).await?;
         Ok(admitted.votes)
     }
 
-    /// Whether the group has members of other nodes than these.
-    pub fn has_others_than(&self, cluster: &BTreeSet<NodeId>) -> bool {
-        let Some(group) = self.group.get() else {
-            return false;
-        };
-        let metrics = group.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let mut members = metrics.membership_config.nodes();
-        members.any(|(id, _)| !cluster.contains(&Member::of(*id).node))
+    /// Whether the group has a voter or a learner too many, or is in a joint configuration.
+    pub fn exceeds(&self, target: &Target) -> bool {
+        self.group.get().is_some_and(|group| group.exceeds(target))
     }
 
-    /// On the leader, takes the next step to remove nodes that are no longer in the map. Returns whether none is left.
-    pub async fn remove_departed(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
-        self.group()?.remove_departed(cluster).await
+    /// On the leader, takes the next step to remove those.
+    pub async fn shrink(&self, target: &Target) -> Result<(), String> {
+        self.group()?.shrink(target).await
+    }
+
+    /// Whether the group's membership is committed and has no replica of a node.
+    pub fn is_without(&self, node: NodeId) -> bool {
+        self.group.get().is_some_and(|group| group.is_without(node))
     }
 
     /// Who has a vote in the group, as this replica knows it; `None` while it is in none.

@@ -1,18 +1,18 @@
-//! Raft membership changes by joint consensus: for emptied disks, and for nodes that are added, replaced or removed.
+//! Raft membership changes by joint consensus: for emptied disks, moved replicas, and nodes that are added or removed.
 //!
 //! Each incarnation (`life`) of a node's disk has its own member id, and the leader derives the next one from the ids in its
 //! group. The new replica starts as a learner. Once it has caught up, it replaces its predecessor in a single membership change,
 //! so the quorum never shrinks. openraft makes that change in two steps, and a leader that fails between them leaves the joint
 //! configuration, so the new replica keeps requesting until only the new configuration remains.
 //!
-//! The cluster map determines which nodes vote. A node that has left the map is removed together with the promotion of the next
-//! new node, or as soon as all nodes of the map are voters.
+//! The cluster map determines the [`Target`]. A voter that it lacks is removed together with the promotion of the next new one,
+//! or as soon as all wanted nodes are voters.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use openraft::async_runtime::WatchReceiver;
-use openraft::{ChangeMembers, EmptyNode, ReadPolicy};
+use openraft::{ChangeMembers, EmptyNode, Instant as _, ReadPolicy};
 use throng_protocol::ids::NodeId;
 use throng_raft_store::Member;
 use tokio::time::timeout;
@@ -20,11 +20,29 @@ use tokio::time::timeout;
 use super::handle::Group;
 use crate::limits::{PROMOTION_LAG_MAX, PROPOSE_TIMEOUT};
 
+/// The nodes that a Raft group should have.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Target {
+    pub voters: BTreeSet<NodeId>,
+    /// The nodes that replicate the log without a vote; only the meta shard has any.
+    pub learners: BTreeSet<NodeId>,
+}
+
+impl Target {
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+
+    fn wants_vote(&self, id: u64) -> bool {
+        self.voters.contains(&Member::of(id).node)
+    }
+}
+
 /// How far a newcomer is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Admitted {
     pub life: u16,
-    /// Whether it has the place of the one before it, for good.
+    /// Whether it has its final role, and its predecessor is gone.
     pub votes: bool,
 }
 
@@ -42,25 +60,14 @@ struct Members {
 
 impl Group {
     /// Takes the next step towards a vote for a replica whose disk is new. Without a life it is only told which one it has: 0 where the
-    /// group has never heard of the node. `cluster` are the nodes of the map.
+    /// group has never heard of the node.
     pub(super) async fn admit(
         &self,
         node: NodeId,
         life: Option<u16>,
-        cluster: &BTreeSet<NodeId>,
+        target: &Target,
     ) -> Result<Admitted, String> {
-        // Followers say it as well.
-        if !cluster.contains(&node) {
-            return Err(format!(
-                "core node {node} is not a member of the cluster: add it with `throng ctl node add`"
-            ));
-        }
-        self.must_lead()?;
-        if !cluster.contains(&self.member.node) {
-            return Err(
-                "the shard's leader is leaving the cluster and transfers leadership first".to_owned(),
-            );
-        }
+        self.check_admission(node, target)?;
         // A leader that was replaced and has not heard of it would count the lives by members of before.
         self.within(self.raft.ensure_linearizable(ReadPolicy::ReadIndex))
             .await?;
@@ -71,40 +78,32 @@ impl Group {
         let learns = |life| Admitted { life, votes: false };
         let life = match (newest, life) {
             (None, None) => return Ok(learns(0)),
-            (None, Some(life)) => life,
-            (Some(newest), life) => {
-                let next = newest
-                    .next()
-                    .ok_or("its disk was emptied too often: replace the node by one with another id")?;
-                let Some(life) = life else {
-                    return Ok(learns(next.life));
-                };
-                if life != newest.life && life != next.life {
-                    return Err(format!(
-                        "the disk of core node {node} was emptied again in the meantime"
-                    ));
-                }
-                life
+            (Some(newest), None) => {
+                let next = newest.next().map(|next| learns(next.life));
+                return Ok(
+                    next.ok_or("its disk was emptied too often: replace the node by one with another id")?
+                );
             }
+            (Some(newest), Some(life)) if life < newest.life => {
+                return Err(format!(
+                    "the disk of core node {node} was emptied again in the meantime"
+                ));
+            }
+            (_, Some(life)) => life,
         };
         let id = Member { node, life }.id();
         if members.is_joint {
-            let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
-            self.within(self.raft.change_membership(nobody, false)).await?;
+            self.leave_joint(target).await?;
         } else if !known.contains(&id) {
             self.within(self.raft.add_learner(id, EmptyNode {}, false))
                 .await?;
-        } else if !members.voters.contains(&id) {
-            if members.is_caught_up {
-                // A map that has the new node has all that came before it, and one from before it may not.
-                let is_new = !members.voters.iter().any(of_node);
-                let stays = |id: &u64| !is_new || cluster.contains(&Member::of(*id).node);
-                let others = members.voters.iter().copied();
-                let others = others.filter(|id| !of_node(id) && stays(id));
-                let voters: BTreeSet<u64> = others.chain([id]).collect();
-                tracing::info!(%node, life, "promoting a replica that has caught up to voter");
-                self.within(self.raft.change_membership(voters, false)).await?;
-            }
+        } else if !members.voters.contains(&id) && !members.is_caught_up {
+            return Ok(learns(life));
+        } else if !members.voters.contains(&id) && target.wants_vote(id) {
+            let voters = self.promoted(&members.voters, id, target);
+            self.check_majority_alive(&voters)?;
+            tracing::info!(%node, life, "promoting a replica that has caught up to voter");
+            self.set_voters(voters, target).await?;
         } else if known.len() > 1 {
             // Lives that never came to a vote.
             let gone = known.into_iter().filter(|other| *other != id).collect();
@@ -117,32 +116,118 @@ impl Group {
         Ok(learns(life))
     }
 
-    /// Takes the next step to take nodes out of the group that the map has no more. Tells whether none is left.
-    pub(super) async fn remove_departed(&self, cluster: &BTreeSet<NodeId>) -> Result<bool, String> {
+    fn check_admission(&self, node: NodeId, target: &Target) -> Result<(), String> {
+        // Followers check this too.
+        if !target.contains(node) {
+            return Err(format!(
+                "the map does not place the shard on core node {node}; if the node is not a member of the cluster, add it with \
+                 `throng ctl node add`"
+            ));
+        }
+        self.must_lead()?;
+        let staying = self
+            .members(None)
+            .voters
+            .into_iter()
+            .filter(|id| target.wants_vote(*id));
+        // With fewer staying voters there may be no successor yet.
+        match !target.wants_vote(self.member.id()) && staying.count() * 2 > target.voters.len() {
+            true => Err("the shard's leader is leaving it and transfers leadership first".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    /// The voters after a promotion: `id` replaces its node's earlier life, or else one voter that is leaving.
+    fn promoted(&self, voters: &BTreeSet<u64>, id: u64, target: &Target) -> BTreeSet<u64> {
+        let others = || voters.iter().copied().filter(|other| *other != self.member.id());
+        let predecessor = others().find(|other| Member::of(*other).node == Member::of(id).node);
+        let leaving =
+            others().filter(|other| voters.len() >= target.voters.len() && !target.wants_vote(*other));
+        let replaced = predecessor.or(leaving.min_by_key(|other| self.is_alive(*other)));
+        voters
+            .iter()
+            .copied()
+            .filter(|other| Some(*other) != replaced)
+            .chain([id])
+            .collect()
+    }
+
+    async fn set_voters(&self, voters: BTreeSet<u64>, target: &Target) -> Result<(), String> {
+        let keeps_learners = !target.learners.is_empty();
+        self.within(self.raft.change_membership(voters, keeps_learners))
+            .await
+    }
+
+    pub(super) fn exceeds(&self, target: &Target) -> bool {
+        let Members {
+            all,
+            voters,
+            is_joint,
+            ..
+        } = self.members(None);
+        is_joint
+            || !voters.iter().all(|id| target.wants_vote(*id))
+            || !all.iter().all(|id| target.contains(Member::of(*id).node))
+    }
+
+    pub(super) fn is_without(&self, node: NodeId) -> bool {
+        let members = self.members(None);
+        members.is_committed && members.all.iter().all(|id| Member::of(*id).node != node)
+    }
+
+    /// Takes the next step to remove the members that the target lacks.
+    pub(super) async fn shrink(&self, target: &Target) -> Result<(), String> {
         self.must_lead()?;
         let members = self.members(None);
-        let is_gone = |id: &u64| !cluster.contains(&Member::of(*id).node);
-        if !members.all.iter().any(is_gone) {
-            return Ok(true);
-        }
-        let has_vote = |node: &NodeId| members.voters.iter().any(|id| Member::of(*id).node == *node);
-        let (gone, stay): (BTreeSet<u64>, BTreeSet<u64>) = members.voters.iter().copied().partition(is_gone);
+        let learners = members.all.difference(&members.voters).copied();
+        let learners: BTreeSet<u64> = learners
+            .filter(|id| !target.contains(Member::of(*id).node))
+            .collect();
+        let (stay, leave): (BTreeSet<u64>, BTreeSet<u64>) = members
+            .voters
+            .iter()
+            .copied()
+            .partition(|id| target.wants_vote(*id));
         if members.is_joint {
-            let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
-            self.within(self.raft.change_membership(nobody, false)).await?;
-        } else if gone.is_empty() {
-            let gone = members.all.into_iter().filter(is_gone).collect();
-            let removed = ChangeMembers::RemoveNodes(gone);
+            self.leave_joint(target).await?;
+        } else if !learners.is_empty() {
+            let removed = ChangeMembers::RemoveNodes(learners);
             self.within(self.raft.change_membership(removed, false)).await?;
-        } else if cluster.iter().all(has_vote) {
-            let nodes: Vec<String> = gone.iter().map(|id| Member::of(*id).node.to_string()).collect();
+        } else if !leave.is_empty() && stay.len() == target.voters.len() {
+            self.check_majority_alive(&stay)?;
+            let nodes: Vec<String> = leave.iter().map(|id| Member::of(*id).node.to_string()).collect();
             tracing::info!(
                 nodes = nodes.join(", "),
-                "removing voters that are no longer in the cluster"
+                "removing voters that the map no longer has"
             );
-            self.within(self.raft.change_membership(stay, false)).await?;
+            self.set_voters(stay, target).await?;
         }
-        Ok(false)
+        Ok(())
+    }
+
+    /// Completes a change that was interrupted between its two steps.
+    async fn leave_joint(&self, target: &Target) -> Result<(), String> {
+        let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
+        self.within(self.raft.change_membership(nobody, !target.learners.is_empty()))
+            .await
+    }
+
+    /// A joint configuration with a dead majority would stop the shard.
+    fn check_majority_alive(&self, voters: &BTreeSet<u64>) -> Result<(), String> {
+        match voters.iter().filter(|id| self.is_alive(**id)).count() * 2 > voters.len() {
+            true => Ok(()),
+            false => Err("a majority of the new voters does not respond".to_owned()),
+        }
+    }
+
+    fn is_alive(&self, id: u64) -> bool {
+        let metrics = self.raft.metrics();
+        let acked = metrics
+            .borrow_watched()
+            .heartbeat
+            .as_ref()
+            .and_then(|nodes| *nodes.get(&id)?);
+        id == self.member.id() || acked.is_some_and(|sent| sent.elapsed() <= self.alive_for)
     }
 
     fn must_lead(&self) -> Result<(), String> {

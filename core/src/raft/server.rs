@@ -1,7 +1,7 @@
 //! The server side of Raft RPCs: routes the messages of other nodes to this node's groups.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::handle::Group as MemberGroup;
 use super::lanes::HEARTBEAT_LANE;
 use super::reconfiguration::Admitted;
 use super::snapshot_receiver::{IncomingSnapshots, Part};
-use super::{ShardHandle, Transport};
+use super::{ShardHandle, Target, Transport};
 use crate::counters::Counters;
 use crate::limits::{APPEND_TIMEOUT, HEARTBEAT_ANSWER_TIMEOUT, SNAPSHOT_STALL_TIMEOUT};
 use crate::settings::CoreSettings;
@@ -102,7 +102,7 @@ impl RaftServer {
                         }
                         // Boxed to keep the future of an append small.
                         RaftBody::Join { life } => {
-                            Box::pin(group.admit(from, life, &transport.cluster_nodes())).await
+                            Box::pin(group.admit(from, life, &transport.target(request.shard))).await
                         }
                         body => {
                             Box::pin(group.handle_other(
@@ -231,12 +231,7 @@ impl Group {
     }
 
     /// Takes a replica whose disk is new into the group, or tells it which life it has.
-    async fn admit(
-        &self,
-        from: NodeId,
-        life: Option<u16>,
-        cluster: &BTreeSet<NodeId>,
-    ) -> Result<RaftAnswer, String> {
+    async fn admit(&self, from: NodeId, life: Option<u16>, target: &Target) -> Result<RaftAnswer, String> {
         let group = self.handle.group()?;
         let level = self.reader.read(|view, _| throng_state::query::level(view));
         if !level.map_err(text)?.allows_reconfiguration() {
@@ -246,7 +241,7 @@ impl Group {
                     .to_owned(),
             );
         }
-        let Admitted { life, votes } = group.admit(from, life, cluster).await?;
+        let Admitted { life, votes } = group.admit(from, life, target).await?;
         Ok(RaftAnswer::Joins { life, votes })
     }
 }

@@ -223,7 +223,6 @@ fn reason(answer: RaftAnswer) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use openraft::storage::{RaftSnapshotBuilder as _, RaftStateMachine as _};
     use throng_protocol::ids::NodeId;
@@ -274,8 +273,8 @@ mod tests {
 
         fn note_draining(&self, _: NodeId) {}
 
-        fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>> {
-            Arc::default()
+        fn target(&self, _: ShardId) -> crate::raft::Target {
+            crate::raft::Target::default()
         }
     }
 

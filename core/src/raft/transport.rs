@@ -1,11 +1,11 @@
 //! The interface through which Raft groups reach other nodes. `cluster::peers` implements it.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use throng_protocol::ids::NodeId;
+use throng_protocol::ids::{NodeId, ShardId};
+
+use super::Target;
 
 /// Why a Raft RPC got no response.
 #[derive(Debug)]
@@ -38,6 +38,6 @@ pub(crate) trait Transport: Clone + Send + Sync + 'static {
     /// Records that a node refused leadership because it is draining.
     fn note_draining(&self, node: NodeId);
 
-    /// The core nodes of the newest known map; only these may join a group.
-    fn cluster_nodes(&self) -> Arc<BTreeSet<NodeId>>;
+    /// The wanted members of a shard by the newest known map; only these may join its group.
+    fn target(&self, shard: ShardId) -> Target;
 }

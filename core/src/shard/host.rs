@@ -4,7 +4,7 @@
 //! and makes it visible, and [`run`](ShardHost::run) spawns its tasks. A booting node loads all replicas before it runs any, because
 //! the tasks assume that the set is complete. A running node calls [`start`](ShardHost::start) and [`stop`](ShardHost::stop).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -45,6 +45,8 @@ pub(crate) struct ShardHost {
     replicas: RwLock<BTreeMap<ShardId, Hosted>>,
     /// The shards whose replica could not be opened, with the reason.
     damaged: RwLock<BTreeMap<ShardId, String>>,
+    /// The shards whose replica was stopped on request, and stays so whatever the map says.
+    suspended: RwLock<BTreeSet<ShardId>>,
     /// Why this node's data must not be served, once that is known.
     halted: OnceLock<String>,
     /// Serialises starts, stops and the shutdown.
@@ -114,6 +116,7 @@ impl ShardHost {
             listener,
             replicas: RwLock::default(),
             damaged: RwLock::default(),
+            suspended: RwLock::default(),
             halted: OnceLock::new(),
             lifecycle: Mutex::default(),
             stop,
@@ -209,12 +212,39 @@ impl ShardHost {
         // The group first: a retired leader refuses every request, and its heartbeats would prevent a failover.
         hosted.replica.handle().shutdown().await;
         hosted.stop_tasks().await;
+        // One of the tasks may just have started the group.
+        hosted.replica.handle().shutdown().await;
         // The state machine's worker outlives the group by the entries in its queue. It must not write after a successor has opened.
         let mut applied = hosted.replica.watch_applied();
         while applied.changed().await.is_ok() {}
         self.replicas.write().remove(&shard);
         tracing::info!(%shard, "replica stopped");
         true
+    }
+
+    /// Like [`Self::stop`], until the replica is started on request.
+    pub async fn suspend(&self, shard: ShardId) -> bool {
+        if self.get(shard).is_some() {
+            self.suspended.write().insert(shard);
+        }
+        self.stop(shard).await
+    }
+
+    /// Whether a replica is neither suspended nor damaged.
+    pub fn should_start(&self, shard: ShardId) -> bool {
+        !self.suspended.read().contains(&shard) && !self.damaged.read().contains_key(&shard)
+    }
+
+    /// Deletes the data of a stopped replica.
+    pub async fn discard(&self, shard: ShardId, plane: Plane) -> std::io::Result<()> {
+        let _lifecycle = self.lifecycle.lock().await;
+        if self.get(shard).is_some() {
+            return Err(std::io::Error::other(StartError::Running));
+        }
+        self.store.discard(shard, plane).await?;
+        self.damaged.write().remove(&shard);
+        tracing::info!(%shard, "replica deleted");
+        Ok(())
     }
 
     /// Stops the tasks and then the Raft groups of all replicas, which stay visible for status queries.
@@ -285,6 +315,7 @@ impl ShardHost {
         };
         self.replicas.write().insert(id, hosted.clone());
         self.damaged.write().remove(&id);
+        self.suspended.write().remove(&id);
         if let Some(reason) = self.halted() {
             hosted.replica.halt(reason);
         }

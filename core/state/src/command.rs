@@ -23,7 +23,7 @@ use throng_protocol::model::Level;
 use throng_protocol::model::{
     AccessChange, ApiKey, AppKey, GrantClaims, GroupLimits, KeptChange, KeptQualities, Permissions, Retention,
 };
-use throng_protocol::placement::ClusterMap;
+use throng_protocol::placement::{ClusterMap, Placement};
 
 pub use notifications::{ChangeNotifySettings, SetNotifyDefault};
 pub use push::{AppPushChange, PushCommand};
@@ -68,6 +68,7 @@ impl Command {
                 SessionCommand::Read { .. } | SessionCommand::ReadAll { .. } | SessionCommand::Keep { .. },
             ) => Level::SECOND,
             Self::Digest | Self::Meta(MetaCommand::RecordBackup { .. }) => Level::THIRD,
+            Self::Meta(MetaCommand::PutPlacement { .. } | MetaCommand::NextGeneration { .. }) => Level::THIRD,
             Self::Session(SessionCommand::Forget(_)) => Level::THIRD,
             Self::Session(
                 SessionCommand::Device(_)
@@ -229,6 +230,21 @@ pub enum MetaCommand {
         app: AppId,
         /// The change.
         change: AppPushChange,
+    },
+    /// Like `PutMap`, and replaces the placement record too. Answer: `Done`.
+    PutPlacement {
+        /// The new map.
+        #[serde(with = "encoding::ClusterMap")]
+        map: ClusterMap,
+        /// Its placement record.
+        placement: Box<Placement>,
+    },
+    /// Issues the generation of a new replica's member id. Answer: `Generation`.
+    NextGeneration {
+        /// The replica's shard.
+        shard: ShardId,
+        /// The replica's node.
+        node: throng_protocol::ids::NodeId,
     },
 }
 

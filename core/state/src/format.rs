@@ -86,6 +86,8 @@ records! {
     LeaseHeadRecord: FIRST 1;
     LeaseRecord: FIRST 1;
     BackupRecord: THIRD 1;
+    PlacementRecord: THIRD 1;
+    GenerationRecord: THIRD 1;
     ErasuresRecord: THIRD 1;
     ErasureRecord: THIRD 1;
     ErasureJobRecord: THIRD 1;

@@ -26,6 +26,8 @@
 //! | 0x19 | meta       | name digest                  | `ErasureRecord`         | the last erasure under a name |
 //! | 0x1a | meta       | name digest, user number u64 | `ErasureJobRecord`      | unfinished erasures |
 //! | 0x1b | meta       | position u64                 | `ErasureNoticeRecord`   | notices of erasures for edges |
+//! | 0x1c | meta       |                              | `PlacementRecord`       | the replication factor, zones and moves |
+//! | 0x1d | meta       | nothing, or shard u32, node u64 | `GenerationRecord`   | the floor of all generations of replicas, or the last on a node |
 //! | 0x20 | management |                              | `NumberStockRecord`     | leased numbers not issued yet |
 //! | 0x21 | management | app, user                    | `UserRecord`            | the user directory |
 //! | 0x22 | management | app, group                   | `GroupRecord`           | groups |
@@ -166,8 +168,10 @@ const API_KEYS: u8 = 0x06;
 const APP_HISTORY: u8 = 0x0a;
 const LAST_BACKUP: u8 = 0x0c;
 const PAST_NODES: u8 = 0x0e;
+pub(crate) const PLACEMENT: u8 = 0x1c;
+pub(crate) const GENERATION: u8 = 0x1d;
 pub(crate) const NUMBER_STOCK: u8 = 0x20;
-const USER: u8 = 0x21;
+pub(crate) const USER: u8 = 0x21;
 pub(crate) const GROUP: u8 = 0x22;
 const MEMBER: u8 = 0x23;
 pub(crate) const CHANNEL: u8 = 0x24;
@@ -176,7 +180,7 @@ const LEDGER: u8 = 0x26;
 const GROUP_SHARD: u8 = 0x27;
 const ROLE: u8 = 0x28;
 const MEMBER_ROLES: u8 = 0x29;
-const LISTED: u8 = 0x2b;
+pub(crate) const LISTED: u8 = 0x2b;
 const USER_GROUP: u8 = 0x2c;
 const MEMBER_USER_GROUPS: u8 = 0x2d;
 const IN_USER_GROUP: u8 = 0x2e;
@@ -198,7 +202,7 @@ const QUOTES: u8 = 0x49;
 const QUOTED_BY: u8 = 0x4a;
 const RETAINED: u8 = 0x4b;
 const MENTION: u8 = 0x4e;
-const LET_IN: u8 = 0x4c;
+pub(crate) const LET_IN: u8 = 0x4c;
 const DOOMED_LOG: u8 = 0x4d;
 const BLOCK: u8 = 0x4f;
 const CLOCK: u8 = 0x50;
@@ -207,7 +211,7 @@ const SUMS: u8 = 0x52;
 const MENTIONING: u8 = 0x53;
 const UPGRADED: u8 = 0x54;
 const RECOUNT: u8 = 0x55;
-const DELETED_CHANNELS: u8 = 0x5c;
+pub(crate) const DELETED_CHANNELS: u8 = 0x5c;
 pub(crate) const OUTGOING: u8 = 0x60;
 pub(crate) const OUTBOX: u8 = 0x61;
 pub(crate) const INBOX: u8 = 0x62;

@@ -8,6 +8,7 @@ mod backup;
 mod bootstrap;
 mod erasure;
 mod lease;
+mod placement;
 mod push;
 mod rate_limits;
 mod settings;
@@ -22,6 +23,10 @@ pub(crate) fn apply(view: &dyn View, index: u64, command: &MetaCommand, effects:
     match command {
         MetaCommand::Bootstrap { map, cluster_key } => bootstrap::bootstrap(view, map, cluster_key, effects),
         MetaCommand::PutMap { map } => bootstrap::put_map(view, map, effects),
+        MetaCommand::PutPlacement { map, placement } => placement::put(view, map, placement, effects),
+        MetaCommand::NextGeneration { shard, node } => {
+            placement::next_generation(view, *shard, *node, effects)
+        }
         MetaCommand::PutApp { app, keys } => app::put_app(view, app, keys, effects),
         MetaCommand::ChangeApp { app, change } => app_change::apply(view, index, app, change, effects),
         MetaCommand::SetAppSettings { app, update } => settings::set(view, app, *update, effects),

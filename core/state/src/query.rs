@@ -62,7 +62,7 @@ pub use message::{
     versions,
 };
 pub(crate) use meta::app_history;
-pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms};
+pub use meta::{api_keys, app_keys, apps, cluster_keys, cluster_map, last_backup_ms, placement};
 pub use news::{UpdateRange, channel_update, is_fenced_since, losses_since};
 pub use notifications::{defaults_for, followers, group_defaults, group_settings, user_settings};
 pub use outbox::{

@@ -159,6 +159,8 @@ pub enum Reply {
         /// The outbox records of the last kick, by target; none if it removed nobody.
         sent: Vec<Outgoing>,
     },
+    /// To `NextGeneration`.
+    Generation(u64),
 }
 
 impl Reply {

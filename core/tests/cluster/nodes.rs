@@ -27,7 +27,7 @@ impl TestCluster {
         }
     }
 
-    async fn ask_nodes(&self, request: NodesRequest) -> NodesReply {
+    pub async fn ask_nodes(&self, request: NodesRequest) -> NodesReply {
         let answer = self
             .peer(PeerId::Admin)
             .ask(&Request::Node(NodeRequest::Nodes(request)))
@@ -38,7 +38,7 @@ impl TestCluster {
         }
     }
 
-    async fn change(&self, change: NodesChange, force: bool) -> Result<ClusterNodes, Hindrance> {
+    pub async fn change(&self, change: NodesChange, force: bool) -> Result<ClusterNodes, Hindrance> {
         let request = NodesRequest::Change {
             change,
             dry_run: false,
@@ -272,7 +272,7 @@ async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
     cluster.prepare_another();
     writer.know_all(&cluster);
     cluster.start_node(3).await;
-    // The replacement completes in all shards but one. A node that lacks a replica joins no shard, which holds it back at first.
+    // The replacement completes in all shards but one.
     let hall = writer.hall.shard;
     cluster.node(3).stop_replica(hall).await.unwrap();
     let (old, new) = (NodeId(2), cluster.new_node(3));
@@ -280,16 +280,7 @@ async fn a_cancelled_replacement_returns_all_votes_to_the_old_node() {
         .change(NodesChange::Replace { old, new }, false)
         .await
         .unwrap();
-    for place in [0, 2] {
-        cluster.node(place).stop_replica(hall).await.unwrap();
-    }
-    cluster.kill(3).await;
-    cluster.start_node(3).await;
     cluster.until_votes(3, |shards| shards - 1).await;
-    cluster.node(3).stop_replica(hall).await.unwrap();
-    for place in [0, 2] {
-        cluster.node(place).start_replica(hall).await.unwrap();
-    }
     cluster.until_votes(1, |_| 1).await;
     until("it asks to be kept running", || {
         says(&cluster, 1, "keep it running")
@@ -336,27 +327,25 @@ async fn a_drained_node_leads_nothing_until_it_is_started_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_new_node_with_other_shards_in_its_configuration_says_which_are_right() {
+async fn a_new_node_with_other_shards_in_its_configuration_takes_those_of_the_cluster() {
     let mut cluster = TestCluster::start().await;
     cluster.prepare_another();
     cluster.configs[3].shards.message = 3;
+    cluster.configs[3].shards.management = 1;
     cluster.start_node(3).await;
     let new = cluster.new_node(3);
-    cluster.change(NodesChange::Add(new), false).await.unwrap();
-    until("it says so", || {
-        says(&cluster, 3, "management = 2, message = 2 and session = 1")
+    cluster.change_and_wait(NodesChange::Add(new), false).await;
+    until("it has the cluster's shards", || {
+        let shards = cluster.node(3).status().shards.into_iter();
+        shards.map(|status| status.shard.0).eq([0, 1, 2, 101, 102, 201])
     })
     .await;
-    cluster.kill(3).await;
-    std::fs::remove_dir_all(cluster.closed_store(3).await).unwrap();
-    cluster.configs[3].shards.message = 2;
-    cluster.start_node(3).await;
     cluster.ready().await;
 }
 
 impl TestCluster {
     /// Settings of one more node, which knows all others; they do not know it.
-    fn prepare_another(&mut self) {
+    pub fn prepare_another(&mut self) {
         let id = self.configs.len() as u64 + 1;
         let config = self.config_of(id);
         let peers = self.configs.iter().map(|config| PeerConfig {

@@ -57,9 +57,13 @@ impl TestCluster {
 
     /// Settings of three nodes, none started.
     pub fn prepare() -> Self {
+        Self::prepare_nodes(3)
+    }
+
+    pub fn prepare_nodes(count: usize) -> Self {
         let folder = TempDir::new().unwrap();
         let ca = DevCa::open(&folder.path().join("ca")).unwrap();
-        let addresses = free_addresses(3);
+        let addresses = free_addresses(count);
         let peers: Vec<PeerConfig> = (1..)
             .zip(&addresses)
             .map(|(id, address)| PeerConfig {
@@ -101,7 +105,7 @@ impl TestCluster {
         Self {
             folder,
             configs,
-            nodes: vec![None, None, None],
+            nodes: (0..count).map(|_| None).collect(),
         }
     }
 

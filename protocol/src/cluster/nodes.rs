@@ -5,12 +5,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{NodeId, ShardId};
+use super::{ShardsChange, ShardsReport};
+use crate::encoding::Since;
+use crate::ids::{NodeId, Region, ShardId};
 
 /// What is asked with [`NodeRequest::Nodes`](super::NodeRequest::Nodes).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodesRequest {
-    /// Which groups the node's replicas know. Core nodes only.
+    /// Which groups the node's replicas know. Core nodes, and admins from wire 11 on.
     Look,
     /// The version of the map, confirmed by a quorum. For the leader of the meta shard. Core nodes only.
     MapVersion,
@@ -29,6 +31,31 @@ pub enum NodesRequest {
     },
     /// The addresses that the node knows, answered locally. Admin only.
     Directory,
+    /// The node's own map and placement record, without actual voters. It needs no quorum. Admin only.
+    Placement,
+    /// The placement of all shards, after an optional change. For the leader of the meta shard. Admin only.
+    Shards {
+        /// The change.
+        change: Option<ShardsChange>,
+        /// Returns the plan without committing it.
+        dry_run: bool,
+    },
+    /// Issues the generation of a new replica's member id. For the leader of the meta shard. Core nodes only.
+    NextGeneration {
+        /// The replica's shard.
+        shard: ShardId,
+        /// The replica's node.
+        node: NodeId,
+    },
+    /// Whether empty replicas may form a shard's Raft group. For the leader of the meta shard. Core nodes only.
+    MayForm(ShardId),
+    /// Whether a replica's removal is committed, so that its data may be deleted. For the shard's leader. Core nodes only.
+    MayDelete {
+        /// The replica's shard.
+        shard: ShardId,
+        /// The replica's node.
+        node: NodeId,
+    },
 }
 
 /// A change of which core nodes a cluster has.
@@ -67,10 +94,16 @@ pub enum NodesReply {
     Drained(Vec<ShardId>),
     /// To `Survey` and `Change`.
     Cluster(ClusterNodes),
-    /// To `Change`, of which nothing was done.
+    /// To `Change` and `Shards`, of which nothing was done.
     Hindered(Hindrance),
     /// To `Directory`.
     Directory(NodeDirectory),
+    /// To `Placement` and `Shards`.
+    Shards(Box<ShardsReport>),
+    /// To `NextGeneration`.
+    Generation(u64),
+    /// To `MayForm` and `MayDelete`.
+    Allowed(bool),
 }
 
 /// One core node's view of the cluster's addresses, for service discovery by operators' tools.
@@ -101,7 +134,7 @@ pub struct Hindrance {
 }
 
 /// The Raft groups of a core node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeGroups {
     /// Whether any of its replicas holds something.
     pub holds: bool,
@@ -109,6 +142,15 @@ pub struct NodeGroups {
     pub takes_part: bool,
     /// The groups that it takes part in, ascending by shard.
     pub groups: Vec<GroupMembers>,
+    /// The node's zone.
+    #[serde(with = "Since::<3>")]
+    pub zone: Option<Region>,
+    /// All shards of its map, including those that it does not hold.
+    #[serde(with = "Since::<3>")]
+    pub shards: Vec<ShardId>,
+    /// The new shards that it leads and that are ready to enter the map.
+    #[serde(with = "Since::<3>")]
+    pub formed: Vec<ShardId>,
 }
 
 /// Who has a vote in a shard's group, as a node knows it.
@@ -135,6 +177,9 @@ pub struct ClusterNodes {
     pub shards: u32,
     /// The nodes of the map, and others that have a vote yet; ascending.
     pub nodes: Vec<NodeStanding>,
+    /// The shards' placement; `None` while every node holds every shard. After a dry run it is the plan.
+    #[serde(with = "Since::<3>")]
+    pub placed: Option<Box<ShardsReport>>,
 }
 
 /// How a core node takes part.
@@ -158,6 +203,9 @@ impl ClusterNodes {
     /// The nodes whose part in the cluster is not yet what the map says.
     pub fn changing(&self) -> impl Iterator<Item = &NodeStanding> {
         self.nodes.iter().filter(|node| {
+            if let Some(placed) = &self.placed {
+                return !placed.is_in_place(node.node);
+            }
             let wanted = if node.address.is_some() { self.shards } else { 0 };
             node.votes != wanted
         })

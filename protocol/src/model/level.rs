@@ -54,6 +54,12 @@ impl Level {
         self.0 >= Self::THIRD.0
     }
 
+    /// Whether shards can be placed on a subset of the nodes, moved and added.
+    #[inline]
+    pub fn places_shards(self) -> bool {
+        self.0 >= Self::THIRD.0
+    }
+
     /// Whether clients can list a group's members.
     #[inline]
     pub fn lists_members(self) -> bool {

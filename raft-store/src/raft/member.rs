@@ -8,8 +8,8 @@ use throng_protocol::ids::NodeId;
 /// Bits of an id that are the node's.
 const NODE_BITS: u32 = 48;
 
-/// Lives that the disk of a node has at most before the cluster's map changes again.
-const LIVES_PER_MAP: u16 = 32;
+/// The lives of one generation: how often a replica's disk can be emptied.
+const LIVES_PER_GENERATION: u16 = 32;
 
 /// The largest number that a core node can have.
 pub const NODE_MAX: NodeId = NodeId((1 << NODE_BITS) - 1);
@@ -29,18 +29,19 @@ impl Member {
         Self { node, life: 0 }
     }
 
-    /// One of a node that is added to a cluster whose map has this version now. A node that was removed may come back, and must be
-    /// nobody who has promised something before; `None` after some two thousand changes of the map, when there are no numbers left.
-    pub fn added(node: NodeId, map_version: u64) -> Option<Self> {
-        let version = u16::try_from(map_version).ok()?;
-        let life = version.checked_mul(LIVES_PER_MAP)?;
+    /// The first member of a generation. A replica that returns to a node gets a new generation, so it is bound by no earlier promise.
+    /// `None` above generation 2,047.
+    pub fn added(node: NodeId, generation: u64) -> Option<Self> {
+        let life = u16::try_from(generation)
+            .ok()?
+            .checked_mul(LIVES_PER_GENERATION)?;
         Some(Self { node, life })
     }
 
     /// The next one, after the disk was emptied; `None` if that was too often since the node was added.
     pub fn next(self) -> Option<Self> {
         let life = self.life.checked_add(1)?;
-        (!life.is_multiple_of(LIVES_PER_MAP)).then_some(Self { life, ..self })
+        (!life.is_multiple_of(LIVES_PER_GENERATION)).then_some(Self { life, ..self })
     }
 
     /// The id by which Raft knows it.

@@ -262,3 +262,37 @@ async fn a_flipped_bit_in_the_state_stops_the_replica() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_interrupted_discard_leaves_a_complete_or_an_empty_replica() {
+    let commands = commands(20);
+    let log = entries(3, 1, &commands);
+    for batches in 0.. {
+        let dir = TempDir::new().unwrap();
+        let store = heed(dir.path());
+        {
+            let mut shard = shard(&store, dir.path()).await;
+            shard.log.save_vote(&Vote::new_committed(3, 2)).await.unwrap();
+            append(&mut shard.log, log.clone()).await.unwrap();
+            apply(&mut shard.state_machine, log.clone()).await.unwrap();
+        }
+        settled(&store).await;
+        let failing = NodeStore::in_memory(crate::support::FaultyStore::new(store.clone(), batches));
+        let is_done = failing.discard(SHARD, Plane::Meta).await.is_ok();
+        assert_eq!(
+            NodeStore::in_memory(store.clone()).holds(SHARD).unwrap(),
+            !is_done
+        );
+
+        let mut shard = shard(&store, dir.path()).await;
+        let kept = if batches == 0 { log.len() } else { 0 };
+        let vote = shard.log.get_log_reader().await.read_vote().await.unwrap();
+        assert_eq!(vote.is_some(), kept > 0);
+        assert_eq!(read_all(&mut shard).await, log[..kept]);
+        assert_eq!(dump(&shard.reader), model(&commands[..kept]));
+        if is_done {
+            assert_eq!(throng_raft_store::inspect::replicas(&*store).unwrap().len(), 0);
+            return;
+        }
+    }
+}

@@ -185,6 +185,18 @@ const ALLOWED: &[(&str, &str)] = &[
         "paces the script and the services of the scenario; the time is simulated",
     ),
     (
+        "tests/sim/src/scenario/scale_out/rounds.rs",
+        "creates channels at random moments; the time is simulated",
+    ),
+    (
+        "tests/sim/src/scenario/scale_out/traffic.rs",
+        "paces the clients of the scenario; the time is simulated",
+    ),
+    (
+        "tests/cluster/whole/gathered_backup.rs",
+        "polls before a deadline for the first kick of a replay, which prints no progress",
+    ),
+    (
         "tests/sim/src/setup.rs",
         "waits in simulated time before what was refused is asked for again",
     ),

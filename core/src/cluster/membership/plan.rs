@@ -6,7 +6,7 @@ use throng_protocol::cluster::{
     ClusterNodes, GroupMembers, Hindrance, NewNode, NodeGroups, NodeStanding, NodesChange,
 };
 use throng_protocol::ids::{NodeId, ShardId};
-use throng_protocol::placement::{ClusterMap, NodeInfo};
+use throng_protocol::placement::{ClusterMap, NodeInfo, Placement};
 use throng_raft_store::NODE_MAX;
 
 use crate::text::{NAMED_MAX, list};
@@ -15,6 +15,7 @@ use crate::text::{NAMED_MAX, list};
 #[derive(Debug, Clone)]
 pub(super) struct Survey {
     pub map: ClusterMap,
+    pub placement: Placement,
     pub nodes: BTreeMap<NodeId, Option<NodeGroups>>,
     /// The voters that the map no longer has, as far as their addresses are known.
     pub leaving: Vec<NodeInfo>,
@@ -33,7 +34,7 @@ pub(super) enum Candidate {
 /// The new map; `None` if the change is already in effect.
 type Planned = Result<Option<ClusterMap>, Hindrance>;
 
-fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
+pub(super) fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
     Hindrance {
         what: what.into(),
         next: next.into(),
@@ -44,7 +45,7 @@ fn hindrance(what: impl Into<String>, next: impl Into<String>) -> Hindrance {
 pub(super) fn concurrent_change() -> Hindrance {
     hindrance(
         "the membership was changed concurrently",
-        "check the result with `throng ctl node list`, and retry if the change is still needed",
+        "check the result with `throng ctl node list` or `throng ctl shards list`, and retry if the change is still needed",
     )
 }
 
@@ -60,17 +61,31 @@ fn failures_tolerated(nodes: usize) -> usize {
 
 impl Survey {
     /// What the leader of each shard says of its group.
-    fn groups(&self) -> BTreeMap<ShardId, &GroupMembers> {
+    pub(super) fn groups(&self) -> BTreeMap<ShardId, &GroupMembers> {
         let mut groups: BTreeMap<ShardId, &GroupMembers> = BTreeMap::new();
         let reported = self.nodes.values().flatten().flat_map(|node| &node.groups);
-        for group in reported.filter(|group| group.leads) {
+        for group in reported.filter(|group| group.leads && self.map.shard(group.shard).is_some()) {
             // One that was replaced may not know it yet.
             let known = groups.entry(group.shard).or_insert(group);
             if group.term > known.term {
                 *known = group;
             }
         }
+        // Without placed shards, the meta shard's quorum implies all others.
+        groups.retain(|_, group| self.placement.replicas.is_none() || self.has_quorum(group));
         groups
+    }
+
+    /// Whether a majority of a group's voters may be working. A leader that has lost its quorum does not step down.
+    fn has_quorum(&self, group: &GroupMembers) -> bool {
+        let has_replica =
+            |node: &NodeGroups| node.takes_part || node.groups.iter().any(|own| own.shard == group.shard);
+        let may_work = |node: &&NodeId| {
+            self.nodes
+                .get(node)
+                .is_none_or(|reported| reported.as_ref().is_some_and(has_replica))
+        };
+        group.voters.iter().filter(may_work).count() >= majority(group.voters.len())
     }
 
     /// All nodes that have a vote in some shard.
@@ -88,8 +103,8 @@ impl Survey {
         self.groups().len() == self.map.shards.len() && self.voters().all(|voter| voter != node)
     }
 
-    /// Nodes of the first release know no members but those that a group began with.
-    pub fn upgrade_unfinished(&self) -> Hindrance {
+    /// The obstacle to a feature that needs a higher cluster version.
+    pub fn upgrade_unfinished(&self, feature: &str) -> Hindrance {
         let dead = self.nodes.iter().filter(|(_, groups)| groups.is_none());
         let flags: Vec<String> = dead.map(|(node, _)| format!("--without-core {node}")).collect();
         let advice = match flags.is_empty() {
@@ -97,7 +112,7 @@ impl Survey {
             false => format!("; add `{}` to give up on dead nodes", flags.join(" ")),
         };
         hindrance(
-            "the last cluster upgrade is not finished, and older releases do not support membership changes",
+            format!("the last cluster upgrade is not finished, and older releases do not support {feature}"),
             format!("finish it with `throng ctl upgrade finish`{advice}"),
         )
     }
@@ -134,6 +149,7 @@ impl Survey {
             version: self.map.version,
             shards: u32::try_from(self.map.shards.len()).unwrap_or(u32::MAX),
             nodes: nodes.into_iter().map(standing).collect(),
+            placed: self.placement.replicas.map(|_| Box::new(self.shards_report())),
         }
     }
 
@@ -152,7 +168,7 @@ impl Survey {
         }
         self.check_settled(None)?;
         let silent = self.unavailable(&self.ids());
-        if !silent.is_empty() {
+        if !silent.is_empty() && self.placement.replicas.is_none() {
             return Err(hindrance(
                 format!(
                     "{} cannot vote now (unreachable or lacking data), and a majority is harder to reach with one more node",
@@ -178,7 +194,7 @@ impl Survey {
                 "name a new node, or remove the old one: `throng ctl node remove`",
             ));
         }
-        if self.is_joining(old) && self.voters().any(|voter| voter == new.node) {
+        if self.is_new(old) && self.voters().any(|voter| voter == new.node) {
             let stays = NodeInfo {
                 id: new.node,
                 address: new.address.clone(),
@@ -213,7 +229,7 @@ impl Survey {
         // With `force`, a dead predecessor leaves too.
         let replaced = replaced.filter(|info| answers(info) || !force);
         let is_addition = self.voters().all(|voter| self.map.has(voter));
-        if self.map.nodes.len() > 1 && self.is_joining(node) && (replaced.is_some() || is_addition) {
+        if self.map.nodes.len() > 1 && self.is_new(node) && (replaced.is_some() || is_addition) {
             return self.cancel(node, replaced);
         }
         let stay: Vec<NodeId> = self.ids().into_iter().filter(|id| *id != node).collect();
@@ -230,7 +246,7 @@ impl Survey {
             failures_tolerated(self.map.nodes.len()),
             failures_tolerated(stay.len()),
         );
-        if after == 0 && before > 0 && !force {
+        if after == 0 && before > 0 && !force && self.placement.replicas.is_none() {
             return Err(hindrance(
                 format!("with {} core nodes the cluster tolerates no failure", stay.len()),
                 "add a node first, or replace this one with `throng ctl node replace`; --force removes it anyway",
@@ -250,8 +266,27 @@ impl Survey {
     }
 
     /// Whether a node of the map lacks its vote in some shard.
-    fn is_joining(&self, node: NodeId) -> bool {
-        self.groups().values().any(|group| !group.voters.contains(&node))
+    pub(super) fn is_joining(&self, node: NodeId) -> bool {
+        let is_wanted = |shard| {
+            self.map
+                .shard(shard)
+                .is_some_and(|info| info.voters.contains(&node))
+        };
+        self.groups()
+            .values()
+            .any(|group| is_wanted(group.shard) && !group.voters.contains(&node))
+    }
+
+    /// Whether a node is still being added. An established node that is the target of a move is not.
+    fn is_new(&self, node: NodeId) -> bool {
+        let mut wanted = self
+            .map
+            .shards
+            .iter()
+            .filter(|shard| shard.voters.contains(&node));
+        self.is_joining(node)
+            && (self.placement.replicas.is_none()
+                || wanted.all(|shard| self.placement.is_incoming(shard.id, node)))
     }
 
     /// Whether a node that the map lacks may have been in it.
@@ -259,12 +294,12 @@ impl Survey {
         self.past.as_ref().is_none_or(|past| past.contains(&node)) || self.voters().any(|voter| voter == node)
     }
 
-    fn ids(&self) -> Vec<NodeId> {
+    pub(super) fn ids(&self) -> Vec<NodeId> {
         self.map.nodes.iter().map(|node| node.id).collect()
     }
 
     /// Those of `nodes` that cannot vote: they are unreachable, or do not have all their data yet.
-    fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+    pub(super) fn unavailable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let takes_part = |reported: &NodeGroups| reported.takes_part;
         let answers = |node: &NodeId| {
             self.nodes
@@ -275,7 +310,7 @@ impl Survey {
         nodes.iter().copied().filter(|node| !answers(node)).collect()
     }
 
-    fn unknown(&self, node: NodeId) -> Hindrance {
+    pub(super) fn unknown(&self, node: NodeId) -> Hindrance {
         hindrance(
             format!("the cluster has no core-{node}, only {}", named(&self.ids())),
             "name one of these",
@@ -283,7 +318,7 @@ impl Survey {
     }
 
     /// Checks that every Raft group matches the map, ignoring a pending change of the node `except`.
-    fn check_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
+    pub(super) fn check_settled(&self, except: Option<NodeId>) -> Result<(), Hindrance> {
         let report = self.report();
         let groups = self.groups();
         let leaderless: Vec<ShardId> = self
@@ -303,6 +338,10 @@ impl Survey {
                 ),
                 "wait a moment; if this persists, run `throng ctl status` for advice",
             ));
+        }
+        self.check_shards_settled(except)?;
+        if self.placement.replicas.is_some() {
+            return Ok(());
         }
         // Where one was to come in the place of another and did not, that one still has its votes.
         let never_came = report
@@ -343,8 +382,16 @@ impl Survey {
         }
     }
 
-    /// Checks that a majority of `nodes` is available.
+    /// Checks the quorum of shards that are on all `nodes`. Placed shards are checked one by one, with their plan.
     fn check_quorum(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
+        match self.placement.replicas {
+            Some(_) => Ok(()),
+            None => self.check_majority(nodes),
+        }
+    }
+
+    /// Checks that a majority of `nodes` is available.
+    pub(super) fn check_majority(&self, nodes: &[NodeId]) -> Result<(), Hindrance> {
         let silent = self.unavailable(nodes);
         let (answer, needed) = (nodes.len() - silent.len(), majority(nodes.len()));
         if answer >= needed {
@@ -393,7 +440,7 @@ fn check_candidate(new: &NewNode, candidate: &Candidate) -> Result<(), Hindrance
     }
 }
 
-fn named(nodes: &[NodeId]) -> String {
+pub(super) fn named(nodes: &[NodeId]) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("core-{node}")).collect();
     list(&names, NAMED_MAX)
 }
@@ -428,6 +475,7 @@ mod tests {
             takes_part: true,
             holds: !voters.is_empty(),
             groups: [0, 1, 101].map(group).into(),
+            ..NodeGroups::default()
         }
     }
 
@@ -446,6 +494,7 @@ mod tests {
                 .map(info)
                 .collect(),
             past: Some(vec![NodeId(7)]),
+            placement: Placement::default(),
         }
     }
 
@@ -455,6 +504,27 @@ mod tests {
 
     fn ids(map: &ClusterMap) -> Vec<u64> {
         map.nodes.iter().map(|node| node.id.0).collect()
+    }
+
+    #[test]
+    fn removing_the_dead_target_of_a_move_does_not_bring_its_source_back() {
+        // Node 6 is leaving, and its replica of shard 101 is to go to node 4.
+        let mut seen = seen(&[1, 2, 3, 4], &[1, 2, 6], &[4]);
+        seen.placement.replicas = Some(3);
+        seen.placement
+            .moving
+            .insert(ShardId(101), [1, 2, 6].map(NodeId).into());
+        let map = seen.plan(&NodesChange::Remove(NodeId(4)), &new(), false);
+        assert_eq!(ids(&map.unwrap().unwrap()), [1, 2, 3]);
+    }
+
+    #[test]
+    fn a_placed_shard_without_a_quorum_has_no_leader() {
+        for (silent, led) in [(&[2][..], 3), (&[2, 3], 0)] {
+            let mut seen = seen(&[1, 2, 3, 4], &[1, 2, 3], silent);
+            seen.placement.replicas = Some(3);
+            assert_eq!(seen.shards_report().voters.len(), led);
+        }
     }
 
     #[test]

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use throng_protocol::cluster::{MetaRequest, Reply, Request};
+use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, META_SHARD};
 use tokio::time::sleep;
 
+use super::leader_call::newest_version;
 use crate::cluster::Cluster;
 use crate::cluster::map::ClusterState;
-use crate::cluster::placement::evacuate;
+use crate::cluster::placement::{evacuate, transfer_leadership};
 use crate::limits::{CALL_ATTEMPT_TIMEOUT, RECONCILE_PAUSE, REMOVAL_CHECK_INTERVAL};
+use crate::raft::Transport as _;
 use crate::shard::replica::Replica;
 
-/// Whenever this node leads a shard, takes nodes out of its group that the map has no more. If that is this node itself, another one
-/// leads first.
+/// Whenever this node leads a shard, removes the members that the map no longer has. If this node is one, it transfers leadership first.
 pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
     let (mut metadata, mut leadership) = (cluster.metadata.subscribe(), replica.handle().watch_leadership());
     loop {
@@ -24,6 +26,8 @@ pub(crate) async fn follow(cluster: Arc<Cluster>, replica: Arc<Replica>) {
             changed = metadata.changed() => if changed.is_err() { return },
             changed = leadership.changed() => if changed.is_err() { return },
             () = sleep(RECONCILE_PAUSE), if !is_done => {}
+            // A join request that was checked against the previous map may still add a learner.
+            () = sleep(REMOVAL_CHECK_INTERVAL), if leads => {}
         }
     }
 }
@@ -34,23 +38,51 @@ async fn step(cluster: &Cluster, replica: &Replica) -> bool {
         evacuate(cluster, replica).await;
         return false;
     }
-    if !replica.handle().has_others_than(&cluster.peers.members()) {
+    let (me, shard) = (cluster.id(), replica.shard());
+    let target = || cluster.peers.target(shard);
+    // A forming shard is not in the map yet.
+    if target().voters.is_empty()
+        || (!replica.handle().exceeds(&target()) && planned_leader(cluster, shard).is_none())
+    {
         return true;
     }
-    // This node may have missed that one of them was added. It goes by the map that it has after the answer: the one before may be older.
-    let newest = super::newest_version(cluster).await;
-    let state = cluster.metadata.current();
-    let Some(state) = state.filter(|state| Some(state.map.version) == newest) else {
+    // This node may have missed a map. It goes by the one that it has after the answer: the one before may be older.
+    let newest = newest_version(cluster, None).await;
+    if cluster.metadata.current().map(|state| state.map.version) != newest {
         return false;
+    }
+    let target = target();
+    // After an undone move, a wanted leader may be a learner.
+    let result = if !cluster.voters_of(replica).contains(&me) {
+        transfer_to_any(cluster, replica, cluster.voters_of(replica)).await
+    } else if replica.handle().exceeds(&target) {
+        replica.handle().shrink(&target).await
+    } else {
+        transfer_to_any(cluster, replica, Vec::from_iter(planned_leader(cluster, shard))).await
     };
-    let members = state.map.nodes.iter().map(|node| node.id).collect();
-    match replica.handle().remove_departed(&members).await {
-        Ok(is_done) => is_done,
-        Err(reason) => {
-            tracing::debug!(shard = %replica.shard(), reason, "the shard's membership does not match the map yet");
-            false
+    if let Err(reason) = result {
+        tracing::debug!(%shard, reason, "the shard's membership does not match the map yet");
+    }
+    false
+}
+
+/// The other node that a change in progress wants to lead a shard. `leaders.prefer` overrides the plan.
+fn planned_leader(cluster: &Cluster, shard: ShardId) -> Option<NodeId> {
+    let state = cluster.metadata.current()?;
+    let leader = *state.map.shard(shard)?.voters.first()?;
+    let applies = state.placement.moving.contains_key(&shard) && cluster.placement.prefer.is_empty();
+    (applies && leader != cluster.id()).then_some(leader)
+}
+
+async fn transfer_to_any(cluster: &Cluster, replica: &Replica, nodes: Vec<NodeId>) -> Result<(), String> {
+    let mut result = Err("no other voter stays".to_owned());
+    for node in nodes {
+        result = transfer_leadership(cluster, replica, node).await;
+        if result.is_ok() {
+            break;
         }
     }
+    result
 }
 
 /// Notices that this node was removed, also while it did not run: then its own replica of the meta shard never hears of it, and the
@@ -88,9 +120,7 @@ async fn has_no_vote(cluster: &Cluster) -> bool {
     let Some(state) = cluster.metadata.current() else {
         return false;
     };
-    super::survey(cluster, state.map.clone())
-        .await
-        .is_without(cluster.id())
+    super::survey(cluster, &state).await.is_without(cluster.id())
 }
 
 /// Adopts a newer map that removes this node, or that restores it after a cancelled replacement.

@@ -1,4 +1,4 @@
-//! Regaining votes after a cancelled replacement.
+//! Regaining votes after a cancelled replacement or move, and the promotion of a learner of the meta shard.
 //!
 //! The old node is in the map again, but some shards have already removed it. Its logs and votes are intact, so it joins these groups
 //! under its old member id, as a learner first. It may have missed both maps, and therefore goes by the silence of a shard's leader.
@@ -6,48 +6,47 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use throng_protocol::ids::NodeId;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use crate::cluster::{Cluster, join};
 use crate::limits::{JOIN_RETRY_PAUSE, VOTE_CHECK_INTERVAL};
+use crate::raft::Transport as _;
 use crate::shard::replica::Replica;
 
 /// Requests a vote, until dropped, in each shard that seems to have removed this node although it is a member.
 pub(crate) async fn regain_votes(cluster: Arc<Cluster>) {
-    let mut is_joining = false;
+    let (mut metadata, mut is_joining) = (cluster.metadata.subscribe(), false);
     loop {
-        sleep(if is_joining {
+        let pause = if is_joining {
             JOIN_RETRY_PAUSE
         } else {
             VOTE_CHECK_INTERVAL
-        })
-        .await;
+        };
+        let _ = timeout(pause, metadata.changed()).await;
         is_joining = false;
         if cluster.is_removed() || !cluster.level().allows_reconfiguration() {
             continue;
         }
-        let mut peers: Vec<NodeId> = cluster.others().into_iter().collect();
-        peers.retain(|node| cluster.peers.is_alive(*node, cluster.peer_timeout));
         let replicas: Vec<Arc<Replica>> = cluster.replicas().collect();
-        let steps: Vec<_> = replicas
-            .iter()
-            .map(|replica| step(&cluster, replica, &peers))
-            .collect();
+        let steps: Vec<_> = replicas.iter().map(|replica| step(&cluster, replica)).collect();
         is_joining = join_all(steps).await.contains(&true);
     }
 }
 
 /// Takes one step towards a missing vote. Returns whether the leader expects another.
-async fn step(cluster: &Cluster, replica: &Replica, peers: &[NodeId]) -> bool {
+async fn step(cluster: &Cluster, replica: &Replica) -> bool {
     let handle = replica.handle();
     let (Some(member), Some(group)) = (handle.member(), handle.members()) else {
         return false;
     };
-    let seems_removed = handle.is_leader_silent() || !group.voters.contains(&cluster.id());
+    let (me, target) = (cluster.id(), cluster.peers.target(replica.shard()));
+    let lacks_vote = target.voters.contains(&me) && !group.voters.contains(&me);
+    let seems_removed = lacks_vote || (target.contains(me) && handle.is_leader_silent());
     if !seems_removed || group.leads || handle.wait_reason().is_some() || replica.failure().is_some() {
         return false;
     }
-    let answer = join::request_join(cluster, replica, peers, Some(member.life)).await;
-    matches!(answer, Ok((_, false)))
+    let mut peers = join::peers_of(cluster, replica);
+    peers.retain(|node| cluster.peers.is_alive(*node, cluster.peer_timeout));
+    let answer = join::request_join(cluster, replica, &peers, Some(member.life)).await;
+    lacks_vote || matches!(answer, Ok((_, false)))
 }

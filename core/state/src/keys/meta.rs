@@ -30,6 +30,21 @@ pub fn app(app: &AppId) -> Key {
     Parts::new(APP).name(app.as_str()).done()
 }
 
+/// The placement record.
+pub fn placement() -> Key {
+    Parts::new(PLACEMENT).done()
+}
+
+/// The floor of all generations of replicas.
+pub fn generation_floor() -> Key {
+    Parts::new(GENERATION).done()
+}
+
+/// The last generation of a shard's replicas on a node.
+pub fn generation(shard: ShardId, node: throng_protocol::ids::NodeId) -> Key {
+    Parts::new(GENERATION).u32(shard.0).u64(node.0).done()
+}
+
 /// The last completed backup.
 pub fn last_backup() -> Key {
     Parts::new(LAST_BACKUP).done()

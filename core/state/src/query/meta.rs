@@ -3,11 +3,12 @@
 use throng_protocol::cluster::AppSummary;
 use throng_protocol::ids::AppId;
 use throng_protocol::model::{ApiKey, AppKey};
-use throng_protocol::placement::ClusterMap;
+use throng_protocol::placement::{ClusterMap, Placement};
 
 use crate::command::ClusterKey;
 use crate::record::{
-    ApiKeysRecord, AppHistoryRecord, AppRecord, BackupRecord, ClusterKeyRecord, MapRecord, Record, read,
+    ApiKeysRecord, AppHistoryRecord, AppRecord, BackupRecord, ClusterKeyRecord, MapRecord, PlacementRecord,
+    Record, read,
 };
 use crate::{ApplyError, View, keys};
 
@@ -17,6 +18,12 @@ const CLUSTER_KEYS_MAX: usize = 64;
 /// The cluster's map; `None` before it was bootstrapped.
 pub fn cluster_map(view: &dyn View) -> Result<Option<ClusterMap>, ApplyError> {
     Ok(read::<MapRecord>(view, &keys::map())?.map(|record| record.map))
+}
+
+/// The placement record of the current map.
+pub fn placement(view: &dyn View) -> Result<Placement, ApplyError> {
+    let record = read::<PlacementRecord>(view, &keys::placement())?;
+    Ok(record.map(|record| record.placement).unwrap_or_default())
 }
 
 /// When the last backup was completed, in Unix milliseconds; `None` if none was recorded.

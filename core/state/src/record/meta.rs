@@ -74,3 +74,17 @@ pub struct LeaseRecord {
     /// The range.
     pub range: NumberRange,
 }
+
+/// Meta: the placement of shards.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlacementRecord {
+    /// The placement.
+    pub placement: throng_protocol::placement::Placement,
+}
+
+/// Meta: a counter from which new replicas derive their Raft member ids.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GenerationRecord {
+    /// The last generation that may be in use.
+    pub last: u64,
+}

@@ -1,0 +1,299 @@
+//! The preconditions of a change of shards: returns the new map and placement record, or the obstacle and its remedy. Pure.
+
+use std::collections::BTreeMap;
+
+use throng_protocol::cluster::{GroupMembers, Hindrance, ShardsChange, ShardsReport};
+use throng_protocol::ids::{NodeId, Region, ShardId};
+use throng_protocol::placement::{ClusterMap, Plane, SHARDS_PER_PLANE_MAX, ShardInfo, rendezvous};
+
+use super::plan::{Survey, hindrance, named};
+use crate::cluster::planner::Planner;
+use crate::limits::REPLICAS_MIN;
+use crate::text::{NAMED_MAX, list};
+
+type Checked = Result<(), Hindrance>;
+
+/// Whether two lists of distinct nodes are equal apart from their order.
+pub(super) fn same_nodes(one: &[NodeId], other: &[NodeId]) -> bool {
+    one.len() == other.len() && one.iter().all(|node| other.contains(node))
+}
+
+impl Survey {
+    /// The current placement of all shards.
+    pub fn shards_report(&self) -> ShardsReport {
+        let leads = |node: &NodeId, group: &GroupMembers| matches!(self.nodes.get(node), Some(Some(reported)) if reported.groups.contains(group));
+        let voters = self.groups().into_iter().map(|(shard, group)| {
+            let mut voters = group.voters.clone();
+            voters.sort_by_key(|node| !leads(node, group));
+            (shard, voters)
+        });
+        ShardsReport {
+            map: self.map.clone(),
+            placement: self.placement.clone(),
+            voters: voters.collect(),
+        }
+    }
+
+    /// The placement after a change. Its map keeps the version if the change is already in effect.
+    pub fn plan_shards(&self, change: &ShardsChange) -> Result<ShardsReport, Hindrance> {
+        let mut plan = self.shards_report();
+        match *change {
+            ShardsChange::Balance { replicas } => self.balance(&mut plan, replicas)?,
+            ShardsChange::Move { shard, from, to } => self.move_replica(&mut plan, shard, from, to)?,
+            ShardsChange::Add { total } => self.add_shards(&mut plan, total)?,
+            ShardsChange::SetClosed { shard, closed } => self.set_closed(&mut plan, shard, closed)?,
+        }
+        if plan.map != self.map || plan.placement != self.placement {
+            plan.map.version += 1;
+        }
+        Ok(plan)
+    }
+
+    /// The placement on the nodes of `map`, after a membership change.
+    pub fn plan_nodes(&self, map: ClusterMap, replicas: u32) -> Result<ShardsReport, Hindrance> {
+        let mut plan = ShardsReport {
+            map,
+            ..self.shards_report()
+        };
+        self.replan(&mut plan, replicas)?;
+        Ok(plan)
+    }
+
+    fn balance(&self, plan: &mut ShardsReport, replicas: Option<u32>) -> Checked {
+        let replicas = replicas.or(self.placement.replicas).ok_or_else(not_balanced)?;
+        if replicas < REPLICAS_MIN {
+            return Err(hindrance(
+                format!("a shard with fewer than {REPLICAS_MIN} replicas tolerates no failure"),
+                "use --replicas 3 or --replicas 5",
+            ));
+        }
+        if self.placement.is_changing()
+            && self.placement.replicas == Some(replicas)
+            && self.is_balanced(replicas)
+        {
+            // A retry of the change in progress.
+            return Ok(());
+        }
+        self.check_settled(None)?;
+        self.check_available(&self.ids())?;
+        self.replan(plan, replicas)
+    }
+
+    fn is_balanced(&self, replicas: u32) -> bool {
+        let planned = self.run_planner(&self.map, replicas, &self.map.shards, &[]);
+        planned.is_ok_and(|planned| planned == self.map.shards)
+    }
+
+    /// Plans all shards from their actual voters and leaders.
+    fn replan(&self, plan: &mut ShardsReport, replicas: u32) -> Checked {
+        let actual = plan.map.shards.iter().map(|shard| ShardInfo {
+            voters: plan.voters.get(&shard.id).cloned().unwrap_or_default(),
+            ..shard.clone()
+        });
+        let actual: Vec<ShardInfo> = actual.collect();
+        plan.map.shards = self.run_planner(&plan.map, replicas, &actual, &[])?;
+        plan.placement.replicas = Some(replicas);
+        plan.placement.zones = self.zones(&plan.map);
+        plan.placement.moving.clear();
+        for (before, after) in actual.into_iter().zip(&plan.map.shards) {
+            if !same_nodes(&before.voters, &after.voters) || before.voters.first() != after.voters.first() {
+                self.check_majority(&after.voters)?;
+                plan.placement.moving.insert(before.id, before.voters);
+            }
+        }
+        Ok(())
+    }
+
+    fn run_planner(
+        &self,
+        map: &ClusterMap,
+        replicas: u32,
+        shards: &[ShardInfo],
+        fixed: &[ShardInfo],
+    ) -> Result<Vec<ShardInfo>, Hindrance> {
+        let nodes: Vec<NodeId> = map.nodes.iter().map(|node| node.id).collect();
+        if nodes.len() < replicas as usize {
+            return Err(hindrance(
+                format!(
+                    "{replicas} replicas need {replicas} core nodes, but the cluster would have {}",
+                    nodes.len()
+                ),
+                "add core nodes first: `throng ctl node add`",
+            ));
+        }
+        let unavailable = self.unavailable(&nodes);
+        let planner = Planner {
+            nodes: &nodes,
+            zones: &self.zones(map),
+            unavailable: &unavailable.iter().copied().collect(),
+            replicas: replicas as usize,
+        };
+        planner
+            .plan(shards, fixed)
+            .ok_or_else(|| not_available(&unavailable))
+    }
+
+    /// The zones that the nodes of a map report; for an unreachable node, its last known zone.
+    fn zones(&self, map: &ClusterMap) -> BTreeMap<NodeId, Region> {
+        let zone = |node: NodeId| match self.nodes.get(&node) {
+            Some(Some(reported)) => reported.zone.clone(),
+            _ => self.placement.zones.get(&node).cloned(),
+        };
+        map.nodes
+            .iter()
+            .filter_map(|node| Some((node.id, zone(node.id)?)))
+            .collect()
+    }
+
+    fn move_replica(&self, plan: &mut ShardsReport, shard: ShardId, from: NodeId, to: NodeId) -> Checked {
+        self.placement.replicas.ok_or_else(not_balanced)?;
+        if let Some(node) = [from, to].into_iter().find(|node| !self.map.has(*node)) {
+            return Err(self.unknown(node));
+        }
+        let info = plan.map.shards.iter_mut().find(|info| info.id == shard);
+        let voters = &mut info.ok_or_else(|| unknown_shard("shard", shard))?.voters;
+        match (voters.iter().position(|node| *node == from), voters.contains(&to)) {
+            (Some(index), false) => voters[index] = to,
+            (None, true) => return Ok(()),
+            _ => {
+                return Err(hindrance(
+                    format!("shard {shard} is on {}", named(voters)),
+                    "move it from one of these nodes to a node that is not among them",
+                ));
+            }
+        }
+        let Some(actual) = plan.voters.get(&shard) else {
+            return Err(hindrance(
+                format!("shard {shard} has no leader with a quorum"),
+                "wait a moment; if this persists, run `throng ctl status` for advice",
+            ));
+        };
+        // Only the unfinished move itself can be redirected or undone.
+        if actual.contains(&from) && voters.iter().any(|node| *node != to && !actual.contains(node)) {
+            return Err(still_moving(&[shard]));
+        }
+        if !actual.contains(&to) {
+            self.check_available(&[to])?;
+        }
+        self.check_majority(voters)?;
+        // A leader that stays keeps leading, and an unavailable node is the last choice.
+        let unavailable = self.unavailable(voters);
+        voters.sort_by_key(|node| (Some(node) != actual.first(), unavailable.contains(node)));
+        plan.placement.moving.insert(shard, actual.clone());
+        Ok(())
+    }
+
+    fn add_shards(&self, plan: &mut ShardsReport, total: u32) -> Checked {
+        let existing = self.message_shards().count() + self.placement.forming.len();
+        let missing = total.saturating_sub(u32::try_from(existing).unwrap_or(u32::MAX));
+        if missing == 0 {
+            return Ok(());
+        }
+        let last = self.message_shards().chain(self.placement.last_added).max();
+        let last = last.map_or(SHARDS_PER_PLANE_MAX, |shard| shard.0);
+        let room = (2 * SHARDS_PER_PLANE_MAX).saturating_sub(last);
+        if missing > room {
+            return Err(hindrance(
+                format!("a cluster has ids for {SHARDS_PER_PLANE_MAX} message shards, and {room} are left"),
+                "add fewer",
+            ));
+        }
+        let nodes = self.ids();
+        self.check_settled(None)?;
+        self.check_available(&nodes)?;
+        let everywhere = |id| ShardInfo {
+            id,
+            plane: Plane::Message,
+            voters: rendezvous(id, &nodes, nodes.len()),
+        };
+        let mut added: Vec<ShardInfo> = (last + 1..=last + missing).map(ShardId).map(everywhere).collect();
+        if let Some(replicas) = self.placement.replicas {
+            added = self.run_planner(&self.map, replicas, &added, &self.map.shards)?;
+        }
+        plan.placement.forming = added.into_iter().map(|shard| (shard.id, shard.voters)).collect();
+        plan.placement.last_added = Some(ShardId(last + missing));
+        Ok(())
+    }
+
+    fn set_closed(&self, plan: &mut ShardsReport, shard: ShardId, is_closed: bool) -> Checked {
+        if self.message_shards().all(|known| known != shard) {
+            return Err(unknown_shard("message shard", shard));
+        }
+        let closed = &mut plan.placement.closed;
+        match is_closed {
+            true => closed.insert(shard),
+            false => closed.remove(&shard),
+        };
+        if self.message_shards().all(|known| closed.contains(&known)) {
+            return Err(hindrance(
+                format!("shard {shard} is the last open message shard, and new channels need one"),
+                "add or open another one first: `throng ctl shards add --message 1`",
+            ));
+        }
+        Ok(())
+    }
+
+    fn message_shards(&self) -> impl Iterator<Item = ShardId> {
+        let shards = self
+            .map
+            .shards
+            .iter()
+            .filter(|shard| shard.plane == Plane::Message);
+        shards.map(|shard| shard.id)
+    }
+
+    /// Checks that no shard is being added or moved. A node that holds moves up, `except`, can be taken out meanwhile.
+    pub(super) fn check_shards_settled(&self, except: Option<NodeId>) -> Checked {
+        if !self.placement.forming.is_empty() {
+            return Err(hindrance(
+                "shards are being added",
+                "wait for that change to complete: `throng ctl shards list` shows its progress",
+            ));
+        }
+        let holds_up = |node: NodeId| self.is_joining(node) || !self.unavailable(&[node]).is_empty();
+        let moving: Vec<ShardId> = self.placement.moving.keys().copied().collect();
+        match moving.is_empty() || except.is_some_and(holds_up) {
+            true => Ok(()),
+            false => Err(still_moving(&moving)),
+        }
+    }
+
+    fn check_available(&self, nodes: &[NodeId]) -> Checked {
+        match self.unavailable(nodes).as_slice() {
+            [] => Ok(()),
+            unavailable => Err(not_available(unavailable)),
+        }
+    }
+}
+
+fn not_balanced() -> Hindrance {
+    hindrance(
+        "every core node holds every shard, because no replication factor was chosen yet",
+        "choose one with `throng ctl shards balance --replicas 3`",
+    )
+}
+
+fn not_available(nodes: &[NodeId]) -> Hindrance {
+    hindrance(
+        format!(
+            "{} cannot take replicas now (unreachable or lacking data)",
+            named(nodes)
+        ),
+        "wait until `throng ctl node list` shows every node as ready; replace or remove a dead one",
+    )
+}
+
+fn unknown_shard(kind: &str, shard: ShardId) -> Hindrance {
+    hindrance(
+        format!("the cluster has no {kind} {shard}"),
+        "`throng ctl shards list` shows the shards",
+    )
+}
+
+fn still_moving(shards: &[ShardId]) -> Hindrance {
+    hindrance(
+        format!("shards are still moving ({})", list(shards, NAMED_MAX)),
+        "wait for that change to complete: `throng ctl shards list` shows its progress. If a target node is dead, move its replica \
+         elsewhere, or replace the node",
+    )
+}

@@ -1,0 +1,168 @@
+//! The meta leader's part in changes of shards: it commits an operator's plan, and records when each shard has followed it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use throng_protocol::cluster::{NodesReply, Refusal, ShardsChange, ShardsReport};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::{META_SHARD, Plane, ShardInfo};
+use throng_state::Reply;
+use throng_state::command::{Command, MetaCommand};
+use tokio::time::{Instant, sleep};
+
+use super::plan::{Survey, concurrent_change};
+use super::shard_plan::same_nodes;
+use super::{commit, confirmed_state, survey};
+use crate::cluster::Cluster;
+use crate::limits::{FORMING_TIMEOUT, PLANNED_LEADER_TIMEOUT, RECONCILE_PAUSE};
+use crate::refusal::unexpected;
+use crate::shard::replica::Replica;
+use crate::shard::while_leading;
+
+/// How often a change is planned. The completion of any other move is a new map too.
+const PLAN_ATTEMPTS: usize = 3;
+
+/// Reports the placement, after committing a change if its preconditions hold.
+pub(super) async fn change(
+    cluster: &Cluster,
+    change: Option<ShardsChange>,
+    dry_run: bool,
+) -> Result<NodesReply, Refusal> {
+    for _ in 0..PLAN_ATTEMPTS {
+        if let Some(reply) = attempt(cluster, change.as_ref(), dry_run).await? {
+            return Ok(reply);
+        }
+    }
+    Ok(NodesReply::Hindered(concurrent_change()))
+}
+
+/// `None` if another map was committed during the survey.
+async fn attempt(
+    cluster: &Cluster,
+    change: Option<&ShardsChange>,
+    dry_run: bool,
+) -> Result<Option<NodesReply>, Refusal> {
+    let state = confirmed_state(cluster).await?;
+    let seen = survey(cluster, &state).await;
+    let plan = match change {
+        None => Ok(seen.shards_report()),
+        Some(_) if !state.level.places_shards() => Err(seen.upgrade_unfinished("placing shards")),
+        Some(change) => seen.plan_shards(change),
+    };
+    let plan = match plan {
+        Ok(plan) => plan,
+        Err(hindrance) => return Ok(Some(NodesReply::Hindered(hindrance))),
+    };
+    let version = plan.map.version;
+    if !dry_run && version != seen.map.version {
+        if !commit(cluster, command(&plan)).await? {
+            return Ok(None);
+        }
+        tracing::info!(
+            ?change,
+            version,
+            "an operator has changed the placement of shards"
+        );
+    }
+    Ok(Some(NodesReply::Shards(Box::new(plan))))
+}
+
+/// The command that puts a plan into effect.
+pub(super) fn command(plan: &ShardsReport) -> MetaCommand {
+    MetaCommand::PutPlacement {
+        map: plan.map.clone(),
+        placement: Box::new(plan.placement.clone()),
+    }
+}
+
+/// Issues the generation of a new replica's member id.
+pub(super) async fn next_generation(cluster: &Cluster, shard: ShardId, node: NodeId) -> Result<u64, Refusal> {
+    // Confirmed first, so that retries without a quorum use up no generations.
+    let state = confirmed_state(cluster).await?;
+    if !state.level.places_shards() {
+        return Ok(state.map.version);
+    }
+    let command = Command::Meta(MetaCommand::NextGeneration { shard, node });
+    match cluster.replica(META_SHARD)?.propose(command).await? {
+        Reply::Generation(generation) => Ok(generation),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Records the progress of changes whenever this node leads the meta shard.
+pub(crate) async fn complete_changes(cluster: Arc<Cluster>, meta: Arc<Replica>) {
+    while_leading(meta.handle().watch_leadership(), || lead(&cluster)).await;
+}
+
+async fn lead(cluster: &Cluster) {
+    let mut metadata = cluster.metadata.subscribe();
+    let mut waiting = BTreeMap::new();
+    loop {
+        let changing =
+            metadata.wait_for(|state| state.as_ref().is_some_and(|state| state.placement.is_changing()));
+        if changing.await.is_err() {
+            return;
+        }
+        sleep(RECONCILE_PAUSE).await;
+        let Ok(state) = confirmed_state(cluster).await else {
+            continue;
+        };
+        let seen = survey(cluster, &state).await;
+        let plan = progress(&seen, &mut waiting, cluster.placement.prefer.is_empty());
+        if plan.placement != seen.placement
+            && let Err(refusal) = commit(cluster, command(&plan)).await
+        {
+            tracing::debug!(
+                ?refusal,
+                "the progress of shard changes was not recorded; retrying"
+            );
+        }
+    }
+}
+
+/// The next map: without the moves that are complete, and with the shards that are formed. `waiting` has the time since which a
+/// shard has been forming, or has lacked only its planned leader.
+fn progress(seen: &Survey, waiting: &mut BTreeMap<ShardId, Instant>, awaits_leaders: bool) -> ShardsReport {
+    let before = std::mem::take(waiting);
+    let mut keeps_waiting = |shard: ShardId, limit| {
+        let since = before.get(&shard).copied().unwrap_or_else(Instant::now);
+        let is_in_time = since.elapsed() < limit;
+        waiting.extend(is_in_time.then_some((shard, since)));
+        is_in_time
+    };
+    let (mut plan, groups) = (seen.shards_report(), seen.groups());
+    plan.map.version += 1;
+    for wanted in &seen.map.shards {
+        let shard = wanted.id;
+        if plan.placement.moving.contains_key(&shard)
+            && groups.get(&shard).is_some_and(|group| !group.is_changing)
+            && let Some(actual) = plan.voters.get(&shard)
+            && same_nodes(actual, &wanted.voters)
+            && !(awaits_leaders
+                && actual.first() != wanted.voters.first()
+                && keeps_waiting(shard, PLANNED_LEADER_TIMEOUT))
+        {
+            plan.placement.moving.remove(&shard);
+        }
+    }
+    for (id, voters) in std::mem::take(&mut plan.placement.forming) {
+        if seen
+            .nodes
+            .values()
+            .flatten()
+            .any(|node| node.formed.contains(&id))
+        {
+            plan.map.shards.push(ShardInfo {
+                id,
+                plane: Plane::Message,
+                voters,
+            });
+        } else if keeps_waiting(id, FORMING_TIMEOUT) {
+            plan.placement.forming.insert(id, voters);
+        } else {
+            tracing::warn!(shard = %id, "a new shard did not form in time and is abandoned: check its nodes, and add it again");
+        }
+    }
+    plan.map.shards.sort_by_key(|shard| shard.id);
+    plan
+}

@@ -1,0 +1,111 @@
+//! Reconciles this node's replicas with the map: starts those that it gets, and deletes those that it has lost.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use throng_protocol::ids::ShardId;
+use throng_protocol::placement::{META_SHARD, Plane, SHARDS_PER_PLANE_MAX, ShardInfo};
+use tokio::time::sleep;
+
+use crate::cluster::map::ClusterState;
+use crate::cluster::membership::may_delete;
+use crate::dispatch::Context;
+use crate::limits::RECONCILE_PAUSE;
+use crate::shard::StartError;
+
+/// Follows the map until dropped.
+pub(super) async fn run(ctx: Arc<Context>) {
+    let cluster = &ctx.cluster;
+    let mut metadata = cluster.metadata.subscribe();
+    loop {
+        let state = metadata.borrow_and_update().clone();
+        // A removed node keeps its data, because the change may be cancelled.
+        let state = state.filter(|state| state.map.has(cluster.id()) && cluster.shards.halted().is_none());
+        let is_done = match state {
+            Some(state) => step(&ctx, &state).await.unwrap_or_else(|error| {
+                tracing::error!(%error, "a replica that has moved away cannot be deleted");
+                // The store has failed, and accepts no further writes.
+                true
+            }),
+            None => true,
+        };
+        tokio::select! {
+            changed = metadata.changed() => if changed.is_err() { return },
+            () = sleep(RECONCILE_PAUSE), if !is_done => {}
+        }
+    }
+}
+
+/// Returns whether this node has exactly its replicas.
+async fn step(ctx: &Arc<Context>, state: &ClusterState) -> io::Result<bool> {
+    let (me, host) = (ctx.cluster.id(), &ctx.cluster.shards);
+    let forming = state.placement.forming.iter().map(|(id, voters)| ShardInfo {
+        id: *id,
+        plane: Plane::Message,
+        voters: voters.clone(),
+    });
+    let known = state.map.shards.iter().cloned().chain(forming);
+    let known: BTreeMap<ShardId, ShardInfo> = known.map(|info| (info.id, info)).collect();
+    let (own, others): (Vec<_>, Vec<_>) = known
+        .values()
+        .partition(|info| info.id == META_SHARD || info.voters.contains(&me));
+    for info in own {
+        start(ctx, info).await;
+    }
+    let mut is_done = true;
+    for info in others {
+        is_done &= release(ctx, info).await?;
+    }
+    // An empty node begins with the shards of its configuration, which the cluster may not have.
+    for replica in host.all() {
+        if !known.contains_key(&replica.shard()) && replica.handle().member().is_none() {
+            host.stop(replica.shard()).await;
+        }
+    }
+    // A shard that failed to form never had a channel, and its id is not reused.
+    let added = SHARDS_PER_PLANE_MAX + 1..=state.placement.last_added.map_or(0, |shard| shard.0);
+    for abandoned in added.map(ShardId).filter(|shard| !known.contains_key(shard)) {
+        if host.stop(abandoned).await || host.store().holds(abandoned)? {
+            host.discard(abandoned, Plane::Message).await?;
+        }
+    }
+    Ok(is_done)
+}
+
+/// Starts a replica unless it is running, suspended or damaged.
+async fn start(ctx: &Arc<Context>, info: &ShardInfo) {
+    let host = &ctx.cluster.shards;
+    if !host.should_start(info.id) {
+        return;
+    }
+    match host.start(info.clone(), &ctx.cluster.peers, ctx).await {
+        Ok(()) | Err(StartError::Running | StartError::ShuttingDown) => {}
+        Err(error) => {
+            tracing::error!(shard = %info.id, %error, "replica cannot be opened; the other replicas keep serving");
+            host.mark_damaged(info.id, error.to_string());
+        }
+    }
+}
+
+/// Deletes a replica once its group no longer needs it. Returns whether it is gone.
+async fn release(ctx: &Arc<Context>, info: &ShardInfo) -> io::Result<bool> {
+    let (cluster, host) = (&ctx.cluster, &ctx.cluster.shards);
+    let is_member = host
+        .get(info.id)
+        .is_some_and(|replica| replica.handle().member().is_some());
+    if is_member && !may_delete(cluster, info.id).await {
+        return Ok(false);
+    }
+    host.stop(info.id).await;
+    if !host.store().holds(info.id)? {
+        return Ok(true);
+    }
+    // Only this confirmation counts: until it stopped, the replica could have rejoined under a newer map.
+    if !may_delete(cluster, info.id).await {
+        start(ctx, info).await;
+        return Ok(false);
+    }
+    host.discard(info.id, info.plane).await?;
+    Ok(true)
+}

@@ -1,0 +1,205 @@
+//! Shards that are placed on a subset of the nodes, moved and added while people write.
+
+use throng_protocol::cluster::{
+    Hindrance, NodesChange, NodesReply, NodesRequest, ShardsChange, ShardsReport,
+};
+use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::META_SHARD;
+use throng_raft_store::{NodeStore, StoreOptions};
+
+use crate::emptied::Writer;
+use crate::support::{TestCluster, until, until_async};
+
+impl TestCluster {
+    /// A running cluster with three replicas of each shard.
+    pub async fn placed(nodes: usize) -> Self {
+        let mut cluster = Self::prepare_nodes(nodes);
+        for place in 0..nodes {
+            cluster.start_node(place).await;
+        }
+        cluster.ready().await;
+        cluster
+            .change_shards(ShardsChange::Balance { replicas: Some(3) })
+            .await;
+        cluster
+    }
+
+    async fn ask_shards(
+        &self,
+        change: Option<ShardsChange>,
+        dry_run: bool,
+    ) -> Result<ShardsReport, Hindrance> {
+        match self.ask_nodes(NodesRequest::Shards { change, dry_run }).await {
+            NodesReply::Shards(report) => Ok(*report),
+            NodesReply::Hindered(hindrance) => Err(hindrance),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Makes a change as soon as its preconditions hold, and waits for its completion.
+    pub async fn change_shards(&self, change: ShardsChange) -> ShardsReport {
+        until_async("the change is accepted", async || {
+            let answer = self.ask_shards(Some(change.clone()), false).await;
+            answer.inspect_err(|hindrance| println!("{hindrance:?}")).is_ok()
+        })
+        .await;
+        self.until_placed().await
+    }
+
+    /// Waits until no change is in progress, and each running node has exactly the replicas of the map.
+    async fn until_placed(&self) -> ShardsReport {
+        let mut report = ShardsReport::default();
+        until_async("the change is complete", async || {
+            report = self.ask_shards(None, false).await.unwrap();
+            !report.placement.is_changing()
+        })
+        .await;
+        for node in self.nodes.iter().flatten() {
+            let id = node.status().node;
+            let wanted = report
+                .map
+                .shards
+                .iter()
+                .filter(|shard| shard.id == META_SHARD || shard.voters.contains(&id));
+            let wanted: Vec<ShardId> = wanted.map(|shard| shard.id).collect();
+            until("the node has its replicas", || {
+                node.status()
+                    .shards
+                    .iter()
+                    .map(|status| &status.shard)
+                    .eq(&wanted)
+            })
+            .await;
+        }
+        report
+    }
+}
+
+fn place_of(node: NodeId) -> usize {
+    usize::try_from(node.0).unwrap() - 1
+}
+
+/// The nodes of a shard, its leader first, and the other nodes.
+fn sides(report: &ShardsReport, shard: ShardId) -> (Vec<NodeId>, Vec<NodeId>) {
+    let inside = report.map.shard(shard).unwrap().voters.clone();
+    let outside = report
+        .map
+        .nodes
+        .iter()
+        .map(|node| node.id)
+        .filter(|node| !inside.contains(node))
+        .collect();
+    (inside, outside)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_leading_replica_moves_away_and_back_and_a_learner_gets_a_meta_vote() {
+    let mut cluster = TestCluster::placed(4).await;
+    let mut writer = Writer::new(&cluster).await;
+    writer.write(10).await;
+    let shard = writer.hall.shard;
+    let (inside, outside) = sides(&cluster.until_placed().await, shard);
+    for (from, to) in [(inside[0], outside[0]), (outside[0], inside[0])] {
+        let moved = cluster.change_shards(ShardsChange::Move { shard, from, to });
+        tokio::join!(moved, writer.write(50));
+    }
+    let (voters, learners) = sides(&cluster.until_placed().await, META_SHARD);
+    let (from, to) = (voters[0], learners[0]);
+    cluster
+        .change_shards(ShardsChange::Move {
+            shard: META_SHARD,
+            from,
+            to,
+        })
+        .await;
+    cluster.ready().await;
+
+    let former = place_of(outside[0]);
+    cluster.kill(former).await;
+    let store = NodeStore::open(&cluster.closed_store(former).await, &StoreOptions::default()).unwrap();
+    assert!(store.holds(META_SHARD).unwrap() && !store.holds(shard).unwrap());
+    // The quorum now needs the replica that came back.
+    cluster.kill(place_of(inside[1])).await;
+    writer.write(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_dead_node_is_replaced_by_one_that_learns_the_added_shards() {
+    let mut cluster = TestCluster::placed(4).await;
+    let mut writer = Writer::new(&cluster).await;
+    writer.write(10).await;
+    let report = cluster.change_shards(ShardsChange::Add { total: 4 }).await;
+    assert_eq!(report.map.shard(ShardId(104)).unwrap().voters.len(), 3);
+    cluster.prepare_another();
+    cluster.configs[4].shards.session = 3;
+    cluster.start_node(4).await;
+    writer.know_all(&cluster);
+    cluster.kill(3).await;
+    let replace = NodesChange::Replace {
+        old: NodeId(4),
+        new: cluster.new_node(4),
+    };
+    until_async("all shards have leaders", async || {
+        cluster.change(replace.clone(), false).await.is_ok()
+    })
+    .await;
+    let report = cluster.until_placed().await;
+    assert!(
+        report
+            .voters
+            .values()
+            .all(|voters| voters.len() == 3 && !voters.contains(&NodeId(4)))
+    );
+    cluster.ready().await;
+
+    cluster
+        .change_and_wait(NodesChange::Remove(NodeId(3)), false)
+        .await;
+    cluster.kill(2).await;
+    cluster.until_placed().await;
+    let too_few = cluster
+        .change(NodesChange::Remove(NodeId(2)), true)
+        .await
+        .unwrap_err();
+    assert!(
+        too_few.what.contains("3 replicas need 3 core nodes"),
+        "{too_few:?}"
+    );
+    cluster.kill(1).await;
+    writer.write(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn refused_changes_and_dry_runs_leave_the_map_alone() {
+    let cluster = TestCluster::start().await;
+    let close = |shard| ShardsChange::SetClosed {
+        shard: ShardId(shard),
+        closed: true,
+    };
+    let before = cluster.change_shards(close(101)).await;
+    let balance = |replicas| ShardsChange::Balance { replicas };
+    let (from, to) = (NodeId(1), NodeId(2));
+    for (change, cause) in [
+        (balance(None), "no replication factor"),
+        (balance(Some(2)), "tolerates no failure"),
+        (balance(Some(u32::MAX)), "the cluster would have 3"),
+        (
+            ShardsChange::Move {
+                shard: ShardId(101),
+                from,
+                to,
+            },
+            "no replication factor",
+        ),
+        (ShardsChange::Add { total: u32::MAX }, "98 are left"),
+        (close(1), "no message shard 1"),
+        (close(102), "last open message shard"),
+    ] {
+        let hindrance = cluster.ask_shards(Some(change), false).await.unwrap_err();
+        assert!(hindrance.what.contains(cause), "{hindrance:?}");
+    }
+    let plan = cluster.ask_shards(Some(balance(Some(3))), true).await.unwrap();
+    assert_eq!(plan.placement.replicas, Some(3));
+    let after = cluster.until_placed().await;
+    assert_eq!((after.map, after.placement), (before.map, before.placement));
+}
