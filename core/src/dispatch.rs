@@ -77,7 +77,13 @@ fn permitted(peer: PeerId, request: &Request) -> bool {
         | Request::Node(NodeRequest::Status | NodeRequest::Leaders { .. }) => peer == PeerId::Admin,
         Request::Meta(MetaRequest::Apps(request)) => apps::permitted(peer, request),
         Request::Node(NodeRequest::Upgrade(request)) => upgrade::permitted(peer, request),
-        Request::Node(NodeRequest::Nodes(NodesRequest::Look | NodesRequest::MapVersion)) => {
+        Request::Node(NodeRequest::Nodes(NodesRequest::Look)) => !matches!(peer, PeerId::Edge(_)),
+        Request::Node(NodeRequest::Nodes(
+            NodesRequest::MapVersion
+            | NodesRequest::NextGeneration { .. }
+            | NodesRequest::MayForm(_)
+            | NodesRequest::MayDelete { .. },
+        )) => {
             matches!(peer, PeerId::Core(_))
         }
         Request::Node(NodeRequest::Nodes(_)) => peer == PeerId::Admin,
@@ -155,7 +161,7 @@ fn is_for_users(request: &Request) -> bool {
             | ShardRequest::GroupChanges { .. }
             | ShardRequest::Pages { .. } => true,
             ShardRequest::Groups { .. } | ShardRequest::Listed { .. } => false,
-            ShardRequest::Deletion { .. } => false,
+            ShardRequest::Deletion { .. } | ShardRequest::Inventory(_) => false,
         },
         Request::User(request) => {
             !matches!(request, UserRequest::Online { .. } | UserRequest::Numbers { .. })
@@ -277,6 +283,7 @@ async fn by_shard(ctx: &Context, shard: ShardId, request: ShardRequest) -> Answe
         }
         ShardRequest::Listed { users } => list_updates::notify(ctx, shard, users).await,
         ShardRequest::Pages { questions } => history_cache::revalidate(ctx, shard, questions).await,
+        ShardRequest::Inventory(request) => deletion::inventory(ctx, shard, request).await,
         ShardRequest::Deletion {
             app,
             group,
@@ -315,7 +322,7 @@ pub(crate) async fn between_cores(ctx: &Context, request: Request) -> Answer {
         } => group::execute(ctx, PeerId::Core(ctx.cluster.id()), app, group, request).await,
         Request::Shard {
             shard,
-            request: request @ ShardRequest::Listed { .. },
+            request: request @ (ShardRequest::Listed { .. } | ShardRequest::Inventory(_)),
         } => by_shard(ctx, shard, request).await,
         Request::Erasure(request @ (ErasureRequest::Step { .. } | ErasureRequest::LogReleased { .. })) => {
             erasure::execute(ctx, request).await
@@ -441,7 +448,7 @@ mod tests {
     fn operators_change_the_nodes_and_core_nodes_look_at_each_other() {
         let peers = [PeerId::Edge(EdgeId(1)), PeerId::Core(NodeId(1)), PeerId::Admin];
         for (request, may) in [
-            (NodesRequest::Look, [false, true, false]),
+            (NodesRequest::Look, [false, true, true]),
             (NodesRequest::MapVersion, [false, true, false]),
             (NodesRequest::Drain, [false, false, true]),
             (NodesRequest::Survey, [false, false, true]),

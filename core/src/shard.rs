@@ -20,8 +20,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use throng_protocol::cluster::{Answer, Request};
+use throng_protocol::cluster::{Answer, Refusal, Request};
 use throng_protocol::ids::{NodeId, ShardId};
+use throng_protocol::placement::Plane;
 use throng_raft_store::ShardTiming;
 use tokio::sync::watch;
 
@@ -52,8 +53,8 @@ pub(crate) trait ShardEnv: Send + Sync + 'static {
     /// Executes an idempotent request at the leader of a shard, on this node or another.
     fn call_leader(&self, shard: ShardId, request: &Request) -> impl Future<Output = Answer> + Send;
 
-    /// All replicas on this node, ascending by shard.
-    fn local_replicas(&self) -> Vec<Arc<Replica>>;
+    /// The cluster's shards of a plane, ascending, whether this node holds them or not.
+    fn shards_of(&self, plane: Plane) -> Result<Vec<ShardId>, Refusal>;
 
     /// Further tasks that start and stop with a replica. `unstarted` is present if the replica's store is new: one of the tasks must
     /// then determine its member id and start its Raft group.

@@ -79,6 +79,9 @@ pub(crate) const MAP_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest time between two readings of the map when there is reason to doubt it.
 pub(crate) const MAP_INTERVAL_MIN: Duration = Duration::from_millis(250);
 
+/// How long a request waits for a map with a shard that its client names: [`MAP_INTERVAL_MIN`] and an intercontinental round trip.
+pub(crate) const MAP_REFRESH_WAIT: Duration = Duration::from_millis(600);
+
 /// Milliseconds by which a first attempt may be ahead of the core's clock and is left as it is; the core takes ten times as many.
 pub(crate) const ATTEMPT_AHEAD_MS: u64 = 60 * 1_000;
 

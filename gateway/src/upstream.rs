@@ -216,8 +216,8 @@ impl Upstream {
         by: Deadline,
     ) -> Result<Reply, Refused> {
         let map = self.map_by(by).await?;
-        let voters = map.shard(shard).map_or(&[][..], |info| &info.voters);
-        self.call(Some(shard), voters, request, by).await
+        let nodes = self.candidates_in(&map, shard);
+        self.call(Some(shard), &nodes, request, by).await
     }
 
     /// Carries out a request of the plane that a key is placed on.
@@ -341,6 +341,8 @@ impl Upstream {
                     if named.is_none() || tries > nodes.len() {
                         self.doubt(by).await;
                     }
+                    // During a move, the map's voters may not know a leader that is none of them.
+                    named = named.or_else(|| self.leader(shard?).filter(|leader| !nodes.contains(leader)));
                 }
                 Refusal::Code {
                     code: Code::Unavailable,
@@ -490,6 +492,8 @@ impl Upstream {
 
     async fn address(&self, node: NodeId) -> Result<(SocketAddr, Source), String> {
         let Some((address, source)) = self.places.of(node, self.current_map().as_deref()) else {
+            // A redirect has named a node that is newer than the map.
+            self.doubt.notify_one();
             return Err(format!("the address of core node {node} is not known"));
         };
         let resolved = self.pool.look_up(&address).await;

@@ -21,6 +21,7 @@ mod fence;
 mod grant;
 mod group_changes;
 mod identity;
+mod inventory;
 mod leaders;
 mod list_update;
 mod list_version;
@@ -37,6 +38,7 @@ pub mod push;
 mod rate_limits;
 mod reply;
 mod request;
+mod shards;
 mod signal;
 mod tally;
 mod unread;
@@ -65,7 +67,7 @@ pub use audience::{
     AUDIENCE_SINCE, AudienceState, NamedTypist, ReportedTypist, TYPING_GRANTS_MAX, TYPING_REPORT_MAX,
     TypingReport, is_notable_change,
 };
-pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent};
+pub use backup::{BACKUP_LANE, BACKUP_SINCE, BackupEvent, LogEnd, SHARD_BACKUP_LANE, ShardBackupRequest};
 pub use delivery::DeliverySettings;
 pub use devices::{DeviceOperation, DeviceReply, DeviceRequest};
 pub use digest::DigestReply;
@@ -77,6 +79,7 @@ pub use fence::{FenceAt, FenceTable, Fenced};
 pub use grant::{By, Grant};
 pub use group_changes::{Affected, GroupChange};
 pub use identity::{Claim, ClusterId, ClusterIdentity, FIRST_INCARNATION, IDENTITY_SINCE, InvalidClusterId};
+pub use inventory::{InventoryReply, InventoryRequest};
 pub use leaders::{LEADERS_APART_MS, LeaderNode, LeadersStatus, TooFar};
 pub use list_update::{
     ChannelUpdate, GroupUpdate, Loss, Losses, Lost, Mentioned, Recipient, UPDATE_ENTRIES_MAX, UpdateEntry,
@@ -115,6 +118,7 @@ pub use reply::{Answer, PENDING_CHANNELS_MAX, Refusal, Reply};
 pub use request::{
     ChannelRequest, FenceRequest, GroupRequest, MetaRequest, NodeRequest, Request, ShardRequest, UserRequest,
 };
+pub use shards::{ShardsChange, ShardsReport};
 pub use signal::{FedSignal, Signal, SignalContent};
 pub use tally::UnreadTally;
 pub use unread::{

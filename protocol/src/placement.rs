@@ -1,8 +1,9 @@
 //! Sharding and replica placement: slots, shards and nodes.
 //!
 //! Keys hash to one of [`SLOTS`] slots per plane. The [`ClusterMap`], stored in the meta shard, maps slots to
-//! shards and shards to nodes. Nodes are chosen by rendezvous hashing, so adding a node moves only the
-//! replicas that it takes over. The map is plain data; decisions to change it are made elsewhere.
+//! shards and shards to nodes. The map is plain data: the core's planner chooses the nodes, and rendezvous hashing breaks its ties.
+
+mod policy;
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,8 @@ use sha2::{Digest, Sha256};
 
 use crate::device::TokenDigest;
 use crate::ids::{AppId, ChannelId, GroupId, NodeId, ShardId, UserId, UserNumber};
+
+pub use policy::Placement;
 
 /// Slots of each plane. 4,096 slots let a cluster grow to hundreds of shards without re-hashing.
 pub const SLOTS: u16 = 4_096;
@@ -107,7 +110,7 @@ pub struct ShardInfo {
     pub id: ShardId,
     /// Its plane.
     pub plane: Plane,
-    /// The nodes that hold a voting replica, in rendezvous order.
+    /// The nodes that should hold a voting replica, the preferred leader first. During a move the Raft group still has others.
     pub voters: Vec<NodeId>,
 }
 
@@ -169,8 +172,41 @@ impl ClusterMap {
     }
 
     /// The shard that holds a key; `None` while its plane has no shards.
+    ///
+    /// For a channel this is valid only until a shard is added or closed: its shard is the one in its `ChannelInfo`.
     pub fn shard_of(&self, key: PlacementKey<'_>) -> Option<&ShardInfo> {
         self.shard_at(key.plane(), key.slot())
+    }
+
+    /// The message shard for a new channel; `None` if all are closed.
+    ///
+    /// Once shards are added or closed, this is the open shard with the highest rendezvous weight. Before that it is the shard of the
+    /// channel's slot, as in older releases.
+    pub fn shard_for_new_channel(
+        &self,
+        placement: &Placement,
+        app: &AppId,
+        group: &GroupId,
+        channel: &ChannelId,
+    ) -> Option<ShardId> {
+        let slot = PlacementKey::Channel(app, group, channel).slot();
+        if placement.last_added.is_none() && placement.closed.is_empty() {
+            return self.shard_at(Plane::Message, slot).map(|shard| shard.id);
+        }
+        self.shard_ids(Plane::Message)
+            .filter(|shard| !placement.closed.contains(shard))
+            .max_by_key(|shard| weight(*shard, slot.0.into()))
+    }
+
+    /// The shards of a plane, ascending.
+    pub fn shard_ids(&self, plane: Plane) -> impl Iterator<Item = ShardId> {
+        let of_plane = self.shards.iter().filter(move |shard| shard.plane == plane);
+        of_plane.map(|shard| shard.id)
+    }
+
+    /// Whether this map lacks a shard that a newer one may have. Only message shards are added.
+    pub fn may_gain(&self, id: ShardId) -> bool {
+        (SHARDS_PER_PLANE_MAX + 1..=2 * SHARDS_PER_PLANE_MAX).contains(&id.0) && self.shard(id).is_none()
     }
 
     /// The session shard that records the owner of a push token; `None` without session shards. Stored data depends on it.
@@ -217,15 +253,16 @@ impl ClusterMap {
 
 /// The `count` nodes with the highest weight for a shard, highest first.
 pub fn rendezvous(shard: ShardId, nodes: &[NodeId], count: usize) -> Vec<NodeId> {
-    let mut weighted: Vec<(u64, NodeId)> = nodes.iter().map(|node| (weight(shard, *node), *node)).collect();
+    let mut weighted: Vec<(u64, NodeId)> = nodes.iter().map(|node| (weight(shard, node.0), *node)).collect();
     weighted.sort_unstable_by(|a, b| b.cmp(a));
     weighted.into_iter().take(count).map(|(_, node)| node).collect()
 }
 
-fn weight(shard: ShardId, node: NodeId) -> u64 {
+/// The rendezvous weight of a shard for a node id or a slot.
+fn weight(shard: ShardId, key: u64) -> u64 {
     let digest = Sha256::new()
         .chain_update(shard.0.to_be_bytes())
-        .chain_update(node.0.to_be_bytes())
+        .chain_update(key.to_be_bytes())
         .finalize();
     digest
         .iter()
@@ -288,6 +325,37 @@ mod tests {
         let without = ClusterMap::initial(Vec::new(), (4, 8, 0), 3);
         assert_eq!(without.shard_of(PlacementKey::Session(&app, &user)), None);
         assert!(without.session_shards(&app, twice).is_empty());
+    }
+
+    #[test]
+    fn new_channels_spread_over_the_open_shards() {
+        let (app, group) = (AppId::new("a").expect("valid"), GroupId::new("g").expect("valid"));
+        let map = ClusterMap::initial(Vec::new(), (1, 4, 1), 3);
+        let added = Placement {
+            last_added: Some(ShardId(104)),
+            ..Placement::default()
+        };
+        let closed = Placement {
+            closed: [ShardId(102)].into(),
+            ..Placement::default()
+        };
+        let mut counts = BTreeMap::new();
+        for n in 0..1_000 {
+            let channel = ChannelId::new(&format!("c{n}")).expect("valid");
+            let place = |placement: &Placement| map.shard_for_new_channel(placement, &app, &group, &channel);
+            let by_slot = map.shard_of(PlacementKey::Channel(&app, &group, &channel));
+            assert_eq!(place(&Placement::default()), by_slot.map(|shard| shard.id));
+            assert_eq!(
+                place(&added) != place(&closed),
+                place(&added) == Some(ShardId(102))
+            );
+            *counts.entry(place(&added).expect("open")).or_insert(0) += 1;
+        }
+        assert!(counts.keys().copied().eq(map.shard_ids(Plane::Message)));
+        assert!(
+            counts.values().all(|count| (190..310).contains(count)),
+            "{counts:?}"
+        );
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub async fn found(
 ///
 /// The channel's shard checks access as part of the write, because only it can deduplicate a retry of a
 /// message sent before access was lost. For a member, an unknown name therefore resolves to an unused channel
-/// number on the shard that would hold the channel, which rejects it as late as it rejects an inaccessible
+/// number on a message shard chosen by the name, which rejects it as late as it rejects an inaccessible
 /// one.
 pub async fn written(
     api: &Api,

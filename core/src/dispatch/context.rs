@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use throng_protocol::cluster::{Answer, GroupLimits, Request};
+use throng_protocol::cluster::{Answer, GroupLimits, Refusal, Request};
 use throng_protocol::ids::ShardId;
+use throng_protocol::placement::Plane;
 use tokio_util::task::TaskTracker;
 
 use super::admission::Attempts;
@@ -45,8 +46,8 @@ impl ShardEnv for Context {
         forward::call(self, shard, request)
     }
 
-    fn local_replicas(&self) -> Vec<Arc<Replica>> {
-        self.cluster.shards.all()
+    fn shards_of(&self, plane: Plane) -> Result<Vec<ShardId>, Refusal> {
+        Ok(self.cluster.state()?.map.shard_ids(plane).collect())
     }
 
     fn replica_tasks(

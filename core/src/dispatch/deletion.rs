@@ -1,12 +1,16 @@
-//! Reports whether a shard still holds data of a deleted group, or of a group's deleted channels.
+//! Reports the deleted channels of a shard, and whether it still holds data of them or of a deleted group.
 
-use throng_protocol::cluster::{Answer, Reply};
+use throng_protocol::cluster::{Answer, InventoryReply, InventoryRequest, Reply};
+use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_protocol::placement::Plane;
-use throng_state::query;
+use throng_state::limits::FORGOTTEN_CHANNELS_MAX;
 use throng_state::record::Backfill;
+use throng_state::{ApplyError, View, query};
 
 use super::Context;
+use crate::limits::OUTBOX_TARGETS_MAX;
+use crate::refusal::refused;
 
 /// The progress on one shard. `forgotten` is the position of the session shards in this shard's list of deleted channels.
 pub(super) async fn progress(
@@ -29,4 +33,48 @@ pub(super) async fn progress(
         }
     };
     Ok(Reply::Deletion { pending, forgotten })
+}
+
+/// Answers the query of a session shard that removes the drafts of deleted channels.
+pub(super) async fn inventory(ctx: &Context, shard: ShardId, request: InventoryRequest) -> Answer {
+    if matches!(&request, InventoryRequest::Logs { channels, .. } if channels.len() > FORGOTTEN_CHANNELS_MAX)
+    {
+        let text = format!("a request names at most {FORGOTTEN_CHANNELS_MAX} channels");
+        return Err(refused(Code::InvalidField, text));
+    }
+    let replica = ctx.cluster.replica(shard)?;
+    replica.check_lease().await?;
+    if !replica.level()?.scrubs_channels() {
+        let text = format!("shard {shard} has not reached cluster version 3 yet");
+        return Err(refused(Code::Unavailable, text));
+    }
+    replica
+        .read(|view| read_inventory(view, &request))
+        .map(Reply::Inventory)
+}
+
+fn read_inventory(view: &dyn View, request: &InventoryRequest) -> Result<InventoryReply, ApplyError> {
+    Ok(match request {
+        InventoryRequest::Deleted { after } => {
+            InventoryReply::Deleted(query::deleted_channels(view, *after)?)
+        }
+        InventoryRequest::Issued => {
+            let outboxes = query::outboxes(view, OUTBOX_TARGETS_MAX)?;
+            InventoryReply::Issued {
+                channels: query::issued_channels(view)?.map(|range| range.into_inner()),
+                sent: outboxes
+                    .iter()
+                    .map(|outbox| (outbox.target, outbox.last))
+                    .collect(),
+            }
+        }
+        InventoryRequest::Logs { issuer, channels } => {
+            let mut existing = Vec::new();
+            for channel in channels {
+                existing.extend(query::channel(view, *channel)?.map(|info| info.number));
+            }
+            let received = query::inbox_position(view, *issuer)?;
+            InventoryReply::Logs { received, existing }
+        }
+    })
 }

@@ -120,8 +120,12 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
     let mut last = Refusal::NotLeader { leader: None };
     let mut may_have_run = false;
     while Instant::now() < deadline {
-        let Some(node) = hint.take().or_else(|| ctx.cluster.voter(shard, turn)) else {
-            return Err(last);
+        let Some(node) = hint.take().or_else(|| candidate(ctx, shard, turn)) else {
+            if !ctx.cluster.state().is_ok_and(|state| state.map.may_gain(shard)) {
+                return Err(last);
+            }
+            sleep(CALL_RETRY_PAUSE).await;
+            continue;
         };
         turn += 1;
         let attempt = timeout_at(
@@ -156,6 +160,19 @@ async fn call_as(ctx: &Context, caller: Caller, shard: ShardId, request: &Reques
         }
     }
     Err(last)
+}
+
+/// The next node to try without a redirect. During a move, or with a stale map, the leader may be none of the map's voters; it then
+/// joins their rotation.
+fn candidate(ctx: &Context, shard: ShardId, turn: usize) -> Option<NodeId> {
+    let mut nodes = ctx.cluster.metadata.voters(shard);
+    match ctx.cluster.known_leader(shard) {
+        Some(leader) if !nodes.contains(&leader) => {
+            nodes.insert(0, leader);
+            nodes.get(turn % nodes.len()).copied()
+        }
+        _ => ctx.cluster.voter(shard, turn),
+    }
 }
 
 /// Sends a request to one node. Sets `abandoned` if it stops waiting for the response and redirects.

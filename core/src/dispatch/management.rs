@@ -7,7 +7,7 @@ use throng_protocol::cluster::{
 use throng_protocol::code::Code;
 use throng_protocol::ids::{AppId, ChannelId, GroupId, GroupRef, ShardId, UserId, UserNumber};
 use throng_protocol::limits::TARGETS_MAX;
-use throng_protocol::placement::{PlacementKey, Plane};
+use throng_protocol::placement::Plane;
 use throng_state::command::{Command, ManagementCommand};
 use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
@@ -257,9 +257,12 @@ pub(super) async fn create_channel(
     private: bool,
 ) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    let target = ctx
-        .cluster
-        .shard_of(PlacementKey::Channel(&app, &group, &channel))?;
+    let state = ctx.cluster.state()?;
+    let target = state
+        .map
+        .shard_for_new_channel(&state.placement, &app, &group, &channel);
+    let target =
+        target.ok_or_else(|| refused(Code::Unavailable, "no message shard is open for new channels"))?;
     let of = GroupRef {
         app: &app,
         group: &group,

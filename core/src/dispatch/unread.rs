@@ -96,6 +96,10 @@ pub(super) async fn mark_all_read(
     require_unread_support(&replica)?;
     super::erasure::refuse_erased(&replica, number)?;
     let cluster = ctx.cluster.state()?;
+    if let Some((added, _)) = shards.iter().find(|(shard, _)| cluster.map.may_gain(*shard)) {
+        let text = format!("this node's map does not have shard {added} yet");
+        return Err(refused(Code::Unavailable, text));
+    }
     // What a client holds may be of another cluster.
     shards.retain(|(shard, _)| {
         let known = cluster.map.shard(*shard);

@@ -27,7 +27,7 @@ const CALLS_AT_ONCE: usize = 32;
 pub(super) async fn user(ctx: &Context, app: AppId, user: UserId) -> Result<UserNumber, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(&app, &user))?;
     let replica = ctx.cluster.replica(shard)?;
-    require_current(&replica).await?;
+    require_current(ctx, &replica).await?;
     if let Some(number) = replica.read(|view| query::user_number(view, &app, &user))? {
         return Ok(number);
     }
@@ -97,7 +97,7 @@ pub(super) async fn users(ctx: &Context, app: AppId, users: Vec<UserId>) -> Resu
         return Err(refused(Code::InvalidField, "the users must belong to one shard"));
     };
     let replica = ctx.cluster.replica(shard)?;
-    require_current(&replica).await?;
+    require_current(ctx, &replica).await?;
     // Stops at the first new user: `apply` looks all of them up anyway.
     let known = replica.read(|view| {
         let numbers = users.iter().map(|user| query::user_number(view, &app, user));
@@ -147,7 +147,7 @@ async fn register(
 pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<Option<UserNumber>, Refusal> {
     let shard = ctx.cluster.shard_of(PlacementKey::Directory(app, user))?;
     let replica = ctx.cluster.replica(shard)?;
-    require_current(&replica).await?;
+    require_current(ctx, &replica).await?;
     let read = || replica.read(|view| query::user_number(view, app, user));
     if let Some(number) = read()? {
         return Ok(Some(number));
@@ -158,8 +158,9 @@ pub(super) async fn known(ctx: &Context, app: &AppId, user: &UserId) -> Result<O
 
 /// A known number needs no quorum. Once users can be erased it needs the leader lease: a lagging follower would return the number of the
 /// name's previous user, and edges cache it.
-async fn require_current(replica: &Replica) -> Result<(), Refusal> {
-    match replica.level()?.erases_users() {
+async fn require_current(ctx: &Context, replica: &Replica) -> Result<(), Refusal> {
+    // A new replica that replays the log passes through the older levels.
+    match replica.level()?.max(ctx.cluster.level()).erases_users() {
         true => replica.check_lease().await,
         false => Ok(()),
     }

@@ -1,8 +1,7 @@
 //! Removes the drafts and pins of deleted channels, run by the leader of a session shard.
 //!
-//! Each message shard lists its deleted channels in log order. The leader tails those lists on this node's replicas, and commits its
-//! position in each together with the removal, so any later leader resumes there. A stale replica only delays this, because a
-//! deletion is final.
+//! Each message shard lists its deleted channels in log order. The leader polls those lists at their shards' leaders, and commits its
+//! position in each together with the removal, so any later leader resumes there. An added shard is read from index 0.
 //!
 //! Channels deleted before cluster version 3 are in no list. Once, after the upgrade, the leader therefore indexes the existing
 //! drafts by channel, and checks whether each of those channels still exists.
@@ -10,20 +9,22 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use throng_protocol::cluster::Refusal;
+use futures_util::future::join_all;
+use throng_protocol::cluster::{self, InventoryReply, InventoryRequest, Refusal, ShardRequest};
+use throng_protocol::code::Code;
 use throng_protocol::ids::{ChannelNumber, ShardId};
 use throng_protocol::placement::Plane;
 use throng_state::Reply;
 use throng_state::command::{Command, ForgetStep, SessionCommand};
 use throng_state::limits::FORGOTTEN_CHANNELS_MAX;
-use throng_state::query::{self, OutboxStatus};
+use throng_state::query;
 use throng_state::record::Backfill;
 use tokio::time::sleep;
 
 use super::leader_task::while_leading;
 use super::{ShardContext, ShardEnv};
-use crate::limits::{OUTBOX_TARGETS_MAX, PURGE_PAUSE};
-use crate::refusal::unexpected;
+use crate::limits::PURGE_PAUSE;
+use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
 
 /// Removes drafts whenever this node leads a session shard. Ends when the replica stops.
@@ -44,47 +45,74 @@ async fn lead(context: &ShardContext, env: &impl ShardEnv, replica: &Replica) {
     let mut check = None;
     loop {
         let mut more = false;
-        if replica.level().is_ok_and(|level| level.scrubs_channels()) {
-            let local = env.local_replicas();
-            for source in local.iter().filter(|source| source.plane() == Plane::Message) {
-                more |= has_more(follow(replica, source).await);
+        if replica.level().is_ok_and(|level| level.scrubs_channels())
+            && let Ok(sources) = env.shards_of(Plane::Message)
+        {
+            // Concurrently, so that the timeouts of unavailable shards do not add up.
+            let polls = join_all(sources.into_iter().map(|source| poll(env, replica, source))).await;
+            // A reply proves that its shard is at cluster version 3, and so lists all later deletions.
+            let all_list = polls.iter().all(Result::is_ok);
+            for step in polls.into_iter().filter_map(Result::transpose) {
+                more |= has_more(async { propose(replica, step?).await.map(|_| true) }.await);
             }
-            more |= has_more(backfill(replica, &local, &mut check).await);
+            if all_list {
+                more |= has_more(backfill(env, replica, &mut check).await);
+            }
         }
         sleep(if more { PURGE_PAUSE } else { context.sweep_every }).await;
     }
 }
 
-/// Handles the next deletions of a message shard; returns whether there were any.
-async fn follow(replica: &Replica, source: &Replica) -> Result<bool, Refusal> {
-    let after = replica.read(query::forgetting)?.position(source.shard());
-    let Some((through, channels)) = source.read(|view| query::deleted_channels(view, after))? else {
-        return Ok(false);
+/// The step for the next deletions of a message shard, if there are any.
+async fn poll(
+    env: &impl ShardEnv,
+    replica: &Replica,
+    source: ShardId,
+) -> Result<Option<ForgetStep>, Refusal> {
+    let after = replica.read(query::forgetting)?.position(source);
+    let InventoryReply::Deleted(page) = inventory(env, source, InventoryRequest::Deleted { after }).await?
+    else {
+        return Err(wrong_reply());
     };
-    let source = Some((source.shard(), through));
-    propose(replica, ForgetStep::Channels { channels, source }).await?;
-    Ok(true)
+    Ok(page.map(|(through, channels)| ForgetStep::Channels {
+        channels,
+        source: Some((source, through)),
+    }))
 }
 
 /// Takes the next step for drafts from before cluster version 3; returns whether another can follow at once.
 async fn backfill(
+    env: &impl ShardEnv,
     replica: &Replica,
-    local: &[Arc<Replica>],
     check: &mut Option<Check>,
 ) -> Result<bool, Refusal> {
     match replica.read(query::forgetting)?.backfill {
         Backfill::Indexing { .. } => propose(replica, ForgetStep::Index).await.map(|_| true),
-        Backfill::Checking => {
-            if check.is_none() {
-                *check = Check::begin(local)?;
+        Backfill::Checking => match check {
+            Some(check) => check.step(env, replica).await,
+            None => {
+                *check = Some(Check::begin(env).await?);
+                Ok(true)
             }
-            match check {
-                Some(check) => check.step(replica, local).await,
-                None => Ok(false),
-            }
-        }
+        },
         Backfill::Done => Ok(false),
     }
+}
+
+async fn inventory(
+    env: &impl ShardEnv,
+    shard: ShardId,
+    request: InventoryRequest,
+) -> Result<InventoryReply, Refusal> {
+    let request = ShardRequest::Inventory(request).to(shard);
+    match env.call_leader(shard, &request).await? {
+        cluster::Reply::Inventory(reply) => Ok(reply),
+        _ => Err(wrong_reply()),
+    }
+}
+
+fn wrong_reply() -> Refusal {
+    refused(Code::Internal, "unexpected reply type to an inventory request")
 }
 
 /// Commits a step; returns whether it left work.
@@ -110,51 +138,38 @@ struct Issuer {
     shard: ShardId,
     /// The channels that it had created.
     channels: RangeInclusive<ChannelNumber>,
-    /// Its outboxes. They carry the order to open each of those channels.
-    outboxes: Vec<OutboxStatus>,
+    /// Its last outbox record for each target. Those records carry the order to open each of the channels.
+    sent: Vec<(ShardId, u64)>,
 }
 
 impl Check {
-    /// `None` until all shards are at cluster version 3, from which on they list their deletions.
-    fn begin(local: &[Arc<Replica>]) -> Result<Option<Self>, Refusal> {
-        for replica in local {
-            if !replica.level()?.scrubs_channels() {
-                return Ok(None);
-            }
-        }
+    async fn begin(env: &impl ShardEnv) -> Result<Self, Refusal> {
         let mut issuers = Vec::new();
-        for replica in local
-            .iter()
-            .filter(|replica| replica.plane() == Plane::Management)
-        {
-            let (channels, outboxes) = replica.read(|view| {
-                Ok((
-                    query::issued_channels(view)?,
-                    query::outboxes(view, OUTBOX_TARGETS_MAX)?,
-                ))
-            })?;
-            issuers.extend(channels.map(|channels| Issuer {
-                shard: replica.shard(),
-                channels,
-                outboxes,
+        for shard in env.shards_of(Plane::Management)? {
+            let InventoryReply::Issued { channels, sent } =
+                inventory(env, shard, InventoryRequest::Issued).await?
+            else {
+                return Err(wrong_reply());
+            };
+            issuers.extend(channels.map(|(first, last)| Issuer {
+                shard,
+                channels: first..=last,
+                sent,
             }));
         }
         let after = ChannelNumber(0);
-        Ok(Some(Self { issuers, after }))
+        Ok(Self { issuers, after })
     }
 
-    async fn step(&mut self, replica: &Replica, local: &[Arc<Replica>]) -> Result<bool, Refusal> {
+    async fn step(&mut self, env: &impl ShardEnv, replica: &Replica) -> Result<bool, Refusal> {
         let next = replica.read(|view| query::kept_channels(view, self.after, FORGOTTEN_CHANNELS_MAX))?;
         let Some(&last) = next.last() else {
             return propose(replica, ForgetStep::Checked).await;
         };
+        // A channel that is newer than the pass is in a list if it is deleted.
         let mut channels = Vec::new();
-        for channel in next {
-            match self.is_deleted(channel, local)? {
-                Some(true) => channels.push(channel),
-                Some(false) => {}
-                None => return Ok(false),
-            }
+        for issuer in &self.issuers {
+            channels.extend(issuer.deleted(env, next.clone()).await?);
         }
         let source = None;
         if channels.is_empty() || !propose(replica, ForgetStep::Channels { channels, source }).await? {
@@ -162,36 +177,33 @@ impl Check {
         }
         Ok(true)
     }
+}
 
-    /// Whether a channel was opened and has no log any more; `None` while a local replica is too far behind to decide that.
-    fn is_deleted(&self, channel: ChannelNumber, local: &[Arc<Replica>]) -> Result<Option<bool>, Refusal> {
-        // A newer channel is in a list if it is deleted.
-        let Some(issuer) = self
-            .issuers
-            .iter()
-            .find(|issuer| issuer.channels.contains(&channel))
-        else {
-            return Ok(Some(false));
-        };
-        let mut is_deleted = Some(true);
-        for outbox in &issuer.outboxes {
-            let Some(target) = local.iter().find(|replica| replica.shard() == outbox.target) else {
-                is_deleted = None;
-                continue;
+impl Issuer {
+    /// Those of `channels` that this shard has created, and that were opened and have no log any more.
+    async fn deleted(
+        &self,
+        env: &impl ShardEnv,
+        mut channels: Vec<ChannelNumber>,
+    ) -> Result<Vec<ChannelNumber>, Refusal> {
+        channels.retain(|channel| self.channels.contains(channel));
+        for &(target, sent) in &self.sent {
+            if channels.is_empty() {
+                break;
+            }
+            let request = InventoryRequest::Logs {
+                issuer: self.shard,
+                channels: channels.clone(),
             };
-            let (received, log) = target.read(|view| {
-                Ok((
-                    query::inbox_position(view, issuer.shard)?,
-                    query::channel(view, channel)?,
-                ))
-            })?;
-            if log.is_some() {
-                return Ok(Some(false));
+            let InventoryReply::Logs { received, existing } = inventory(env, target, request).await? else {
+                return Err(wrong_reply());
+            };
+            if received < sent {
+                let text = format!("shard {target} may have yet to open some channels");
+                return Err(refused(Code::Unavailable, text));
             }
-            if received < outbox.last {
-                is_deleted = None;
-            }
+            channels.retain(|channel| !existing.contains(channel));
         }
-        Ok(is_deleted)
+        Ok(channels)
     }
 }

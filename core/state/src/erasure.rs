@@ -81,7 +81,7 @@ pub struct Step {
 pub struct Checkpoint {
     /// The current phase.
     pub phase: ErasurePhase,
-    /// The number of completed tasks of the phase.
+    /// The position of the next task in the coordinator's plan for the phase.
     pub task: u32,
     /// The cursor within the next task.
     pub cursor: Bytes,
@@ -175,8 +175,11 @@ pub(crate) fn apply(
 ) -> Outcome {
     let mut batch = Batch::new(view, effects);
     let mut subjects = Vec::with_capacity(step.subjects.len());
+    // A message shard that missed `Mark` was added after it. All its mentions of the name are later, and may be a new user's.
+    let missed_mark = plane == Plane::Message && step.task != Task::Mark;
+    let marked_at = if missed_mark { 0 } else { index };
     for subject in &step.subjects {
-        let tombstone = batch.run(|view, effects| mark(view, index, subject.number, effects))?;
+        let tombstone = batch.run(|view, effects| mark(view, marked_at, subject.number, effects))?;
         subjects.push(Marked { subject, tombstone });
     }
     let (batch, cursor) = (&mut batch, &step.cursor[..]);

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use crate::support::{TestCluster, TestPeer, app, group, until, until_async};
 
 /// The one session shard of these clusters.
-const SESSION: ShardId = ShardId(201);
+pub const SESSION: ShardId = ShardId(201);
 
 /// Three nodes whose background tasks poll often.
 pub async fn start(change: impl Fn(&mut CoreSettings)) -> TestCluster {
@@ -42,7 +42,7 @@ pub async fn start(change: impl Fn(&mut CoreSettings)) -> TestCluster {
     cluster
 }
 
-async fn keep(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> Result<Reply, Code> {
+pub async fn keep(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> Result<Reply, Code> {
     let request = UserRequest::Keep {
         grant: grant.clone(),
         channel: info.number,
@@ -52,7 +52,7 @@ async fn keep(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> Result<Repl
     edge.ask(&request.into()).await
 }
 
-async fn has_draft(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> bool {
+pub async fn has_draft(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> bool {
     let request = UserRequest::Draft {
         grant: grant.clone(),
         channel: info.number,
@@ -63,7 +63,7 @@ async fn has_draft(edge: &TestPeer, grant: &Grant, info: &ChannelInfo) -> bool {
     }
 }
 
-async fn delete(admin: &TestPeer, info: &ChannelInfo) {
+pub async fn delete(admin: &TestPeer, info: &ChannelInfo) {
     let change = AccessChange::DeleteChannel {
         channel: info.channel.clone(),
         number: info.number,

@@ -9,15 +9,27 @@ use throng_protocol::ids::UserNumber;
 use throng_protocol::model::Level;
 use throng_protocol::placement::META_SHARD;
 
-use crate::support::{TestCluster, app, group, until_async, user};
+use crate::support::{TestCluster, TestPeer, app, group, until_async, user};
 
-fn erase(name: &str, number: UserNumber) -> Request {
+pub fn erase(name: &str, number: UserNumber) -> Request {
     Request::Erasure(ErasureRequest::Begin {
         app: app(),
         user: user(name),
         number: Some(number),
         messages: true,
     })
+}
+
+pub async fn until_erased(admin: &TestPeer, name: &str) {
+    let status = Request::Erasure(ErasureRequest::Status {
+        app: app(),
+        user: user(name),
+    });
+    until_async("the erasure is done", async || {
+        let reply = admin.ask(&status).await;
+        matches!(reply, Ok(Reply::Erasure(ErasureReply::Status(status))) if status.phase == ErasurePhase::Done)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -41,15 +53,7 @@ async fn an_erasure_needs_level_3_and_outlives_its_coordinator() {
     cluster.kill(coordinator).await;
     let survivor = (coordinator + 1) % 3;
     let (edge, admin) = (edge.beginning_at(survivor), admin.beginning_at(survivor));
-    let status = Request::Erasure(ErasureRequest::Status {
-        app: app(),
-        user: user("ann"),
-    });
-    until_async("the erasure is done", async || {
-        let reply = admin.ask(&status).await;
-        matches!(reply, Ok(Reply::Erasure(ErasureReply::Status(status))) if status.phase == ErasurePhase::Done)
-    })
-    .await;
+    until_erased(&admin, "ann").await;
 
     assert_eq!(
         edge.history(&hall).await,

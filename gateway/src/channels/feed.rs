@@ -155,7 +155,7 @@ impl Feed {
         if self.attempts == 0 && leader.is_some() {
             return leader;
         }
-        let voters = self.channels.upstream.voters(info.shard);
+        let voters = self.channels.upstream.candidates(info.shard);
         let turn = info.number.0.wrapping_add(u64::from(self.attempts));
         let place = turn.checked_rem(u64::try_from(voters.len()).ok()?)?;
         voters.get(usize::try_from(place).ok()?).copied()

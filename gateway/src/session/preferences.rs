@@ -82,7 +82,8 @@ impl Requests {
             *known = index.max(*known);
         }
         let ask = |shard: &ShardId| (*shard, Vec::new());
-        let map = self.shared.upstream.map_by(by).await?;
+        let named: Vec<ShardId> = seen.keys().copied().collect();
+        let map = self.shared.upstream.map_with(&named, by).await?;
         let known = seen.keys().filter(|shard| map.shard(**shard).is_some());
         let now = self.counts(known.map(ask).collect(), by).await?;
         let shards = now.shards.into_iter().map(|(shard, index)| {

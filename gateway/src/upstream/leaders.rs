@@ -86,6 +86,10 @@ impl Upstream {
     pub(super) fn leads_these(&self, node: NodeId, shards: &[ShardId]) {
         let late = self.pulses.late();
         self.leaders.take(node, shards, &late);
+        // List polls and group signals go by the map, so no request of theirs would discover an added shard.
+        if let Some(map) = self.current_map() {
+            self.refresh_for(&map, shards);
+        }
     }
 
     /// Nothing has come over a lane from the leader of a shard since some time.
@@ -96,7 +100,7 @@ impl Upstream {
     /// Whom to open a lane of a shard at, and how long to wait for an answer: its leader if one is known, and otherwise one
     /// replica after the other, as calls do.
     pub fn lane_to(&self, shard: ShardId, tries: usize) -> Option<(NodeId, Duration)> {
-        let voters = self.voters(shard);
+        let voters = self.candidates(shard);
         let in_turn = || (!voters.is_empty()).then(|| self.next(Some(shard), &voters, tries));
         let node = self.leader(shard).or_else(in_turn)?;
         Some((node, ATTEMPT.of(self.round_trip(node))))

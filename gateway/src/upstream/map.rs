@@ -1,5 +1,6 @@
 //! The cached cluster map, refreshed periodically and whenever it may be stale.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use throng_protocol::cluster::{MetaRequest, NodeRequest, Reply, Request, UpgradeReply, UpgradeRequest};
@@ -9,7 +10,7 @@ use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::{Deadline, Upstream};
-use crate::limits::{MAP_INTERVAL, MAP_INTERVAL_MIN};
+use crate::limits::{MAP_INTERVAL, MAP_INTERVAL_MIN, MAP_REFRESH_WAIT};
 use crate::refused::Refused;
 
 impl Upstream {
@@ -18,18 +19,42 @@ impl Upstream {
         self.map.borrow().clone()
     }
 
-    /// The nodes that hold a shard; empty while the map is not known.
-    pub fn voters(&self, shard: ShardId) -> Vec<NodeId> {
+    /// The nodes to try for a shard; empty while the map is not known.
+    pub fn candidates(&self, shard: ShardId) -> Vec<NodeId> {
         let map = self.current_map();
-        map.and_then(|map| map.shard(shard).map(|info| info.voters.clone()))
+        map.map(|map| self.candidates_in(&map, shard).into_owned())
             .unwrap_or_default()
+    }
+
+    /// A shard's voters. For a shard that is newer than the map these are all nodes, since any of them redirects to its leader.
+    pub(super) fn candidates_in<'a>(&self, map: &'a ClusterMap, shard: ShardId) -> Cow<'a, [NodeId]> {
+        match map.shard(shard) {
+            Some(info) => Cow::from(&info.voters),
+            None if self.refresh_for(map, &[shard]) => map.nodes.iter().map(|node| node.id).collect(),
+            None => Cow::default(),
+        }
+    }
+
+    /// Triggers a refresh if one of the shards may be newer than the map, and returns whether it did.
+    pub(super) fn refresh_for(&self, map: &ClusterMap, shards: &[ShardId]) -> bool {
+        let is_stale = shards.iter().any(|shard| map.may_gain(*shard));
+        if is_stale {
+            self.doubt.notify_one();
+        }
+        is_stale
+    }
+
+    /// The map, after a bounded wait for shards that a client names. It may know them from an edge with a newer map.
+    pub async fn map_with(&self, shards: &[ShardId], by: Deadline) -> Result<Arc<ClusterMap>, Refused> {
+        let mut maps = self.map.subscribe();
+        let complete = maps.wait_for(|map| map.as_ref().is_some_and(|map| !self.refresh_for(map, shards)));
+        let _ = timeout_at(by.at_most(MAP_REFRESH_WAIT).at(), complete).await;
+        self.map_by(by).await
     }
 
     /// All shards of a plane.
     pub async fn shards_of(&self, plane: Plane, by: Deadline) -> Result<Vec<ShardId>, Refused> {
-        let map = self.map_by(by).await?;
-        let shards = map.shards.iter().filter(|shard| shard.plane == plane);
-        Ok(shards.map(|shard| shard.id).collect())
+        Ok(self.map_by(by).await?.shard_ids(plane).collect())
     }
 
     /// Whether there is a shard for a key: clusters from before there were session shards have none of these.
@@ -122,4 +147,53 @@ impl Upstream {
 
 fn unknown() -> Refused {
     Refused::unavailable("no core node has sent the cluster map yet")
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use throng_protocol::placement::NodeInfo;
+
+    use super::*;
+    use crate::upstream::test_upstream;
+
+    const ADDED: ShardId = ShardId(102);
+
+    /// Five nodes, and one more message shard with each version.
+    fn map(version: u32) -> ClusterMap {
+        let node = |id| NodeInfo {
+            id: NodeId(id),
+            address: String::new(),
+        };
+        ClusterMap {
+            version: version.into(),
+            ..ClusterMap::initial((1..=5).map(node).collect(), (1, version, 0), 3)
+        }
+    }
+
+    #[tokio::test]
+    async fn an_unknown_message_shard_is_tried_at_all_nodes_and_refreshes_the_map() {
+        let upstream = test_upstream();
+        upstream.take_map(map(1));
+        let refreshes = || upstream.doubt.notified().now_or_never().is_some();
+        for (shard, expected) in [(101, (3, false)), (102, (5, true)), (201, (0, false))] {
+            assert_eq!((upstream.candidates(ShardId(shard)).len(), refreshes()), expected);
+        }
+        upstream.leads_these(NodeId(1), &[ADDED]);
+        assert!(refreshes());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_for_a_shard_that_a_client_names_is_bounded() {
+        let upstream = test_upstream();
+        upstream.take_map(map(1));
+        let refresh = async {
+            upstream.doubt.notified().await;
+            upstream.take_map(map(2));
+        };
+        let by = Deadline::start();
+        let (refreshed, ()) = tokio::join!(upstream.map_with(&[ADDED], by), refresh);
+        assert_eq!(refreshed.unwrap().version, 2);
+        assert!(upstream.map_with(&[ShardId(150)], by).await.is_ok() && !by.passed());
+    }
 }

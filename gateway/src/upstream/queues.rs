@@ -161,6 +161,7 @@ fn shard_flow(request: &ShardRequest) -> Option<Flow> {
         | ShardRequest::GroupNews { .. }
         | ShardRequest::GroupChanges { .. }
         | ShardRequest::Listed { .. }
+        | ShardRequest::Inventory(_)
         | ShardRequest::Pages { .. } => None,
     }
 }

@@ -302,6 +302,8 @@ pub enum Reply {
         /// As in `Fenced`.
         more: u32,
     },
+    /// To `Inventory`.
+    Inventory(super::InventoryReply),
 }
 
 /// Most channels that [`Reply::Fenced`] names: enough for a person to read, and bounded.

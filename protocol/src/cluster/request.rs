@@ -579,6 +579,8 @@ pub enum ShardRequest {
     },
     /// Typing signals for a channel of a message shard. Answered with `Typing`.
     Typing(super::TypingReport),
+    /// A query of the shard's channels, under the leader's lease. Answered with `Inventory`; not from edges.
+    Inventory(super::InventoryRequest),
 }
 
 impl ShardRequest {

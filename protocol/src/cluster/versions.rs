@@ -133,11 +133,19 @@ impl Request {
                 NodeRequest::StartDigest { .. } | NodeRequest::Digest { .. } | NodeRequest::RecordBackup,
             ) => Some(THIRD_LEVEL_SINCE),
             Self::Shard {
-                request: ShardRequest::Deletion { .. } | ShardRequest::GroupChanges { .. },
+                request:
+                    ShardRequest::Deletion { .. } | ShardRequest::GroupChanges { .. } | ShardRequest::Inventory(_),
                 ..
             } => Some(THIRD_LEVEL_SINCE),
             Self::Node(
-                NodeRequest::Nodes(super::NodesRequest::Directory)
+                NodeRequest::Nodes(
+                    super::NodesRequest::Directory
+                    | super::NodesRequest::Placement
+                    | super::NodesRequest::Shards { .. }
+                    | super::NodesRequest::NextGeneration { .. }
+                    | super::NodesRequest::MayForm(_)
+                    | super::NodesRequest::MayDelete { .. },
+                )
                 | NodeRequest::Upgrade(super::UpgradeRequest::FinishWithout { .. }),
             ) => Some(THIRD_LEVEL_SINCE),
             Self::Shard {

@@ -15,6 +15,7 @@ mod rate_limits;
 mod replies;
 mod requests;
 mod sample;
+mod shards;
 mod values;
 
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ fn every_message_matches_its_golden_bytes() {
         notifications::add(&mut samples);
         push::add(&mut samples);
         rate_limits::add(&mut samples);
+        shards::add(&mut samples);
         events::add(&mut samples);
         let (encoded, requests) = samples.finish();
         let mut now: BTreeMap<_, _> = encoded

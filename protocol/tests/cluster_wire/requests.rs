@@ -502,6 +502,7 @@ fn shard_reads() -> Vec<ShardRequest> {
         ShardRequest::Pages {
             questions: vec![page],
         },
+        ShardRequest::Inventory(InventoryRequest::Issued),
         ShardRequest::Deletion {
             app: app(),
             group: group(),
@@ -635,6 +636,20 @@ fn nodes() -> Vec<NodesRequest> {
             force: false,
         },
         NodesRequest::Directory,
+        NodesRequest::Placement,
+        NodesRequest::Shards {
+            change: None,
+            dry_run: false,
+        },
+        NodesRequest::NextGeneration {
+            shard: SHARD,
+            node: NodeId(4),
+        },
+        NodesRequest::MayForm(SHARD),
+        NodesRequest::MayDelete {
+            shard: SHARD,
+            node: NodeId(2),
+        },
     ]
 }
 

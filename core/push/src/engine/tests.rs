@@ -60,6 +60,29 @@ async fn a_slow_page_is_read_again_and_keeps_its_badges() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_first_start_skips_the_history_and_an_added_shard_is_read_from_its_beginning() {
+    let (_, script) = start(Script {
+        unpolled_shards: 1,
+        ..Script::of(1)
+    })
+    .await;
+    assert_eq!(pushed(&script).await, []);
+    script.lock().message_shards = 2;
+    assert_eq!(pushed(&script).await, each_device(1, Some(0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_that_was_added_between_two_workers_is_read_from_its_beginning() {
+    let (_, script) = start(Script {
+        message_shards: 2,
+        unpolled_shards: 1,
+        ..Script::of(1)
+    })
+    .await;
+    assert_eq!(pushed(&script).await.len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_for_too_many_recipients_is_split() {
     for recipients_max in [1, 7] {
         let (_, script) = start(Script {

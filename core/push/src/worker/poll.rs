@@ -13,6 +13,13 @@ use super::{State, Worker};
 use crate::cluster::{describe, unexpected};
 use crate::limits::TICK;
 
+/// The cursor of a shard that existed when push first started, until its first poll finds the end of its log. A shard without any
+/// cursor was added later, and is read from index 0.
+pub(super) const AT_HEAD: PollCursor = PollCursor {
+    index: u64::MAX,
+    partial: None,
+};
+
 impl Worker {
     pub(super) async fn poll_forever(self: Arc<Self>, shard: ShardId) {
         let (mut ticks, mut poll_now) = (interval(TICK), self.poll_now.subscribe());
@@ -35,15 +42,17 @@ impl Worker {
     /// Polls one page, and returns whether another follows.
     async fn poll(&self, shard: ShardId) -> Result<bool, Refusal> {
         let previous = self.state.lock().cursors.get(&shard).copied();
-        let (cursor, channels) = self.request_poll(shard, previous).await?;
+        let is_first = previous.is_none_or(|cursor| cursor == AT_HEAD);
+        let from = (previous != Some(AT_HEAD)).then(|| previous.unwrap_or_default());
+        let (cursor, channels) = self.request_poll(shard, from).await?;
         // Under one lock, so that no other poll takes the room, and no save has the cursor without the rounds.
         let (mut state, now_ms) = (self.lock_with_room().await, self.now_ms());
         for activity in &channels {
             state.scheduler.observe(shard, activity, now_ms);
         }
         state.cursors.insert(shard, cursor);
-        state.cursors_changed |= previous.is_none() || !channels.is_empty();
-        if previous.is_none() {
+        state.cursors_changed |= is_first || !channels.is_empty();
+        if is_first {
             self.save_now.notify_one();
         }
         if !channels.is_empty() {
@@ -70,7 +79,8 @@ impl Worker {
         shard: ShardId,
         (channel, seq): (ChannelNumber, Seq),
     ) -> Result<bool, Refusal> {
-        let Some(cursor) = self.state.lock().cursors.get(&shard).copied() else {
+        let cursor = self.state.lock().cursors.get(&shard).copied();
+        let Some(cursor) = cursor.filter(|cursor| *cursor != AT_HEAD) else {
             return Ok(false);
         };
         let index = match cursor.partial {

@@ -6,11 +6,13 @@ use throng_planted::planted;
 use throng_protocol::cluster::Refusal;
 use throng_protocol::cluster::push::{PushReply, PushRequest};
 use throng_protocol::ids::ShardId;
+use throng_protocol::placement::Plane;
 use throng_protocol::push::{PollCursor, ProgressUpdate, Rounds};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Worker;
+use super::poll::AT_HEAD;
 use crate::cluster::{describe, unexpected};
 use crate::limits::{IDLE_SAVE_EVERY, RECORD_SPANS, SAVE_SPANS_MAX, TICK};
 use crate::scheduler::Change;
@@ -29,7 +31,7 @@ impl Worker {
         let (cluster, shard) = (&self.shared.cluster, self.shard);
         let PushReply::Claimed {
             generation,
-            cursors,
+            mut cursors,
             usage,
         } = cluster.push(PushRequest::Claim { shard }).await?
         else {
@@ -50,8 +52,13 @@ impl Worker {
             }
         }
         usage.iter().for_each(|usage| scheduler.restore_usage(usage));
+        if cursors.is_empty() {
+            let settings = self.shared.settings.borrow();
+            cursors.extend(settings.shards(Plane::Message).map(|shard| (shard, AT_HEAD)));
+        }
         let mut state = self.state.lock();
-        (state.scheduler, state.stored_cursors, state.cursors) = (scheduler, cursors.len(), cursors);
+        (state.scheduler, state.stored_cursors, state.cursors) =
+            (scheduler, polled_shards(&cursors), cursors);
         Ok(generation)
     }
 
@@ -108,7 +115,7 @@ impl Worker {
                         return;
                     }
                 }
-                self.state.lock().stored_cursors = cursors.len();
+                self.state.lock().stored_cursors = polled_shards(&cursors);
                 (stored, stored_usage) = ((cursors, Instant::now()), usage);
             }
             drop(permits);
@@ -181,6 +188,10 @@ impl Worker {
             }
         }
     }
+}
+
+fn polled_shards(cursors: &Cursors) -> usize {
+    cursors.values().filter(|cursor| **cursor != AT_HEAD).count()
 }
 
 /// Converts a record's times between two clocks, given the current time of each.

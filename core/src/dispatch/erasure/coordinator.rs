@@ -9,9 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::{join, join_all, join4};
 use throng_protocol::cluster::{ErasurePhase, ErasureReply, ErasureRequest, Refusal, Reply, Request};
+use throng_protocol::code::Code;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
-use throng_protocol::placement::{PlacementKey, Plane};
+use throng_protocol::placement::{ClusterMap, PlacementKey, Plane};
 use throng_state::command::{Command, MetaCommand};
 use throng_state::erasure::{Checkpoint, JobCommand, Step, Task};
 use throng_state::query;
@@ -23,6 +24,7 @@ use crate::limits::{
     ERASURE_BATCH_MAX, ERASURE_CHECKPOINT_INTERVAL, ERASURE_GRACE, ERASURE_PAUSE, ERASURE_RETRY_PAUSE,
     ERASURE_WARN_INTERVAL,
 };
+use crate::refusal::refused;
 use crate::shard::replica::Replica;
 use crate::shard::while_leading;
 
@@ -42,7 +44,7 @@ const RELEASE: [(Task, Plane); 2] = [
     (Task::Release, Plane::Management),
 ];
 
-/// The tasks that remove the remaining references. Checkpoints count them, so the order is fixed.
+/// The tasks that remove the remaining references. Checkpoints number them, so the order is fixed.
 const SCRUB: [(Task, Plane); 4] = [
     (Task::Scrub, Plane::Management),
     (Task::Scrub, Plane::Message),
@@ -112,6 +114,16 @@ async fn work(ctx: &Context, meta: &Replica, stage: Stage) {
     }
 }
 
+/// The first scan at or after a position, with its own position. That is made of the task and the shard's id, so a checkpoint keeps
+/// its meaning when shards are added.
+fn next_scan(map: &ClusterMap, from: u32) -> Option<(u32, Task, ShardId)> {
+    let mut scans = (0_u32..).zip(SCRUB).flat_map(|(number, (task, plane))| {
+        map.shard_ids(plane)
+            .map(move |shard| (number << u16::BITS | shard.0, task, shard))
+    });
+    scans.find(|(position, ..)| *position >= from)
+}
+
 /// Jobs at the same checkpoint.
 struct Batch<'a> {
     ctx: &'a Context,
@@ -163,13 +175,11 @@ impl<'a> Batch<'a> {
 
     /// Scans one shard at a time. The last checkpoint publishes the notice at which edges drop their cached entries.
     async fn scrub(&mut self) -> Result<(), Refusal> {
-        let mut plan = Vec::new();
-        for (task, plane) in SCRUB {
-            plan.extend(self.shards(plane)?.into_iter().map(|shard| (task, shard)));
-        }
         let (resumed, mut saved) = (self.checkpoint.clone(), Instant::now());
-        for (done, (task, shard)) in (0_u32..).zip(plan).skip(resumed.task as usize) {
-            let mut next = Some(match done == resumed.task {
+        let mut from = resumed.task;
+        while let Some((position, task, shard)) = next_scan(&self.map()?, from) {
+            from = position + 1;
+            let mut next = Some(match position == resumed.task {
                 true => resumed.cursor.clone(),
                 false => Bytes::new(),
             });
@@ -177,7 +187,7 @@ impl<'a> Batch<'a> {
                 if saved.elapsed() >= ERASURE_CHECKPOINT_INTERVAL {
                     let checkpoint = Checkpoint {
                         phase: ErasurePhase::Scrubbing,
-                        task: done,
+                        task: position,
                         cursor: cursor.clone(),
                     };
                     self.advance(checkpoint).await?;
@@ -191,8 +201,7 @@ impl<'a> Batch<'a> {
 
     /// Waits until each shard has been without a log hold: a held log and its snapshot may contain the erased data, and do not expire.
     async fn finish(&mut self) -> Result<(), Refusal> {
-        let state = self.ctx.cluster.state()?;
-        let shards: Vec<ShardId> = state.map.shards.iter().map(|shard| shard.id).collect();
+        let shards: Vec<ShardId> = self.map()?.shards.iter().map(|shard| shard.id).collect();
         let released = |shard: ShardId| self.call(shard, None, ErasureRequest::LogReleased { shard });
         join_all(shards.into_iter().map(released)).await;
         self.advance(Checkpoint::start_of(ErasurePhase::Done)).await?;
@@ -200,16 +209,16 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    fn shards(&self, plane: Plane) -> Result<Vec<ShardId>, Refusal> {
-        let state = self.ctx.cluster.state()?;
-        let of_plane = state.map.shards.iter().filter(|shard| shard.plane == plane);
-        Ok(of_plane.map(|shard| shard.id).collect())
+    /// The applied map. The node's cached one may still lack a shard that other nodes already use.
+    fn map(&self) -> Result<ClusterMap, Refusal> {
+        let map = self.meta.read(query::cluster_map)?;
+        map.ok_or_else(|| refused(Code::Unavailable, "the cluster has no map yet"))
     }
 
     /// Completes tasks in order, each on all shards of its plane.
     async fn complete_all(&self, tasks: &[(Task, Plane)]) -> Result<(), Refusal> {
         for &(task, plane) in tasks {
-            let shards = self.shards(plane)?;
+            let shards = self.map()?.shard_ids(plane).collect();
             self.complete(task, shards).await;
         }
         Ok(())
@@ -270,5 +279,22 @@ impl<'a> Batch<'a> {
         };
         let command = Command::Meta(MetaCommand::Erasure(advance));
         self.meta.propose(command).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_resumes_the_same_scan_after_a_shard_was_added() {
+        let [before, after] = [2, 3].map(|message| ClusterMap::initial(Vec::new(), (1, message, 1), 3));
+        let (mut from, mut shards) = (0, Vec::new());
+        while let Some(scan @ (position, _, shard)) = next_scan(&before, from) {
+            assert_eq!(next_scan(&after, position), Some(scan));
+            shards.push(shard.0);
+            from = position + 1;
+        }
+        assert_eq!(shards, [1, 101, 102, 101, 102, 201]);
     }
 }

@@ -400,6 +400,17 @@ proptest! {
 }
 
 #[test]
+fn a_shard_that_was_added_after_the_revocation_keeps_mentions_of_the_next_user() {
+    let mut world = World::new();
+    world.perform(&Action::Send(1, 0, Some(GONE), None, false));
+    let channel = world.channels[0].number;
+    let before = world.entries(channel);
+    assert_eq!(before.len(), 1);
+    world.complete(Task::Scrub, Plane::Message, true);
+    assert_eq!(world.entries(channel), before);
+}
+
+#[test]
 fn the_next_user_of_the_name_loses_nothing_to_the_job() {
     let mut world = World::new();
     let mention = Action::Send(1, 0, Some(GONE), None, false);

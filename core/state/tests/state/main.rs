@@ -39,6 +39,7 @@ mod notification_defaults;
 mod notification_settings;
 mod outbox;
 mod page;
+mod placement;
 mod profiles;
 mod push_audience;
 mod push_messages;

@@ -204,9 +204,10 @@ impl State {
                 groups: None,
             }),
             ShardRequest::Typing(report) => Ok(self.take_typing(report)),
-            ShardRequest::Groups { .. } | ShardRequest::Listed { .. } | ShardRequest::Deletion { .. } => {
-                Ok(Reply::Done)
-            }
+            ShardRequest::Groups { .. }
+            | ShardRequest::Listed { .. }
+            | ShardRequest::Deletion { .. }
+            | ShardRequest::Inventory(_) => Ok(Reply::Done),
             ShardRequest::GroupChanges { .. } => Ok(Reply::GroupChanges {
                 index: 1,
                 changes: Some(Vec::new()),

@@ -36,6 +36,8 @@ pub struct Script {
     /// The rounds of the previous worker.
     pub stored: Vec<(RoundKey, String, Rounds)>,
     pub message_shards: u32,
+    /// How many of them, counted from the last, have no stored cursor.
+    pub unpolled_shards: u32,
     /// Per message shard.
     pub groups: u64,
     /// Per group.
@@ -181,7 +183,8 @@ impl Script {
         let reply = match request {
             PushRequest::Apps { .. } => PushReply::Apps(vec![(self.push.clone(), None)]),
             PushRequest::Claim { .. } => {
-                let shards = (1..=self.message_shards).map(|number| ShardId(100 + number));
+                let shards =
+                    (1..=self.message_shards - self.unpolled_shards).map(|number| ShardId(100 + number));
                 let cursors: BTreeMap<_, _> = shards.map(|shard| (shard, PollCursor::default())).collect();
                 PushReply::Claimed {
                     generation: 1,

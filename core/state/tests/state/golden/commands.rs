@@ -13,6 +13,7 @@ use throng_state::erasure::JobCommand;
 use throng_state::outbox::Delivery;
 
 use super::words;
+use crate::placement::{next_generation, placement, put_placement};
 use crate::support::{NOW, app, channel, group, role, user};
 
 /// The name of a command's kind. A new one is added here, and below.
@@ -61,6 +62,8 @@ fn meta_name(command: &MetaCommand) -> &'static str {
         MetaCommand::Erasure(JobCommand::Begin { .. }) => "begin erasure",
         MetaCommand::Erasure(JobCommand::Advance { .. }) => "advance erasure",
         MetaCommand::PutMap { .. } => "put map",
+        MetaCommand::PutPlacement { .. } => "put placement",
+        MetaCommand::NextGeneration { .. } => "next generation",
         MetaCommand::RecordBackup { .. } => "record backup",
         MetaCommand::SetAppSettings { .. } => "set app settings",
         MetaCommand::ChangeRateLimits { .. } => "change rate limits",
@@ -155,6 +158,7 @@ pub fn all() -> Vec<(String, Command)> {
     let commands = commands.chain([Command::Raise { level: 2 }]);
     let backup = Command::Meta(MetaCommand::RecordBackup { proposed_ms: 1_000 });
     let commands = commands.chain([Command::Digest, backup]);
+    let commands = commands.chain([put_placement(3_000, placement()), next_generation(101, 4)]);
     let commands = commands.chain(super::devices::commands());
     let commands = commands.chain(super::erasure::commands());
     let commands = commands.chain(super::notifications::commands());

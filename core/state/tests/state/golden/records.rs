@@ -110,6 +110,10 @@ fn meta() -> Vec<Sample> {
         app_history(),
         of(LeaseHeadRecord { next: 1_001 }),
         of(throng_state::record::BackupRecord { completed_ms: 1_000 }),
+        of(throng_state::record::PlacementRecord {
+            placement: crate::placement::placement(),
+        }),
+        of(throng_state::record::GenerationRecord { last: 3_000 }),
         of(LeaseRecord {
             request: 2,
             range: range(),

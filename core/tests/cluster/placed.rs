@@ -1,0 +1,171 @@
+//! Requests and background tasks when nodes hold only some shards, and when shards move, are added or are closed.
+
+use throng_protocol::cluster::push::{PushReply, PushRequest};
+use throng_protocol::cluster::{
+    FeedEvent, GroupRequest, InventoryRequest, PeerId, Refusal, Reply, ShardRequest, ShardsChange,
+    UserRequest,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{NodeId, Seq, ShardId};
+use throng_protocol::placement::{ClusterMap, Plane};
+use throng_protocol::push::PollCursor;
+
+use crate::deletion::{SESSION, delete, has_draft, keep};
+use crate::erasure::{erase, until_erased};
+use crate::support::{TestCluster, app, append, group, management_of, message_of, until_async, user};
+
+fn place(node: NodeId) -> usize {
+    usize::try_from(node.0 - 1).unwrap()
+}
+
+/// Completes a change, and waits until every node has its map.
+async fn change(cluster: &TestCluster, change: ShardsChange) -> ClusterMap {
+    let (map, edge) = (cluster.change_shards(change).await.map, cluster.edge());
+    for node in &map.nodes {
+        until_async("the node has the map", async || {
+            edge.map_of(place(node.id)).await.version >= map.version
+        })
+        .await;
+    }
+    map
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_move_ends_feeds_and_drafts_are_removed_without_a_replica_of_their_channel() {
+    let cluster = TestCluster::placed(6).await;
+    let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
+    let map = change(&cluster, ShardsChange::Balance { replicas: None }).await;
+    let voters = |shard| &map.shard(shard).unwrap().voters;
+    let shared = |shard| voters(shard).iter().filter(|node| voters(SESSION).contains(node));
+    let mut names = (0..100).map(|number| format!("hall{number}"));
+    let name = names.find(|name| shared(message_of(&map, "town", name)).count() > 0);
+    let ann = edge.create_group("town", "ann").await;
+    let hall = edge.create_channel("town", &name.unwrap(), ann).await;
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    keep(&edge, &grant, &hall).await.unwrap();
+
+    let (shard, nodes) = (hall.shard, map.nodes.iter().map(|node| node.id));
+    let free = nodes.filter(|node| !voters(SESSION).contains(node) && !voters(shard).contains(node));
+    let mut feeds = Vec::new();
+    for (&from, to) in shared(shard).zip(free) {
+        let mut feed = edge.feed(place(from)).await;
+        feed.follow(&hall, 0).await;
+        feeds.push(feed);
+        change(&cluster, ShardsChange::Move { shard, from, to }).await;
+    }
+    for feed in &mut feeds {
+        match feed.next().await {
+            Some(FeedEvent::Refused {
+                refusal:
+                    Refusal::NotLeader { .. }
+                    | Refusal::Code {
+                        code: Code::Unavailable,
+                        ..
+                    },
+                ..
+            }) => {}
+            other => panic!("{other:?}"),
+        }
+    }
+
+    assert!(has_draft(&edge, &grant, &hall).await);
+    delete(&admin, &hall).await;
+    // A new leader polls at once, which saves the wait for the next pass.
+    let leader = cluster.leader_of(SESSION).await;
+    let next = voters(SESSION).iter().find(|node| place(**node) != leader);
+    cluster.lead(place(*next.unwrap()), SESSION).await;
+    until_async("the draft is gone", async || {
+        !has_draft(&edge, &grant, &hall).await
+    })
+    .await;
+    let query = ShardRequest::Inventory(InventoryRequest::Deleted { after: 0 });
+    assert_eq!(edge.ask(&query.to(shard)).await, Err(Code::Forbidden));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_channel_recreated_on_an_added_shard_has_fences_push_and_erasure() {
+    let cluster = TestCluster::placed(4).await;
+    let (edge, admin) = (cluster.edge(), cluster.peer(PeerId::Admin));
+    let (ann, bob) = (edge.create_group("town", "ann").await, edge.user("bob").await);
+    let of_town = |request: GroupRequest| request.of(&app(), &group("town"));
+    let join = GroupRequest::Join {
+        user: user("bob"),
+        number: bob,
+    };
+    edge.ask(&of_town(join)).await.unwrap();
+    let old = edge.create_channel("town", "hall", ann).await;
+    let of_bob = edge.grant("town", "bob", bob).await.unwrap();
+    edge.ask(&of_town(GroupRequest::Leave { number: bob }))
+        .await
+        .unwrap();
+
+    let before: Vec<ShardId> = edge.map().await.shard_ids(Plane::Message).collect();
+    let total = u32::try_from(before.len() + 1).unwrap();
+    let map = change(&cluster, ShardsChange::Add { total }).await;
+    for &shard in &before {
+        change(&cluster, ShardsChange::SetClosed { shard, closed: true }).await;
+    }
+    assert_eq!(edge.create_channel("town", "hall", ann).await, old);
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let first = edge
+        .append(&old, &grant, 1, "a closed shard serves")
+        .await
+        .unwrap();
+    delete(&admin, &old).await;
+    let new = edge.create_channel("town", "hall", ann).await;
+    assert!(!before.contains(&new.shard));
+    let grant = edge.grant("town", "ann", ann).await.unwrap();
+    let second = edge.append(&new, &grant, 1, "hello").await.unwrap();
+    assert!(second.epoch > first.epoch && second.seq == Seq(1));
+    assert_eq!(
+        edge.append(&old, &grant, 2, "late").await,
+        Err(Code::ChannelUnknown)
+    );
+    assert_eq!(
+        edge.ask_leader(&append(&new, &of_bob, 1, "gone")).await,
+        Err(Refusal::GrantStale)
+    );
+
+    let poll = PushRequest::Poll {
+        shard: new.shard,
+        owner: management_of(&map, "town"),
+        apps: vec![app()],
+        cursor: Some(PollCursor::default()),
+    };
+    let Ok(Reply::Push(reply)) = cluster.node(0).back_ends().ask_for_push(&poll.into()).await else {
+        panic!("the poll failed");
+    };
+    assert!(
+        matches!(&*reply, PushReply::Poll { channels, .. } if channels.len() == 1 && channels[0].after == Seq(0)),
+        "{reply:?}"
+    );
+
+    admin.ask(&erase("ann", ann)).await.unwrap();
+    until_erased(&admin, "ann").await;
+    assert_eq!(edge.history(&new).await, ["", ""], "the message and its deletion");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_message_shard_that_the_map_lacks_is_a_retryable_error() {
+    let cluster = TestCluster::start().await;
+    let (edge, unknown) = (cluster.edge(), ShardId(150));
+    let read_all = UserRequest::ReadAll {
+        app: app(),
+        user: user("ann"),
+        number: edge.user("ann").await,
+        shards: vec![(unknown, 5)],
+    };
+    let leader = cluster.leader_of(SESSION).await;
+    for request in [ShardRequest::News { since: 0 }.to(unknown), read_all.into()] {
+        match edge.ask_node(leader, &request).await {
+            Some(Err(
+                Refusal::NotLeader { .. }
+                | Refusal::Code {
+                    code: Code::Unavailable,
+                    ..
+                },
+            )) => {}
+            other => panic!("{request:?}: {other:?}"),
+        }
+    }
+}
