@@ -8,6 +8,8 @@
 
 pub mod inspect;
 mod live;
+mod members;
+pub mod merge;
 pub mod verify;
 
 use std::fs::{self, DirBuilder, File};
@@ -19,8 +21,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use crate::lmdb::pages;
 use crate::store::folder::{self, OpenError};
@@ -48,27 +51,51 @@ const UNFINISHED: &str = "a copy of a store that is not finished";
 #[derive(Debug)]
 pub struct StoreCopy {
     chunks: mpsc::Receiver<io::Result<Bytes>>,
+    /// Starts the copying thread, which waits for the choice of shards.
+    start: Option<oneshot::Sender<Option<ShardId>>>,
+    only: Option<ShardId>,
 }
 
 impl StoreCopy {
     /// Begins a copy; `permit` is given back when it has ended.
     pub(crate) fn begin(store: Arc<dyn Store>, permit: OwnedSemaphorePermit) -> io::Result<Self> {
         let (to, chunks) = mpsc::channel(CHUNKS_AHEAD);
+        let (start, started) = oneshot::channel();
         thread::Builder::new()
             .name("throng-copy".to_owned())
             .spawn(move || {
                 settle(&*store);
-                if let Err(error) = copy(&*store, &to) {
+                if let Ok(only) = started.blocking_recv()
+                    && let Err(error) = copy(&*store, only, &to)
+                {
                     // Nobody may be there any more, which is then why it failed.
                     let _ = to.blocking_send(Err(error));
                 }
                 drop((store, permit));
             })?;
-        Ok(Self { chunks })
+        Ok(Self {
+            chunks,
+            start: Some(start),
+            only: None,
+        })
+    }
+
+    /// Restricts the copy to one shard. It has no effect after the first [`next`](Self::next).
+    #[must_use]
+    pub fn only(self, shard: ShardId) -> Self {
+        Self {
+            only: Some(shard),
+            ..self
+        }
     }
 
     /// The next chunk, of 0 to [`CHUNK_BYTES`] bytes; `None` after the last. After an error the chunks before it are no copy.
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        if let Some(start) = self.start.take() {
+            start
+                .send(self.only)
+                .map_err(|_| io::Error::other("the copying thread has ended"))?;
+        }
         self.chunks.recv().await.transpose()
     }
 }
@@ -86,14 +113,17 @@ fn settle(store: &dyn Store) {
 }
 
 /// Sends the live records of the store, and then the trailer.
-fn copy(store: &dyn Store, to: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> {
+fn copy(store: &dyn Store, only: Option<ShardId>, to: &mpsc::Sender<io::Result<Bytes>>) -> io::Result<()> {
     let mut chunker = Chunker {
         to,
         chunk: Vec::new(),
         crc: crc32fast::Hasher::new(),
         sent_at: Instant::now(),
     };
-    store.export(live::select, &mut chunker)?;
+    store.export(
+        &|reads, table, visit| live::select(reads, only, table, visit),
+        &mut chunker,
+    )?;
     if !chunker.chunk.is_empty() {
         chunker.send()?;
     }
@@ -267,7 +297,7 @@ impl BackupFolder {
         let Ok([a, b, crc @ ..]) = <[u8; TRAILER]>::try_from(&self.held[..]) else {
             return Err(damaged("the backup is truncated"));
         };
-        let mut found = self.crc;
+        let mut found = self.crc.clone();
         found.update(&[a, b]);
         if found.finalize() != u32::from_be_bytes(crc) {
             return Err(damaged("the backup is truncated or damaged"));
@@ -278,11 +308,15 @@ impl BackupFolder {
                 "the store is of level {number}, which this build does not know"
             ))
         })?;
+        self.seal(level).map(|()| level)
+    }
+
+    /// Makes the written file a store, durably.
+    fn seal(&self, level: Level) -> io::Result<()> {
         self.data.sync_all()?;
         folder::sync_dir(&self.dir.join(folder::DATA))?;
         folder::sync_dir(&self.dir)?;
-        folder::write_format(&self.dir, &folder::format_of(level))?;
-        Ok(level)
+        folder::write_format(&self.dir, &folder::format_of(level))
     }
 }
 

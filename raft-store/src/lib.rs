@@ -97,7 +97,10 @@ pub mod types {
     pub use crate::snapshot::Snapshot;
 }
 
-pub use backup::verify::{Holding, VerifyError, is_store, verify, verify_without_wal};
+pub use backup::merge::Merge;
+pub use backup::verify::{
+    Contents, Holding, VerifyError, is_store, verify, verify_contents, verify_without_wal,
+};
 pub use backup::{BackupFolder, CopyReader, StoreCopy};
 pub use lmdb::HeedStore;
 pub use lmdb::closed::{ClosedStore, Damage, missing_wal};

@@ -5,7 +5,7 @@
 
 mod checkpoint;
 pub mod closed;
-mod export;
+pub(crate) mod export;
 mod full;
 mod packing;
 pub(crate) mod pages;
@@ -282,9 +282,10 @@ impl Store for HeedStore {
         self.disk.folder().level()
     }
 
-    fn export(&self, select: Selection, to: &mut dyn io::Write) -> io::Result<()> {
+    fn export(&self, select: Selection<'_>, to: &mut dyn io::Write) -> io::Result<()> {
         self.disk.settle()?;
-        export::write(&self.disk.reads()?, select, to)
+        let reads = self.disk.reads()?;
+        export::write(&|table, visit| select(&reads, table, visit), to)
     }
 
     fn room(&self) -> StoreFuture<'_> {

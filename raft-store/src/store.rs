@@ -365,12 +365,12 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
 
     /// [`export`](Self::export) of all records into a file.
     fn copy_to(&self, mut file: File) -> io::Result<()> {
-        self.export(export::everything, &mut file)
+        self.export(&export::everything, &mut file)
     }
 
     /// Writes a new file of this kind of store, sequentially, with the selected records of one consistent view and no other bytes of
     /// this store. Blocks; batches are written meanwhile. While it has nothing to write, it flushes `to` as a sign of progress.
-    fn export(&self, _select: Selection, _to: &mut dyn io::Write) -> io::Result<()> {
+    fn export(&self, _select: Selection<'_>, _to: &mut dyn io::Write) -> io::Result<()> {
         Err(io::Error::new(
             io::ErrorKind::Unsupported,
             "this store does not support backups",

@@ -1,19 +1,43 @@
 //! Streams a backup of this node's store to an operator's machine.
 
-use throng_protocol::cluster::{self, BackupEvent};
-use throng_raft_store::NodeStore;
-use throng_transport::cluster::{LaneWriteError, LaneWriter};
+use throng_protocol::cluster::{self, BackupEvent, ShardBackupRequest};
+use throng_protocol::ids::ShardId;
+use throng_raft_store::{NodeStore, rebuild};
+use throng_transport::cluster::{LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::timeout;
 
 use crate::limits::BACKUP_CHUNK_TIMEOUT;
 
-/// Streams the whole store, or the reason why that failed, on a connection of wire `version`.
-pub(crate) async fn serve(
+/// Answers the request of a shard backup lane.
+pub(crate) async fn serve_shard(
     store: &NodeStore,
     version: u16,
     mut writer: LaneWriter,
+    mut reader: LaneReader,
+) -> Result<(), String> {
+    let Ok(Ok(Some(frame))) = timeout(BACKUP_CHUNK_TIMEOUT, reader.next()).await else {
+        return Err("no request was received".to_owned());
+    };
+    let sent = match cluster::decode_at(&frame, version).map_err(|error| error.to_string())? {
+        ShardBackupRequest::Copy(shard) => serve(store, Some(shard), version, writer).await,
+        ShardBackupRequest::Ends => {
+            let ends = rebuild::log_ends(store).map_err(|error| error.to_string())?;
+            let sent = writer.write_one(cluster::encode_at(&ends, version)).await;
+            writer.finish();
+            sent
+        }
+    };
+    sent.map_err(|error| error.to_string())
+}
+
+/// Streams the whole store or `only` one shard, or the reason why that failed, on a connection of wire `version`.
+pub(crate) async fn serve(
+    store: &NodeStore,
+    only: Option<ShardId>,
+    version: u16,
+    mut writer: LaneWriter,
 ) -> Result<(), LaneWriteError> {
-    let last = match send(store, version, &mut writer).await {
+    let last = match send(store, only, version, &mut writer).await {
         Ok(()) => BackupEvent::Done,
         Err(reason) => {
             tracing::warn!(reason, "backup aborted");
@@ -25,7 +49,12 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-async fn send(store: &NodeStore, version: u16, writer: &mut LaneWriter) -> Result<(), String> {
+async fn send(
+    store: &NodeStore,
+    only: Option<ShardId>,
+    version: u16,
+    writer: &mut LaneWriter,
+) -> Result<(), String> {
     // The receiver would reject the format only after the whole transfer.
     if cluster::level_of_wire(version) < store.level() {
         return Err(format!(
@@ -35,7 +64,13 @@ async fn send(store: &NodeStore, version: u16, writer: &mut LaneWriter) -> Resul
     }
     let text = |error: std::io::Error| error.to_string();
     let mut copy = store.copy().map_err(text)?;
-    tracing::info!("streaming a backup to an operator");
+    if let Some(shard) = only {
+        copy = copy.only(shard);
+    }
+    tracing::info!(
+        shard = only.map(|shard| shard.0),
+        "streaming a backup to an operator"
+    );
     while let Some(chunk) = copy.next().await.map_err(text)? {
         let frame = cluster::encode_at(&BackupEvent::Chunk(chunk), version);
         let sent = timeout(BACKUP_CHUNK_TIMEOUT, writer.write_one(frame)).await;

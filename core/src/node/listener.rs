@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use throng_protocol::cluster::{
     self, Answer, BACKUP_LANE, FEED_LANE, FIRST_VERSION, MetaRequest, NodeRequest, PRESENCE_LANE, PeerId,
-    REQUEST_LANE, Reply, Request,
+    REQUEST_LANE, Reply, Request, SHARD_BACKUP_LANE,
 };
 use throng_protocol::code::{CLOSE_NORMAL, Code};
 use throng_protocol::ids::NodeId;
@@ -142,8 +142,11 @@ impl Listener {
             .await
             .map_err(|error| error.to_string()),
             (BACKUP_LANE, PeerId::Admin) => {
-                let served = backup::serve(self.ctx.cluster.shards.store(), version, writer).await;
+                let served = backup::serve(self.ctx.cluster.shards.store(), None, version, writer).await;
                 served.map_err(|error| error.to_string())
+            }
+            (SHARD_BACKUP_LANE, PeerId::Admin) => {
+                backup::serve_shard(self.ctx.cluster.shards.store(), version, writer, reader).await
             }
             (kind, PeerId::Core(from)) if is_raft_lane(kind) => {
                 self.raft(from, version, kind, writer, reader).await

@@ -1,9 +1,11 @@
 //! Disaster recovery: rebuilds a single-node cluster from a surviving store or a backup, after a majority of the nodes is lost.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{ClusterMap, NodeInfo};
 use throng_raft_store::rebuild::RecoverOptions;
 use throng_raft_store::{NodeStore, ReadOnlyStore, StoreOptions, is_store, rebuild};
@@ -22,27 +24,47 @@ pub struct LeftOver {
     pub untold: u64,
 }
 
-/// Looks at what is left in a store's folder, and changes nothing.
-pub fn left_over(folder: &Path) -> Result<LeftOver, CoreError> {
-    preview_recovery(folder, RecoverOptions::default()).map(|(left, _)| left)
+/// The shards for which a store is no reliable source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShardGaps {
+    /// The shards of which it has no data.
+    pub missing: Vec<ShardId>,
+    /// For each node, the shards with data here in which it had no vote. In that node's store they may be far behind.
+    pub in_transit: BTreeMap<NodeId, Vec<ShardId>>,
 }
 
-/// [`left_over`], and the reason why a recovery would refuse this machine's clock, if there is one.
+/// Looks at what is left in a store's folder, and changes nothing.
+pub fn left_over(folder: &Path) -> Result<LeftOver, CoreError> {
+    preview_recovery(folder, RecoverOptions::default()).map(|(left, ..)| left)
+}
+
+/// [`left_over`], the store's gaps, and the reason why a recovery would refuse this machine's clock, if there is one.
 pub fn preview_recovery(
     folder: &Path,
     options: RecoverOptions,
-) -> Result<(LeftOver, Option<ClockError>), CoreError> {
+) -> Result<(LeftOver, ShardGaps, Option<ClockError>), CoreError> {
     must_be_store(folder)?;
     let store = ReadOnlyStore::open(folder).map_err(|error| CoreError::store(folder, error))?;
     let store = NodeStore::in_memory(Arc::new(store));
     let remains = rebuild::remains(&store).map_err(|error| failed(folder, &error))?;
-    let nodes = remains.map().map(|map| map.nodes.clone());
+    let ends = rebuild::log_ends(&store).map_err(|error| failed(folder, &error))?;
+    let map = remains.map().cloned().unwrap_or_default();
+    let (held, missing): (Vec<_>, Vec<_>) = map.shards.iter().partition(|shard| ends.contains_key(&shard.id));
+    let in_transit = map.nodes.iter().map(|node| {
+        let shards = held.iter().filter(|shard| remains.is_in_transit(shard, node.id));
+        (node.id, shards.map(|shard| shard.id).collect())
+    });
+    let gaps = ShardGaps {
+        missing: missing.iter().map(|shard| shard.id).collect(),
+        in_transit: in_transit.collect(),
+    };
     let left = LeftOver {
-        nodes: nodes.unwrap_or_default(),
+        nodes: map.nodes,
         newest_ms: remains.newest_ms(),
         untold: remains.untold(),
     };
-    Ok((left, remains.incarnation(&options.now()).err()))
+    Ok((left, gaps, remains.incarnation(&options.now()).err()))
 }
 
 /// Makes a single-node cluster from a store, as a new incarnation of its cluster, and returns the new map. After an interruption, call it

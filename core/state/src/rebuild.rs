@@ -8,27 +8,32 @@
 //! The rewrite is pure and takes two passes over all records: [`Remains::add`], then [`Rebuild::record`]. It sets
 //! absolute values, so it can be repeated after an interruption.
 
+mod channels;
+mod erasures;
 pub mod incarnation;
 mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use throng_protocol::cluster::ErasurePhase;
-use throng_protocol::ids::{AppId, ChannelNumber, Epoch, GroupId, ShardId};
+use throng_protocol::ids::{AppId, Epoch, GroupId, NodeId, ShardId};
 use throng_protocol::model::Level;
-use throng_protocol::placement::{ClusterMap, NodeInfo, PlacementKey, Plane};
+use throng_protocol::placement::{
+    ClusterMap, NodeInfo, Placement, PlacementKey, Plane, SHARDS_PER_PLANE_MAX, ShardInfo,
+};
 
+use self::channels::Channels;
+use self::erasures::Erasures;
 use self::incarnation::{ClockError, HighWater, Incarnation};
 use self::tokens::Tokens;
 use crate::codec::DecodeError;
 use crate::command::{ClusterKey, MessageCommand};
 use crate::effect::Effects;
-use crate::message::open::empty_tail;
 use crate::outbox::Delivery;
 use crate::record::{
-    ChannelCounterRecord, ChannelRecord, ClusterKeyRecord, FencesRecord, GoneGroupRecord, GroupRecord,
+    ChannelCounterRecord, ClusterKeyRecord, FencesRecord, GenerationRecord, GoneGroupRecord, GroupRecord,
     InboxRecord, LeaseHeadRecord, LogRecord, MapRecord, NumberStockRecord, OutboxRecord, OutgoingRecord,
-    Record as _, TailRecord,
+    PlacementRecord, Record as _, TailRecord,
 };
 use crate::{ApplyError, Command, Effect, keys};
 
@@ -77,15 +82,27 @@ impl Recovery {
 /// From one shard to another.
 type Way = (ShardId, ShardId);
 
+/// Whether an id is that of a message shard that the map lacks: one that was added after the meta shard was saved.
+fn is_added_later(map: &ClusterMap, shard: ShardId) -> bool {
+    (SHARDS_PER_PLANE_MAX + 1..=2 * SHARDS_PER_PLANE_MAX).contains(&shard.0) && map.shard(shard).is_none()
+}
+
+/// Skips map versions or generations. The step shrinks with those that are left, so that repeated recoveries do not use them up.
+fn skip_ahead(number: u64) -> u64 {
+    number + (MAP_VERSIONS.saturating_sub(number) / 16).min(MAP_STEP_MAX)
+}
+
 /// What is left of a cluster, as far as its shards have to agree about it.
 #[derive(Debug, Clone, Default)]
 pub struct Remains {
     map: Option<ClusterMap>,
+    placement: Placement,
+    /// The highest generation of any replica, if one was issued.
+    generation: Option<u64>,
     high_water: HighWater,
     /// The id of the first cluster key.
     first_key: Option<u32>,
-    /// Channels that management knows.
-    channels: BTreeSet<ChannelNumber>,
+    channels: Channels,
     outboxes: BTreeMap<Way, OutboxRecord>,
     inboxes: BTreeMap<Way, u64>,
     /// Groups that management knows, and those that message shards know.
@@ -93,16 +110,16 @@ pub struct Remains {
     heard_of: BTreeSet<(AppId, GroupId)>,
     /// The version at which each existing group was created.
     created: BTreeMap<(AppId, GroupId), u64>,
-    /// Channels whose log is there, or is about to be begun.
-    logs: BTreeSet<ChannelNumber>,
     /// When the newest message was sent, Unix milliseconds.
     newest_ms: u64,
+    erasures: Erasures,
     tokens: Tokens,
 }
 
 impl Remains {
-    /// Takes a record of a shard into account.
+    /// Takes a record of a shard into account. The meta shard comes first.
     pub fn add(&mut self, shard: ShardId, key: &[u8], value: &[u8]) -> Result<(), ApplyError> {
+        self.channels.add(shard, key, value)?;
         let high = &mut self.high_water;
         match keys::table(key) {
             keys::MAP => self.map = Some(MapRecord::decode(key, value)?.map),
@@ -114,9 +131,11 @@ impl Remains {
             keys::LEASE_HEAD => high.add_counter(LeaseHeadRecord::decode(key, value)?.next),
             keys::NUMBER_STOCK => high.add_counter(NumberStockRecord::decode(key, value)?.end),
             keys::CHANNEL_COUNTER => high.add_channel(ChannelCounterRecord::decode(key, value)?.last),
-            keys::CHANNEL => {
-                self.channels
-                    .insert(ChannelRecord::decode(key, value)?.info.number);
+            keys::PLACEMENT => self.placement = PlacementRecord::decode(key, value)?.placement,
+            keys::GENERATION => {
+                self.generation = self
+                    .generation
+                    .max(Some(GenerationRecord::decode(key, value)?.last))
             }
             keys::GROUP => {
                 let group = GroupRecord::decode(key, value)?;
@@ -137,13 +156,7 @@ impl Remains {
                 let LogRecord { info, epoch, .. } = LogRecord::decode(key, value)?;
                 high.add_epoch(epoch);
                 high.add_channel(info.number.0);
-                self.logs.insert(info.number);
                 self.heard_of.insert((info.app, info.group));
-            }
-            keys::OUTGOING => {
-                if let Delivery::OpenChannel { info, .. } = OutgoingRecord::decode(key, value)?.delivery {
-                    self.logs.insert(info.number);
-                }
             }
             keys::TAIL => {
                 let sent = TailRecord::decode(key, value)?.last_ts.0 >> 16;
@@ -151,13 +164,16 @@ impl Remains {
             }
             keys::OUTBOX => {
                 if let Some(target) = keys::outbox_target(key) {
+                    self.add_peer(shard, target);
                     self.outboxes
                         .insert((shard, target), OutboxRecord::decode(key, value)?);
                 }
             }
             keys::DEVICE | keys::TOKEN_OWNER => self.tokens.add(shard, key, value)?,
+            keys::USER | keys::ERASURE_JOB => self.erasures.add(key, value)?,
             keys::INBOX => {
                 if let Some(source) = keys::inbox_source(key) {
+                    self.add_peer(shard, source);
                     self.inboxes
                         .insert((source, shard), InboxRecord::decode(key, value)?.last);
                 }
@@ -165,6 +181,31 @@ impl Remains {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Reserves the id of a later shard with which `shard` has exchanged records. It enters the map if management has used it.
+    fn add_peer(&mut self, shard: ShardId, peer: ShardId) {
+        let Some(map) = self.map.as_mut().filter(|map| is_added_later(map, peer)) else {
+            return;
+        };
+        self.placement.last_added = self.placement.last_added.max(Some(peer));
+        if map
+            .shard(shard)
+            .is_some_and(|shard| shard.plane == Plane::Management)
+        {
+            map.shards.push(ShardInfo {
+                id: peer,
+                plane: Plane::Message,
+                voters: Vec::new(),
+            });
+            map.shards.sort_by_key(|shard| shard.id);
+        }
+    }
+
+    /// Whether a node's replica of a shard was moving in or had moved away, and so may be far behind.
+    pub fn is_in_transit(&self, shard: &ShardInfo, node: NodeId) -> bool {
+        let voters = self.placement.moving.get(&shard.id).unwrap_or(&shard.voters);
+        self.placement.replicas.is_some() && shard.plane != Plane::Meta && !voters.contains(&node)
     }
 
     /// Takes a command into account that a shard's log holds and that is not applied yet: the newest messages may be among these alone.
@@ -221,25 +262,31 @@ impl Remains {
         self.plan(node, incarnation, Vec::new())
     }
 
-    fn plan(self, node: NodeInfo, incarnation: Incarnation, keys: Vec<ClusterKey>) -> Option<Rebuild> {
+    fn plan(mut self, node: NodeInfo, incarnation: Incarnation, keys: Vec<ClusterKey>) -> Option<Rebuild> {
         let mut map = self.map?.with_nodes(vec![node]);
-        // The step shrinks with the versions that are left, so that repeated recoveries do not use them up.
-        map.version += (MAP_VERSIONS.saturating_sub(map.version) / 16).min(MAP_STEP_MAX);
-        let obsolete: BTreeSet<_> = self.logs.difference(&self.channels).copied().collect();
+        map.version = skip_ahead(map.version);
+        let mut placement = Placement::default();
+        (placement.closed, placement.last_added) = (self.placement.closed, self.placement.last_added);
+        let now_ms = incarnation::start_ms(incarnation.number().into());
+        self.channels.keep_later_retention(&self.outboxes, &self.inboxes);
+        self.channels.settle(&self.created, &self.inboxes, now_ms);
         let mut rebuild = Rebuild {
+            generation: self
+                .generation
+                .map_or(map.version, |last| skip_ahead(last.saturating_add(1))),
+            placement,
             map,
             incarnation,
             version: incarnation.first_counter(),
-            epoch: Epoch(incarnation.number() + u32::from(!obsolete.is_empty())),
-            obsolete,
+            epoch: Epoch(incarnation.number() + u32::from(self.channels.has_obsolete())),
+            channels: self.channels,
             first_key: self.first_key,
             keys,
             outboxes: self.outboxes,
             inboxes: self.inboxes,
             unmanaged: self.heard_of.difference(&self.managed).cloned().collect(),
             created: self.created,
-            logs: self.logs,
-            begun: Vec::new(),
+            erasures: self.erasures,
             tokens: self.tokens,
         };
         rebuild.reconcile();
@@ -251,24 +298,23 @@ impl Remains {
 #[derive(Debug, Clone)]
 pub struct Rebuild {
     map: ClusterMap,
+    placement: Placement,
+    generation: u64,
     incarnation: Incarnation,
     /// The version of every group.
     version: u64,
     /// The epoch of every group and channel.
     epoch: Epoch,
-    /// Logs of channels that management has deleted or lost. They get the epoch before, because a channel may succeed them by name.
-    obsolete: BTreeSet<ChannelNumber>,
+    channels: Channels,
     first_key: Option<u32>,
     /// The cluster keys to write.
     keys: Vec<ClusterKey>,
+    erasures: Erasures,
     outboxes: BTreeMap<Way, OutboxRecord>,
     inboxes: BTreeMap<Way, u64>,
     /// Groups that only message shards know.
     unmanaged: Vec<(AppId, GroupId)>,
     created: BTreeMap<(AppId, GroupId), u64>,
-    logs: BTreeSet<ChannelNumber>,
-    /// Channels whose log is lost as a whole, and begins anew.
-    begun: Vec<ChannelRecord>,
     tokens: Tokens,
 }
 
@@ -289,21 +335,20 @@ impl Rebuild {
         incarnation::start_ms(self.epoch.0.into())
     }
 
-    fn epoch_of(&self, log: ChannelNumber) -> Epoch {
-        match self.obsolete.contains(&log) {
-            true => Epoch(self.incarnation.number()),
-            false => self.epoch,
-        }
+    /// The generation of the recovered node's Raft member id.
+    pub fn generation(&self) -> u64 {
+        self.generation
     }
 
     /// Has both ends of each way between shards agree on what was told.
     fn reconcile(&mut self) {
-        for ((source, _), outbox) in &mut self.outboxes {
+        for ((source, target), outbox) in &mut self.outboxes {
             // Session shards send only messages about push tokens, whose owners are decided anew.
             if self
                 .map
                 .shard(*source)
                 .is_some_and(|shard| shard.plane == Plane::Session)
+                || is_added_later(&self.map, *target)
             {
                 outbox.acked = outbox.last;
             }
@@ -327,7 +372,7 @@ impl Rebuild {
         }
     }
 
-    /// What becomes of a record of a shard of a level. Management shards come before message shards.
+    /// What becomes of a record of a shard of a level.
     pub fn record(
         &mut self,
         level: Level,
@@ -361,32 +406,22 @@ impl Rebuild {
                 job.checkpoint = crate::erasure::Checkpoint::start_of(ErasurePhase::Requested);
                 put.put(key, &job);
             }
+            keys::ERASURE | keys::ERASED if self.erasures.is_undone(key, value)? => put.delete(key),
             keys::NUMBER_STOCK => {
                 let ranges = Vec::new();
                 let stock = NumberStockRecord::decode(key, value)?;
                 put.put(key, &NumberStockRecord { ranges, ..stock });
             }
             keys::GROUP | keys::GONE_GROUP => self.group(key, value, put)?,
-            keys::CHANNEL => {
-                let channel = ChannelRecord::decode(key, value)?;
-                if !self.logs.contains(&channel.info.number) {
-                    self.begun.push(channel);
-                }
-            }
-            keys::LOG => {
-                let log = LogRecord::decode(key, value)?;
-                put.put(keys::fences(&log.info.app, &log.info.group), &self.all_void());
-                let epoch = self.epoch_of(log.info.number);
-                put.put(key, &LogRecord { epoch, ..log });
-            }
+            keys::PLACEMENT => put.delete(key),
+            keys::GENERATION => put.put(
+                key,
+                &GenerationRecord {
+                    last: self.generation,
+                },
+            ),
             keys::FENCES => put.put(key, &self.all_void()),
             keys::DEVICE | keys::TOKEN_OWNER => self.tokens.rewrite(key, value, put)?,
-            // The session shard may be ahead of a message shard that has lost the deletion.
-            keys::FORGOTTEN_CHANNEL
-                if keys::forgotten_channel_of(key).is_some_and(|of| self.logs.contains(&of)) =>
-            {
-                put.delete(key)
-            }
             keys::GROUP_SETTINGS => self.group_settings(key, value, put)?,
             // The floor stands for all of them.
             keys::FENCE | keys::FENCED_USER => put.delete(key),
@@ -405,7 +440,7 @@ impl Rebuild {
                     put.put(key, &record);
                 }
             }
-            _ => {}
+            _ => self.channels.rewrite(key, value, put)?,
         }
         Ok(effects.into_changes())
     }
@@ -421,6 +456,7 @@ impl Rebuild {
         let group = GroupRecord {
             version,
             fenced: version,
+            private: self.channels.private_in(key),
             epoch,
             ..group
         };
@@ -451,6 +487,35 @@ impl Rebuild {
                 info, epoch, floor, ..
             } => (*epoch, *floor) = (self.epoch_of(info.number), self.version),
             Delivery::DeleteGroup { version, .. } => *version = self.version,
+            // A change of a log that was lost would block the outbox. Its channel is deleted, and a deletion may be repeated.
+            Delivery::Access {
+                app,
+                group,
+                channel,
+                version,
+                ..
+            }
+            | Delivery::Archive {
+                app,
+                group,
+                channel,
+                version,
+                ..
+            }
+            | Delivery::Retain {
+                app,
+                group,
+                channel,
+                version,
+                ..
+            } if !self.channels.exists(*channel) && !self.channels.has_log(*channel) => {
+                *delivery = Delivery::Delete {
+                    app: app.clone(),
+                    group: group.clone(),
+                    channel: *channel,
+                    version: *version,
+                };
+            }
             _ => return false,
         }
         true
@@ -490,31 +555,21 @@ impl Rebuild {
             let (version, epoch) = (self.version, self.epoch);
             effects.put(keys::gone_group(app, group), &GoneGroupRecord { version, epoch });
         }
-        for channel in self.begun.iter().filter(|channel| channel.info.shard == shard) {
-            let info = channel.info.clone();
-            effects.put(keys::fences(&info.app, &info.group), &self.all_void());
-            effects.put(keys::tail(info.number), &empty_tail(level));
-            let log = LogRecord {
-                epoch: self.epoch,
-                archived: channel.archived,
-                retention: channel.retention,
-                private: channel.access.private,
-                // Whom a private channel lets in by a role, it learns with the next change of that.
-                badges: Vec::new(),
-                info,
-            };
-            effects.put(keys::log(log.info.number), &log);
-        }
+        self.put_logs(shard, &mut effects);
         effects.into_changes()
     }
 
-    /// Writes the counters of a shard, also those that it has never used, and the cluster keys.
+    /// Writes the counters of a shard, also those that it has never used, the placement record and the cluster keys.
     fn put_counters(&self, shard: ShardId, effects: &mut Effects) {
         let info = self.map.shards.iter().find(|info| info.id == shard);
         match info.map(|info| info.plane) {
             Some(Plane::Meta) => {
                 let next = self.incarnation.first_counter();
                 effects.put(keys::lease_head(), &LeaseHeadRecord { next });
+                if self.placement != Placement::default() && effects.level().places_shards() {
+                    let placement = self.placement.clone();
+                    effects.put(keys::placement(), &PlacementRecord { placement });
+                }
                 for key in &self.keys {
                     effects.put(keys::cluster_key(key.id), &ClusterKeyRecord { key: key.clone() });
                 }

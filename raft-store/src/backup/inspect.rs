@@ -136,6 +136,19 @@ pub fn shards(reads: &dyn Reads) -> Result<Vec<ShardId>, InspectError> {
     }
 }
 
+/// The last entry that a replica has logged or applied; `None` if it is empty. The entry at index 0 only names the founders.
+pub(crate) fn log_end(reads: &dyn Reads, shard: ShardId) -> Result<Option<At>, InspectError> {
+    let applied = read_meta::<Applied>(reads, shard, Meta::Applied)?.unwrap_or_default();
+    let mut end = applied.log_id.map(at);
+    let (from, to) = (keys::log(shard, 0), keys::log_end(shard));
+    for (key, record) in reads.scan_back(Table::Log, &from, &to, Limit::records(1))? {
+        let entry = entry::decode(record::open(Table::Log, &key, &record)?);
+        let entry = entry.map_err(|error| RecordError::new(Table::Log, &key, error.to_string()))?;
+        end = end.max(Some(at(entry.log_id)));
+    }
+    Ok(end.filter(|end| end.index > 0))
+}
+
 /// Everything of one shard. An unknown shard is an empty one.
 pub fn shard(reads: &dyn Reads, shard: ShardId) -> Result<Replica, InspectError> {
     let mut state = Records::new();

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use throng_protocol::ids::ShardId;
 
 use super::inspect;
 use crate::raft::encoding;
@@ -14,11 +15,27 @@ use crate::store::export::{self, AFTER_KEYS, FIRST_KEY, Visit};
 use crate::store::keys::{self, Meta};
 use crate::store::{Reads, Table, record};
 
-/// The [`Selection`](export::Selection) of a backup.
-pub(super) fn select(reads: &dyn Reads, table: Table, visit: &mut Visit<'_>) -> io::Result<()> {
-    let mut from = Bytes::from_static(FIRST_KEY);
+/// The [`Selection`](export::Selection) of a backup, of all shards or `only` one.
+pub(super) fn select(
+    reads: &dyn Reads,
+    only: Option<ShardId>,
+    table: Table,
+    visit: &mut Visit<'_>,
+) -> io::Result<()> {
+    let (shards, mut from, to) = match only {
+        Some(shard) => (
+            vec![shard],
+            Bytes::copy_from_slice(&shard.0.to_be_bytes()),
+            keys::state_end(shard),
+        ),
+        None => (
+            inspect::shards(reads).map_err(io::Error::other)?,
+            Bytes::from_static(FIRST_KEY),
+            Bytes::from_static(AFTER_KEYS),
+        ),
+    };
     let mut replaced = BTreeMap::new();
-    for shard in inspect::shards(reads).map_err(io::Error::other)? {
+    for shard in shards {
         let applied = inspect::read_meta::<Applied>(reads, shard, Meta::Applied);
         let applied = applied.map_err(io::Error::other)?.unwrap_or_default();
         match (table, applied.log_id) {
@@ -49,5 +66,5 @@ pub(super) fn select(reads: &dyn Reads, table: Table, visit: &mut Visit<'_>) -> 
         visit(&key, &value)?;
         from = keys::successor(&key);
     }
-    export::range(reads, table, &from, AFTER_KEYS, visit)
+    export::range(reads, table, &from, &to, visit)
 }

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use throng_protocol::ids::ShardId;
-use throng_protocol::placement::META_SHARD;
+use throng_protocol::placement::{META_SHARD, Placement};
 use throng_state::ApplyError;
 use throng_state::keys::{self, Counted};
-use throng_state::record::{MapRecord, Record as _};
+use throng_state::record::{MapRecord, PlacementRecord, Record as _};
 
 use crate::backup::inspect::{self, InspectError, LogEntry};
 use crate::lmdb::closed;
@@ -39,6 +39,18 @@ pub struct Holding {
     /// The last entry of each shard's log: everything up to there is in it.
     #[serde(default)]
     pub ends: BTreeMap<u32, u64>,
+}
+
+/// The contents of a store, which may have only some of its cluster's shards.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Contents {
+    /// The shards that it has.
+    #[serde(flatten)]
+    pub holding: Holding,
+    /// The shards of the cluster map of which it has no data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<ShardId>,
 }
 
 /// A store is not whole, or cannot be looked at.
@@ -85,39 +97,43 @@ pub fn is_store(dir: &Path) -> bool {
 
 /// Reads everything in the folder of a store that nobody has open.
 pub fn verify(dir: &Path) -> Result<Holding, VerifyError> {
+    verify_contents(dir).map(|contents| contents.holding)
+}
+
+/// Like [`verify`](fn@verify), and also returns the shards that the store lacks.
+pub fn verify_contents(dir: &Path) -> Result<Contents, VerifyError> {
     verify_with(dir, closed::refuse_damaged)
 }
 
 /// Like [`verify`](fn@verify), but accepts a store whose WAL is damaged or missing. It then lacks the writes since its last checkpoint,
 /// which only a disaster recovery can make safe.
-pub fn verify_without_wal(dir: &Path) -> Result<Holding, VerifyError> {
+pub fn verify_without_wal(dir: &Path) -> Result<Contents, VerifyError> {
     verify_with(dir, closed::refuse_damaged_checkpoint)
 }
 
-fn verify_with(dir: &Path, check: closed::Check) -> Result<Holding, VerifyError> {
+fn verify_with(dir: &Path, check: closed::Check) -> Result<Contents, VerifyError> {
     if !is_store(dir) {
         return Err(VerifyError::NoStore(dir.to_owned()));
     }
     let store = ReadOnlyStore::open_with(dir, check)?;
-    let mut found = Ok(Holding::default());
+    let mut found = Ok(Contents::default());
     let read = store.read(&mut |reads| {
         found = check_shards(reads);
         Ok(())
     });
     read.map_err(|error: StoreFailure| InspectError::Store(error))?;
-    Ok(Holding {
-        level: store.level().number(),
-        ..found?
-    })
+    let mut contents = found?;
+    contents.holding.level = store.level().number();
+    Ok(contents)
 }
 
-fn check_shards(reads: &dyn Reads) -> Result<Holding, VerifyError> {
+fn check_shards(reads: &dyn Reads) -> Result<Contents, VerifyError> {
     let shards = inspect::shards(reads)?;
     let mut holding = Holding {
         shards: shards.len(),
         ..Holding::default()
     };
-    let mut map = None;
+    let (mut map, mut placement) = (None, None);
     for shard in &shards {
         let without_payload = |entry: LogEntry| LogEntry {
             payload: Bytes::new(),
@@ -127,27 +143,35 @@ fn check_shards(reads: &dyn Reads) -> Result<Holding, VerifyError> {
             holding.count(&key);
             if *shard == META_SHARD && key[..] == keys::map()[..] {
                 map = Some((key, value));
+            } else if *shard == META_SHARD && key[..] == keys::placement()[..] {
+                placement = Some((key, value));
             }
         })?;
         replica.check().map_err(VerifyError::Incomplete)?;
         let end = replica.last().map_or(0, |last| last.index);
         holding.ends.insert(shard.0, end);
     }
+    let mut missing = Vec::new();
     if let Some((key, value)) = map {
         let map = MapRecord::decode(&key, &value)?.map;
-        let missing: Vec<ShardId> = map
-            .shards
-            .iter()
-            .map(|shard| shard.id)
-            .filter(|shard| !shards.contains(shard))
-            .collect();
-        if !missing.is_empty() {
+        let placement = match placement {
+            Some((key, value)) => PlacementRecord::decode(&key, &value)?.placement,
+            None => Placement::default(),
+        };
+        for shard in &map.shards {
+            if inspect::log_end(reads, shard.id)?.is_none() {
+                missing.push(shard.id);
+            }
+        }
+        let missing: Vec<_> = missing.iter().filter(|shard| !shards.contains(shard)).collect();
+        // Until shards are placed or added, every node has had all of them from its first start.
+        if !missing.is_empty() && placement.replicas.is_none() && placement.last_added.is_none() {
             return Err(VerifyError::Incomplete(format!(
                 "the shards {missing:?} are missing"
             )));
         }
     }
-    Ok(holding)
+    Ok(Contents { holding, missing })
 }
 
 impl Holding {

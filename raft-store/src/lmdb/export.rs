@@ -10,8 +10,8 @@ use std::io::{self, Write};
 
 use super::MAP_BYTES;
 use super::pages::layout::{Kind, MAGIC, NUMBER_KEYS, Page, Tree, VALUE_IS_OVERFLOW, VALUE_IS_TREE, VERSION};
-use crate::store::export::Selection;
-use crate::store::{Reads, Table};
+use crate::store::Table;
+use crate::store::export::Visit;
 
 /// LMDB takes the page size from the file, so this one opens on every platform.
 const PAGE_BYTES: usize = 4_096;
@@ -25,27 +25,28 @@ const OFFSET_BYTES: usize = 2;
 /// The first page after the meta pages.
 const FIRST_PAGE: u64 = 2;
 
+/// Visits the records of a table in key order, the same ones each time.
+type Source<'a> = &'a dyn Fn(Table, &mut Visit<'_>) -> io::Result<()>;
+
 /// Writes an LMDB file with the selected records. While it counts, it writes nothing and only flushes `to`.
-pub(super) fn write(reads: &dyn Reads, select: Selection, to: &mut dyn Write) -> io::Result<()> {
-    let main = write_trees(reads, select, &mut Counting(&mut *to))?;
+pub(crate) fn write(select: Source<'_>, to: &mut dyn Write) -> io::Result<()> {
+    let main = write_trees(select, &mut Counting(&mut *to))?;
     to.write_all(&meta_page(0, &Tree::EMPTY, FIRST_PAGE - 1))?;
     to.write_all(&meta_page(1, &main, main.root))?;
-    match write_trees(reads, select, to)? == main {
+    match write_trees(select, to)? == main {
         true => Ok(()),
         false => Err(io::Error::other("the records changed while they were copied")),
     }
 }
 
 /// Writes the tables, and then the main tree that names them. Its root is the last page.
-fn write_trees(reads: &dyn Reads, select: Selection, to: &mut dyn Write) -> io::Result<Tree> {
+fn write_trees(select: Source<'_>, to: &mut dyn Write) -> io::Result<Tree> {
     let mut file = Output { to, next: FIRST_PAGE };
     let mut main = Builder::new();
     // Ascending by name.
     for table in [Table::Log, Table::Meta, Table::State] {
         let mut builder = Builder::new();
-        select(reads, table, &mut |key, value| {
-            builder.add(&mut file, key, value, 0)
-        })?;
+        select(table, &mut |key, value| builder.add(&mut file, key, value, 0))?;
         let tree = tree_bytes(&builder.finish(&mut file)?, 0, 0);
         main.add(&mut file, table.to_string().as_bytes(), &tree, VALUE_IS_TREE)?;
     }

@@ -7,7 +7,7 @@
 //!
 //! Step 3 is one transaction. Until it commits the groups keep their old members, so an interrupted recovery is simply run again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -17,6 +17,7 @@ use futures_util::stream;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
 use openraft::vote::RaftLeaderId as _;
 use openraft::{EntryPayload, Membership};
+use throng_protocol::cluster::LogEnd;
 use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
@@ -24,6 +25,7 @@ use throng_state::Effect;
 use throng_state::rebuild::incarnation::{Incarnation, SKEW_MS_MAX};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 
+use crate::backup::inspect::{self, At};
 use crate::log::lineages::Lineages;
 use crate::log::{decode_meta, load_meta, put_meta};
 use crate::node::NodeStore;
@@ -51,6 +53,8 @@ pub struct RecoverOptions {
     pub new_cluster: bool,
     /// Accept a clock that is behind the data, or years ahead of it.
     pub trust_clock: bool,
+    /// Start the shards that the store lacks without data, instead of refusing.
+    pub allow_empty_shards: bool,
 }
 
 impl RecoverOptions {
@@ -102,14 +106,28 @@ pub fn remains(store: &NodeStore) -> io::Result<Remains> {
     let mut remains = Remains::default();
     let meta = applied_of(store, META_SHARD)?;
     add_all(store, META_SHARD, &meta, &mut remains)?;
-    for (shard, _) in shards_of(remains.map())? {
-        if shard != META_SHARD {
-            let applied = applied_of(store, shard)?;
-            add_all(store, shard, &applied, &mut remains)?;
-            add_log(store, shard, &applied, &mut remains)?;
-        }
+    let mut last = META_SHARD;
+    while let Some((shard, _)) = shard_after(&remains, last)? {
+        let applied = applied_of(store, shard)?;
+        add_all(store, shard, &applied, &mut remains)?;
+        add_log(store, shard, &applied, &mut remains)?;
+        last = shard;
     }
     Ok(remains)
+}
+
+/// The end of the log of each replica that has data. An unreadable replica has none.
+pub fn log_ends(store: &NodeStore) -> io::Result<BTreeMap<ShardId, LogEnd>> {
+    let mut ends = BTreeMap::new();
+    store.store().read(&mut |reads| {
+        for shard in inspect::shards(reads).unwrap_or_default() {
+            if let Ok(Some(At { term, index })) = inspect::log_end(reads, shard) {
+                ends.insert(shard, LogEnd { term, index });
+            }
+        }
+        Ok(())
+    })?;
+    Ok(ends)
 }
 
 /// Has the store be that of a cluster with this one node, which nobody else may have open. Returns the map.
@@ -127,13 +145,16 @@ pub async fn rebuild_with(
     let mut remains = Remains::default();
     let meta = apply_log(store, META_SHARD, Plane::Meta).await?;
     add_all(store, META_SHARD, &meta.applied, &mut remains)?;
-    let mut ends = Vec::new();
-    for (shard, plane) in shards_of(remains.map())? {
-        if shard != META_SHARD {
-            let end = apply_log(store, shard, plane).await?;
-            add_all(store, shard, &end.applied, &mut remains)?;
-            ends.push(end);
+    let held = log_ends(store)?;
+    let (mut ends, mut last) = (Vec::new(), META_SHARD);
+    while let Some((shard, plane)) = shard_after(&remains, last)? {
+        if !held.contains_key(&shard) && !options.allow_empty_shards {
+            return Err(invalid(format!("it has no data of shard {shard}")));
         }
+        let end = apply_log(store, shard, plane).await?;
+        add_all(store, shard, &end.applied, &mut remains)?;
+        ends.push(end);
+        last = shard;
     }
     if let Some(map) = remains.map().filter(|_| !options.new_cluster) {
         // The recovered node dials them, in case they return.
@@ -141,7 +162,7 @@ pub async fn rebuild_with(
     }
     let rebuild = remains.recover(node, &options.now()).map_err(invalid)?;
     let mut rebuild = rebuild.ok_or_else(no_map)?;
-    let member = Member::added(id, rebuild.map().version);
+    let member = Member::added(id, rebuild.generation());
     let member =
         member.ok_or_else(|| invalid("no member ids are left: the cluster map has changed too often"))?;
     for end in &ends {
@@ -152,6 +173,16 @@ pub async fn rebuild_with(
     // Older releases know a replica by its node alone.
     batch.needs(Level::SECOND);
     Lineages::clear(&mut batch);
+    // Shards that were being added, and that no channel uses.
+    for shard in held.keys().filter(|shard| rebuild.map().shard(**shard).is_none()) {
+        for table in [Table::Log, Table::Meta, Table::State] {
+            batch.delete_range(
+                table,
+                Bytes::copy_from_slice(&shard.0.to_be_bytes()),
+                keys::state_end(*shard),
+            );
+        }
+    }
     for end in ends.iter().chain([&meta]) {
         reset_log(&mut batch, end, member, rebuild.incarnation());
     }
@@ -167,9 +198,12 @@ fn no_map() -> io::Error {
     invalid("it holds no cluster map: its node never joined a cluster")
 }
 
-fn shards_of(map: Option<&ClusterMap>) -> io::Result<Vec<(ShardId, Plane)>> {
-    let map = map.ok_or_else(no_map)?;
-    Ok(map.shards.iter().map(|shard| (shard.id, shard.plane)).collect())
+/// The next shard of the map, which gains message shards while the management shards are read.
+fn shard_after(remains: &Remains, last: ShardId) -> io::Result<Option<(ShardId, Plane)>> {
+    let mut shards = remains.map().ok_or_else(no_map)?.shards.iter();
+    Ok(shards
+        .find(|shard| shard.id > last)
+        .map(|shard| (shard.id, shard.plane)))
 }
 
 fn applied_of(store: &NodeStore, shard: ShardId) -> io::Result<Applied> {

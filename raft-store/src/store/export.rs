@@ -23,7 +23,7 @@ pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
 
 /// Visits the records that a copy of a table is to have, in key order. It may be called several times on one view, and must then visit
 /// the same records.
-pub type Selection = fn(&dyn Reads, Table, &mut Visit<'_>) -> io::Result<()>;
+pub type Selection<'a> = &'a dyn Fn(&dyn Reads, Table, &mut Visit<'_>) -> io::Result<()>;
 
 /// The [`Selection`] of all records.
 pub(crate) fn everything(reads: &dyn Reads, table: Table, visit: &mut Visit<'_>) -> io::Result<()> {

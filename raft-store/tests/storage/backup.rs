@@ -9,10 +9,13 @@ use crate::support::{MAP, SHARD, Seen, append, apply, dump, heed, model, normal,
 use bytes::Bytes;
 use openraft::storage::RaftLogStorage;
 use tempfile::TempDir;
+use throng_protocol::ids::ShardId;
 use throng_protocol::model::Level;
 use throng_protocol::placement::Plane;
 use throng_raft_store::types::Vote;
-use throng_raft_store::{BackupFolder, HeedStore, NodeStore, OpenError, Shard, SimDisk, StoreCopy, inspect};
+use throng_raft_store::{
+    BackupFolder, HeedStore, Merge, NodeStore, OpenError, Shard, SimDisk, StoreCopy, inspect,
+};
 
 fn open(dir: &Path) -> NodeStore {
     NodeStore::open(dir, &options()).unwrap()
@@ -189,4 +192,49 @@ async fn a_simulated_disk_says_that_it_has_no_file_to_copy() {
     let node = NodeStore::in_memory(SimDisk::new(1).store());
     let refused = node.copy().unwrap().next().await.unwrap_err();
     assert_eq!(refused.kind(), std::io::ErrorKind::Unsupported);
+}
+
+#[tokio::test]
+async fn a_merge_has_the_most_advanced_replica_of_each_shard() {
+    let dir = TempDir::new().unwrap();
+    // The key range of shard 255 ends at a shorter key.
+    let shards = [255, 256].map(ShardId);
+    let (mut merge, mut taken_shards) = (Merge::default(), Vec::new());
+    for (name, ends) in [("a", [5, 2]), ("b", [3, 4])] {
+        let node = open(&dir.path().join(name));
+        let mut replicas = Vec::new();
+        for (id, end) in shards.into_iter().zip(ends) {
+            let mut shard = node
+                .shard(id, Plane::Meta, Arc::new(Seen::default()))
+                .await
+                .unwrap();
+            shard.log.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
+            write(&mut shard, 1..=end).await;
+            replicas.push(shard);
+        }
+        for id in shards {
+            let part = dir.path().join(format!("{name}-{id}"));
+            let mut folder = BackupFolder::create(&part).unwrap();
+            folder
+                .write(&taken(&mut node.copy().unwrap().only(id)).await.concat())
+                .unwrap();
+            folder.finish().unwrap();
+            taken_shards.push(merge.add(&part).unwrap());
+        }
+    }
+    assert_eq!(taken_shards, [&shards[..1], &shards[1..], &[], &shards[1..]]);
+    let to = dir.path().join("merged");
+    merge.write(BackupFolder::create(&to).unwrap()).unwrap();
+    assert_eq!(
+        throng_raft_store::verify(&to).unwrap().ends,
+        [(255, 5), (256, 4)].into()
+    );
+    let merged = open(&to);
+    for (id, end) in shards.into_iter().zip([5, 4]) {
+        let shard = merged
+            .shard(id, Plane::Meta, Arc::new(Seen::default()))
+            .await
+            .unwrap();
+        assert!(dump(&shard.reader) == model(&(1..=end).map(command).collect::<Vec<_>>()));
+    }
 }

@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use serde::de::DeserializeOwned;
 use throng_protocol::cluster::{
-    self, BACKUP_LANE, BACKUP_SINCE, BackupEvent, ClusterVersions, HoldsBack, NodeRequest, PeerId, Refusal,
-    Reply, Request, UpgradeReply, UpgradeRequest,
+    self, BACKUP_LANE, BACKUP_SINCE, BackupEvent, ClusterVersions, HoldsBack, LogEnd, NodeRequest,
+    NodesReply, NodesRequest, PeerId, Refusal, Reply, Request, SHARD_BACKUP_LANE, ShardBackupRequest,
+    ShardsReport, UpgradeReply, UpgradeRequest,
 };
-use throng_protocol::ids::{EdgeId, NodeId};
+use throng_protocol::ids::{EdgeId, NodeId, ShardId};
 use throng_protocol::model::Level;
 use throng_transport::cluster::LaneReader;
 
-use super::{ANSWER_TIMEOUT, Admin, PATIENCE, Silence, surprise};
+use super::{ANSWER_TIMEOUT, Admin, PATIENCE, STATUS_TIMEOUT, Silence, surprise};
 use crate::cli::failure::Failure;
 
 /// A copy of a core node's store, on its way here.
@@ -27,6 +29,10 @@ pub struct BackupLane {
 impl BackupLane {
     /// What comes next.
     pub async fn next(&mut self) -> Result<BackupEvent, Failure> {
+        self.receive().await
+    }
+
+    async fn receive<T: DeserializeOwned>(&mut self) -> Result<T, Failure> {
         let lost = |why: String| {
             let next = "retry; the incomplete backup in the directory will be overwritten";
             Failure::new("the backup is incomplete", &self.place, next).because(why)
@@ -142,8 +148,40 @@ impl Admin {
         }
     }
 
-    /// Has a node send a copy of its store.
-    pub async fn backup(&self, node: NodeId) -> Result<BackupLane, Failure> {
+    /// A node's own map and the ends of its replicas' logs. It needs no quorum.
+    pub async fn stored_replicas(
+        &self,
+        node: NodeId,
+    ) -> Result<(ShardsReport, BTreeMap<ShardId, LogEnd>), Silence> {
+        let (_, addr) = self
+            .nodes
+            .iter()
+            .find(|(id, _)| *id == node)
+            .ok_or(Silence::NoAnswer)?;
+        let request = Request::Node(NodeRequest::Nodes(NodesRequest::Placement));
+        let report = match self.ask_node(node, addr, &request, STATUS_TIMEOUT).await? {
+            Ok(Reply::Nodes(NodesReply::Shards(report))) => *report,
+            // It has no map yet.
+            _ => ShardsReport::default(),
+        };
+        let ends = async {
+            self.backup(node, Some(ShardBackupRequest::Ends))
+                .await?
+                .receive()
+                .await
+        };
+        match tokio::time::timeout(ANSWER_TIMEOUT, ends).await {
+            Ok(Ok(ends)) => Ok((report, ends)),
+            _ => Err(Silence::NoAnswer),
+        }
+    }
+
+    /// Opens a backup lane. Without a request, the node sends its whole store.
+    pub async fn backup(
+        &self,
+        node: NodeId,
+        request: Option<ShardBackupRequest>,
+    ) -> Result<BackupLane, Failure> {
         let place = format!("core-{node}");
         let Some((_, addr)) = self.nodes.iter().find(|(id, _)| *id == node) else {
             return Err(Failure::usage(
@@ -176,8 +214,17 @@ impl Admin {
         if connection.version() < BACKUP_SINCE {
             return Err(Failure::older(place));
         }
-        let lane = connection.open_lane(BACKUP_LANE).await;
-        let (_, reader) = lane.map_err(|error| unreached(error.to_string()))?;
+        let lane = connection
+            .open_lane(request.map_or(BACKUP_LANE, |_| SHARD_BACKUP_LANE))
+            .await;
+        let (mut writer, reader) = lane.map_err(|error| unreached(error.to_string()))?;
+        if let Some(request) = request {
+            let sent = writer
+                .write_one(cluster::encode_at(&request, connection.version()))
+                .await;
+            sent.map_err(|error| unreached(error.to_string()))?;
+            writer.finish();
+        }
         Ok(BackupLane {
             reader,
             version: connection.version(),

@@ -1,4 +1,7 @@
-//! `throng ctl backup`: an online backup of a core node's store.
+//! `throng ctl backup`: an online backup of the cluster, copied from one core node or [gathered](gather) from several.
+
+mod gather;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,12 +11,13 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use throng_core::{BackupFolder, CopyReader, Holding, OpenError};
-use throng_protocol::cluster::BackupEvent;
-use throng_protocol::ids::NodeId;
+use throng_core::{BackupFolder, Contents, CopyReader, OpenError};
+use throng_protocol::cluster::{BackupEvent, ShardBackupRequest};
+use throng_protocol::ids::{NodeId, ShardId};
 
+use self::survey::Survey;
 use super::leaders::core_node;
-use super::verify::{self, Counts};
+use super::verify::{self, Counts, shard_list};
 use crate::cli::admin::Admin;
 use crate::cli::cluster_file::ClusterFile;
 use crate::cli::failure::{Exit, Failure};
@@ -33,33 +37,77 @@ pub struct BackupArgs {
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
-    /// Core node to back up, as `2` or `core-2`
-    #[arg(value_parser = core_node)]
-    node: u64,
-    /// New local directory, or s3://BUCKET/NAME; an S3 backup is staged in TMPDIR first
-    #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    /// New local directory, or s3://BUCKET/NAME, which is staged in TMPDIR first; or the core node to copy, as `2` or `core-2`
+    #[arg(value_name = "DEST|NODE")]
+    first: PathBuf,
+    /// The destination, after a node; the node is ignored unless every node holds every shard
+    #[arg(value_name = "DEST")]
+    second: Option<PathBuf>,
+    /// Write a partial backup if some shards have no reachable replica
+    #[arg(long)]
+    allow_missing: bool,
     /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
 }
 
+impl BackupArgs {
+    /// Parses `[NODE] DEST`.
+    fn node_and_destination(&self) -> Result<(Option<NodeId>, &Path), Failure> {
+        let first = self.first.to_string_lossy();
+        match (core_node(&first), &self.second) {
+            (Ok(node), Some(folder)) => Ok((Some(NodeId(node)), folder)),
+            (Err(_), None) => Ok((None, &self.first)),
+            (Err(why), Some(_)) => Err(Failure::usage(
+                why,
+                first,
+                "pass one destination, optionally after a core node",
+            )),
+            (Ok(_), None) => Err(Failure::usage(
+                "the destination is missing after this core node",
+                first,
+                "add a directory or s3://BUCKET/NAME; if this is the directory, put ./ before it",
+            )),
+        }
+    }
+}
+
+/// The operator's choices about the source of a backup.
+#[derive(Debug, Clone, Copy)]
+pub struct Scope {
+    /// The node to copy, if every node holds every shard.
+    pub node: Option<NodeId>,
+    /// Whether shards without a reachable replica are left out.
+    pub allow_missing: bool,
+}
+
 /// A copy that was made.
 #[derive(Debug, serde::Serialize)]
 pub struct Copied {
+    /// The source of the meta shard.
     node: String,
+    /// The source of each shard of a gathered backup.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    sources: BTreeMap<u32, String>,
+    /// The shards that may lack acked writes, because most of their replicas were unavailable.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    without_quorum: Vec<ShardId>,
     folder: PathBuf,
     bytes: u64,
     /// The level that a release must know to open it.
     level: u16,
-    holds: Option<Holding>,
+    holds: Option<Contents>,
 }
 
 impl fmt::Display for Copied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, folder) = (&self.node, self.folder.display());
+        let source = match self.sources.len() {
+            0 => self.node.clone(),
+            shards => format!("{shards} shards"),
+        };
+        let folder = self.folder.display();
         let megabytes = self.bytes.div_ceil(1_000_000);
-        write!(f, "backed up {node} to {folder} ({megabytes} MB)")?;
+        write!(f, "backed up {source} to {folder} ({megabytes} MB)")?;
         self.holds
             .as_ref()
             .map_or(Ok(()), |holds| write!(f, "\n  {}", Counts(holds)))
@@ -68,13 +116,17 @@ impl fmt::Display for Copied {
 
 /// Makes the copy.
 pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
-    let place = args
-        .folder
+    let (node, folder) = args.node_and_destination()?;
+    let scope = Scope {
+        node,
+        allow_missing: args.allow_missing,
+    };
+    let place = folder
         .to_str()
         .filter(|place| target::strip_scheme(place).is_some());
     if place.is_none() {
         target::refuse_url(
-            &args.folder,
+            folder,
             "use s3://BUCKET/NAME, with AWS_ENDPOINT_URL for a store other than Amazon S3",
         )?;
     }
@@ -83,10 +135,23 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     let object = place.map(Object::at).transpose()?;
     let admin = Admin::connect(&file).await?.discover().await;
     let copied = match place.zip(object) {
-        None => copy(&admin, NodeId(args.node), &args.folder).await?,
-        Some((place, object)) => copy_away(&admin, NodeId(args.node), place, &object).await?,
+        None => copy(&admin, scope, folder).await?,
+        Some((place, object)) => copy_away(&admin, scope, place, &object).await?,
     };
-    if let Err(why) = admin.record_backup().await {
+    if !copied.without_quorum.is_empty() {
+        tell::note(format_args!(
+            "warning: no quorum of {} was available: writes that only the other replicas have are not in the backup",
+            shard_list(&copied.without_quorum)
+        ));
+    }
+    let is_complete = copied
+        .holds
+        .as_ref()
+        .is_some_and(|holds| holds.missing.is_empty());
+    if is_complete
+        && copied.without_quorum.is_empty()
+        && let Err(why) = admin.record_backup().await
+    {
         tell::note(format_args!(
             "the backup is complete, but the cluster's backup metric was not updated: {why}"
         ));
@@ -98,8 +163,8 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Copies a node's store into an S3-compatible store. The copy is looked at here before it goes.
-async fn copy_away(admin: &Admin, node: NodeId, place: &str, object: &Object) -> Result<Copied, Failure> {
+/// Backs up to an S3-compatible store. The copy is looked at here before it goes.
+async fn copy_away(admin: &Admin, scope: Scope, place: &str, object: &Object) -> Result<Copied, Failure> {
     if object.exists().await? {
         return Err(Failure::usage(
             "an object of this name already exists",
@@ -111,7 +176,7 @@ async fn copy_away(admin: &Admin, node: NodeId, place: &str, object: &Object) ->
     let upload = object.begin().await?;
     let mut signals = Signals::listen(false)?;
     let copied = tokio::select! {
-        copied = copy_and_send(admin, node, &upload) => copied,
+        copied = copy_and_send(admin, scope, &upload) => copied,
         () = signals.next() => Err(Failure::new("the backup was interrupted", place, "run the command again")),
     };
     if copied.is_err() {
@@ -123,13 +188,13 @@ async fn copy_away(admin: &Admin, node: NodeId, place: &str, object: &Object) ->
     })
 }
 
-async fn copy_and_send(admin: &Admin, node: NodeId, upload: &Upload<'_>) -> Result<Copied, Failure> {
+async fn copy_and_send(admin: &Admin, scope: Scope, upload: &Upload<'_>) -> Result<Copied, Failure> {
     let temporary = std::env::temp_dir();
     // Removed when this is over, however it ends.
     let here = tempfile::Builder::new().prefix("throng-copy-").tempdir();
     let here = here.map_err(|error| Failure::io("staging the backup", &temporary, &error))?;
     let folder = here.path().join("copy");
-    let copied = copy(admin, node, &folder).await?;
+    let copied = copy(admin, scope, &folder).await?;
     let reader = CopyReader::open(&folder);
     let reader =
         reader.map_err(|error| Failure::new(error.to_string(), folder.display().to_string(), "try again"))?;
@@ -166,7 +231,7 @@ pub fn begin(folder: &Path) -> Result<BackupFolder, Failure> {
 }
 
 /// What a copy holds, which has to be whole.
-pub async fn look_at(folder: &Path) -> Result<Holding, Failure> {
+pub async fn look_at(folder: &Path) -> Result<Contents, Failure> {
     let copied = folder.to_owned();
     let looked = tokio::task::spawn_blocking(move || verify::apart(&copied)).await;
     let found = looked.map_err(|error| Failure::io("verifying the backup", folder, &error.into()))??;
@@ -177,14 +242,60 @@ pub async fn look_at(folder: &Path) -> Result<Holding, Failure> {
     })
 }
 
-/// Copies a node's store into a new folder.
-pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, Failure> {
-    let failed = |error: std::io::Error| Failure::io("writing the backup", folder, &error);
+/// Backs up the cluster into a new directory.
+pub async fn copy(admin: &Admin, scope: Scope, folder: &Path) -> Result<Copied, Failure> {
+    let nodes = admin.members().cores().map(|(id, _)| NodeId(id)).collect();
+    let survey = Survey::take(admin, nodes).await;
+    let single = match scope.node {
+        Some(node) if survey.is_placed() => {
+            tell::note(format_args!(
+                "the shards are spread over the nodes, so the backup is gathered from all of them, not only core-{node}"
+            ));
+            None
+        }
+        Some(node) => Some(node),
+        None => survey.single_source(admin).await,
+    };
+    let copied = match single {
+        Some(node) => copy_node(admin, node, folder).await?,
+        None => gather::run(admin, survey, scope.allow_missing, folder).await?,
+    };
+    match &copied.holds {
+        Some(holds) if !holds.missing.is_empty() && !scope.allow_missing => Err(Failure::new(
+            format!("the backup lacks {}", shard_list(&holds.missing)),
+            folder.display().to_string(),
+            "remove this directory, and run `throng ctl backup` without a node",
+        )),
+        _ => Ok(copied),
+    }
+}
+
+/// Copies the store of a node that holds every shard.
+async fn copy_node(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, Failure> {
     let wanted = admin.carried_out().await;
     if let Some(missing) = await_applied(admin, node, &wanted).await {
         return Err(lagging(node, folder, &missing));
     }
-    let mut lane = admin.backup(node).await?;
+    let bytes = download(admin, node, None, folder).await?;
+    let holds = look_at(folder).await?;
+    if let Some(missing) = missing(&wanted, &holds.holding.ends) {
+        return Err(lagging(node, folder, &missing));
+    }
+    Ok(Copied {
+        node: format!("core-{node}"),
+        sources: BTreeMap::new(),
+        without_quorum: Vec::new(),
+        folder: folder.to_owned(),
+        bytes,
+        level: holds.holding.level,
+        holds: Some(holds),
+    })
+}
+
+/// Downloads a node's store, or `only` one shard of it, into a new directory. Returns the bytes received.
+async fn download(admin: &Admin, node: NodeId, only: Option<ShardId>, folder: &Path) -> Result<u64, Failure> {
+    let failed = |error: std::io::Error| Failure::io("writing the backup", folder, &error);
+    let mut lane = admin.backup(node, only.map(ShardBackupRequest::Copy)).await?;
     let mut written = begin(folder)?;
     let mut bytes = 0;
     loop {
@@ -203,18 +314,8 @@ pub async fn copy(admin: &Admin, node: NodeId, folder: &Path) -> Result<Copied, 
             }
         }
     }
-    let level = written.finish().map_err(failed)?;
-    let holds = look_at(folder).await?;
-    if let Some(missing) = missing(&wanted, &holds.ends) {
-        return Err(lagging(node, folder, &missing));
-    }
-    Ok(Copied {
-        node: format!("core-{node}"),
-        folder: folder.to_owned(),
-        bytes,
-        level: level.number(),
-        holds: Some(holds),
-    })
+    written.finish().map_err(failed)?;
+    Ok(bytes)
 }
 
 /// Waits until a node has applied the `wanted` entries; returns those that it still lacks after [`CATCH_UP_TIMEOUT`]. Having them in its

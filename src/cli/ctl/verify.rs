@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
-use throng_core::{Holding, STORE_FOLDER, is_store, missing_wal, verify_without_wal};
+use throng_core::{Contents, Holding, STORE_FOLDER, is_store, missing_wal, verify_without_wal};
+use throng_protocol::ids::ShardId;
 
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
@@ -45,11 +46,26 @@ pub struct Found {
     pub damage: Option<String>,
     /// What it holds, if it is whole.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub holds: Option<Holding>,
+    #[serde(deserialize_with = "contents")]
+    pub holds: Option<Contents>,
+}
+
+/// Serde cannot read the integer keys of a flattened struct from JSON.
+fn contents<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Contents>, D::Error> {
+    let parse = |value: serde_json::Value| -> serde_json::Result<Contents> {
+        let mut contents = Contents::default();
+        contents.holding = Holding::deserialize(&value)?;
+        contents.missing = Option::deserialize(&value["missing"])?.unwrap_or_default();
+        Ok(contents)
+    };
+    Option::deserialize(from)?
+        .map(parse)
+        .transpose()
+        .map_err(serde::de::Error::custom)
 }
 
 /// What people want to know of that.
-pub struct Counts<'a>(pub &'a Holding);
+pub struct Counts<'a>(pub &'a Contents);
 
 impl fmt::Display for Counts<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -59,12 +75,28 @@ impl fmt::Display for Counts<'_> {
             channels,
             entries,
             ..
-        } = self.0;
+        } = &self.0.holding;
+        let missing = &self.0.missing;
         write!(
             f,
             "users {users}, groups {groups}, channels {channels}, messages and changes {entries}"
-        )
+        )?;
+        match missing.is_empty() {
+            true => Ok(()),
+            false => write!(
+                f,
+                "; it lacks {}, so it is not a complete backup",
+                shard_list(missing)
+            ),
+        }
     }
+}
+
+/// Names shards in a sentence: `shard 101`, or `shards 101, 102`.
+pub fn shard_list(shards: &[ShardId]) -> String {
+    let ids: Vec<String> = shards.iter().map(ToString::to_string).collect();
+    let noun = if ids.len() == 1 { "shard" } else { "shards" };
+    format!("{noun} {}", ids.join(", "))
 }
 
 impl fmt::Display for Found {
@@ -145,7 +177,7 @@ fn stores(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 /// The contents of a store that is to be recovered. It must be intact, except that it may have lost its WAL files.
-pub fn whole_store(store: &Path) -> Result<Holding, Failure> {
+pub fn whole_store(store: &Path) -> Result<Contents, Failure> {
     let place = store.display().to_string();
     if !is_store(store) {
         return Err(Failure::usage(
@@ -209,7 +241,7 @@ fn here(store: &Path, without_wal: bool) -> Result<Found, Failure> {
     };
     let verified = match without_wal {
         true => verify_without_wal(store),
-        false => throng_core::verify(store),
+        false => throng_core::verify_contents(store),
     };
     match verified {
         Ok(holding) => Ok(found(None, Some(holding))),

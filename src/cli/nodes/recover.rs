@@ -8,9 +8,10 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
+use tempfile::TempDir;
 use throng_core::{
-    ClockError, LeftOver, PeerReport, RecoverOptions, STORE_FOLDER, missing_wal, preview_recovery,
-    recover_with,
+    BackupFolder, ClockError, LeftOver, Merge, PeerReport, RecoverOptions, STORE_FOLDER, ShardGaps,
+    missing_wal, preview_recovery, recover_with,
 };
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::NodeInfo;
@@ -19,7 +20,7 @@ use super::data_folder::{self, Owner};
 use super::others::Others;
 use super::{NodeArgs, Ports, core_failure, own};
 use crate::cli::config::CoreFile;
-use crate::cli::ctl::{Counts, whole_store};
+use crate::cli::ctl::{Counts, shard_list, whole_store};
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{tell, when};
 
@@ -43,6 +44,12 @@ pub struct RecoverArgs {
     /// Restore this backup, made by `throng ctl backup`; the node must have no store
     #[arg(long, value_name = "DIR")]
     copy: Option<PathBuf>,
+    /// Take the shards that --copy lacks, or has an older state of, from this backup or store; may be repeated; staged in TMPDIR
+    #[arg(long, value_name = "DIR", requires = "copy")]
+    fill_from: Vec<PathBuf>,
+    /// Start the shards of which no data is left as empty ones; their contents are lost
+    #[arg(long)]
+    allow_empty_shards: bool,
     /// Only report the data that exists and what may be missing
     #[arg(long)]
     dry_run: bool,
@@ -61,6 +68,7 @@ impl RecoverArgs {
     fn options(&self) -> RecoverOptions {
         let mut options = RecoverOptions::default();
         (options.new_cluster, options.trust_clock) = (self.new_cluster, self.trust_clock);
+        options.allow_empty_shards = self.allow_empty_shards;
         options
     }
 }
@@ -108,7 +116,10 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     // If others go on, nothing is to be recovered, whatever is here.
     let others: BTreeMap<u64, String> = file.nodes.iter().map(|node| (node.id, node.address())).collect();
     let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
-    let left = tell_what_is_left(&found, args.options(), &ports)?;
+    let merged = fill(&found, &args.fill_from)?;
+    let found = merged.as_ref().map_or(&*found, TempDir::path);
+    let (left, gaps) = tell_what_is_left(found, args.options(), &ports)?;
+    check_shards(&args, NodeId(file.id), &gaps)?;
     // A clone has another cluster id, so the original may keep running.
     if !args.new_cluster {
         refuse_running_original(client.as_ref(), &left.nodes, &others).await?;
@@ -136,7 +147,7 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     let (store, half) = (data.join(STORE_FOLDER), data.join(HALF));
     let failed = |error: io::Error| Failure::io("preparing the recovery", &data, &error);
     match &args.copy {
-        Some(copy) => take(copy, &data).map_err(failed)?,
+        Some(_) => take(found, &data).map_err(failed)?,
         None if half.exists() => {}
         None => rename(&store, &half, &data).map_err(failed)?,
     }
@@ -148,13 +159,92 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     map.map_err(|error| core_failure(&error, &ports))?;
     Owner::of(&file).claim(&data)?;
     finish(&data).map_err(failed)?;
-    tell::say(format!(
-        "core-{} is now a single-node cluster. Next:\n  1. start it; if cluster.json does not list it at this address, run `throng ctl \
-         adopt` again\n  2. start the others on empty data directories, never on their old ones, and \
-         add each with `throng ctl node add`",
-        file.id
-    ));
+    tell::say(next_steps(file.id));
     Ok(Exit::Holds)
+}
+
+fn next_steps(id: u64) -> String {
+    format!(
+        "core-{id} is now a single-node cluster. Next:\n  1. start it; if cluster.json does not list it at this address, run `throng ctl \
+         adopt` again\n  2. start the others on empty data directories, never on their old ones, and \
+         add each with `throng ctl node add`"
+    )
+}
+
+/// Merges a backup with the stores of `--fill-from`, if there are any, into a temporary directory.
+fn fill(copy: &Path, others: &[PathBuf]) -> Result<Option<TempDir>, Failure> {
+    if others.is_empty() {
+        return Ok(None);
+    }
+    if let Some(other) = others.iter().find(|other| !throng_core::is_store(other)) {
+        let next = "correct --fill-from: it takes a backup, or the `store` directory of a stopped node";
+        return Err(Failure::usage(
+            "the directory contains no store",
+            other.display().to_string(),
+            next,
+        ));
+    }
+    let mut merge = Merge::default();
+    let mut add = |dir: &Path| {
+        whole_store(dir)?;
+        if let Some(missing) = missing_wal(dir) {
+            tell::say(format!(
+                "{} has lost the writes of its last second, because {missing}",
+                dir.display()
+            ));
+        }
+        merge.add(dir).map_err(|error| {
+            let next = "pass backups or stores of one cluster";
+            Failure::usage("the store cannot be merged", dir.display().to_string(), next)
+                .because(error.to_string())
+        })
+    };
+    add(copy)?;
+    for other in others {
+        let (taken, other) = (add(other)?, other.display());
+        tell::note(match taken.is_empty() {
+            true => format!("no shard is taken from {other}"),
+            false => format!(
+                "warning: taking {} from {other}. Later writes there are lost, and later kicks, erasures and deletions of messages may \
+                 be undone",
+                shard_list(&taken)
+            ),
+        });
+    }
+    let write = || {
+        let dir = tempfile::Builder::new().prefix("throng-copy-").tempdir()?;
+        merge.write(BackupFolder::create(dir.path()).map_err(io::Error::other)?)?;
+        Ok(Some(dir))
+    };
+    write().map_err(|error: io::Error| Failure::io("merging the backups", &std::env::temp_dir(), &error))
+}
+
+/// Refuses a source that lacks a shard, and warns of replicas that were being moved.
+fn check_shards(args: &RecoverArgs, node: NodeId, gaps: &ShardGaps) -> Result<(), Failure> {
+    if let Some(shards) = gaps
+        .in_transit
+        .get(&node)
+        .filter(|shards| args.copy.is_none() && !shards.is_empty())
+    {
+        tell::note(format_args!(
+            "warning: this node had no vote in {}, so that data may be far behind: prefer a backup by `throng ctl backup`",
+            shard_list(shards)
+        ));
+    }
+    if gaps.missing.is_empty() {
+        return Ok(());
+    }
+    let missing = shard_list(&gaps.missing);
+    if args.allow_empty_shards {
+        tell::note(format_args!("warning: {missing} will start empty"));
+        return Ok(());
+    }
+    Err(Failure::usage(
+        format!("the source has no data of {missing}; nothing was changed"),
+        "the command line",
+        "gather a backup from the surviving nodes with `throng ctl backup`, and pass it with --copy; add --fill-from with an older \
+         backup for shards without a replica, or --allow-empty-shards to give up their data",
+    ))
 }
 
 /// The store to recover from: the backup, an unfinished recovery, or the node's own.
@@ -216,9 +306,14 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
 }
 
 /// Prints the contents of a store, and which data may be missing. Refuses a clock that contradicts the store.
-fn tell_what_is_left(found: &Path, options: RecoverOptions, ports: &Ports) -> Result<LeftOver, Failure> {
+fn tell_what_is_left(
+    found: &Path,
+    options: RecoverOptions,
+    ports: &Ports,
+) -> Result<(LeftOver, ShardGaps), Failure> {
     let holds = whole_store(found)?;
-    let (left, clock) = preview_recovery(found, options).map_err(|error| core_failure(&error, ports))?;
+    let (left, gaps, clock) =
+        preview_recovery(found, options).map_err(|error| core_failure(&error, ports))?;
     let nodes: Vec<String> = left
         .nodes
         .iter()
@@ -238,8 +333,7 @@ fn tell_what_is_left(found: &Path, options: RecoverOptions, ports: &Ports) -> Re
     }
     if left.untold > 0 {
         tell::say(format!(
-            "{} changes of permissions, private channels or mentions have not reached all shards: review the private channels \
-             afterwards",
+            "updates between shards are missing ({}): access lists and deletions are reapplied, but mentions and quotes may be outdated",
             left.untold
         ));
     }
@@ -248,7 +342,7 @@ fn tell_what_is_left(found: &Path, options: RecoverOptions, ports: &Ports) -> Re
             "the writes of the last second are lost, because {missing}"
         ));
     }
-    clock.map_or(Ok(left), |error| Err(clock_failure(error)))
+    clock.map_or(Ok((left, gaps)), |error| Err(clock_failure(error)))
 }
 
 fn clock_failure(error: ClockError) -> Failure {
@@ -312,12 +406,16 @@ async fn silent_ones(
     client: Option<&Others>,
     nodes: &BTreeMap<u64, String>,
 ) -> Result<Vec<String>, Failure> {
-    let mut silent = Vec::new();
-    for (&id, address) in nodes.iter().filter(|(id, _)| **id != file.id) {
+    let others = nodes.iter().filter(|(id, _)| **id != file.id);
+    let probes = others.map(|(&id, address)| async move {
         let report = match client {
             Some(client) => client.look(NodeId(id), address).await,
             None => PeerReport::Unreachable,
         };
+        (id, address, report)
+    });
+    let mut silent = Vec::new();
+    for (id, address, report) in join_all(probes).await {
         match report {
             PeerReport::Groups(groups) if !groups.holds => {}
             PeerReport::Unreachable => silent.push(format!("core-{id}")),

@@ -5,11 +5,11 @@ use throng_protocol::cluster::NameDigest;
 use super::*;
 
 const ERASURES: u8 = 0x18;
-const ERASURE: u8 = 0x19;
+pub(crate) const ERASURE: u8 = 0x19;
 pub(crate) const ERASURE_JOB: u8 = 0x1a;
 const ERASURE_NOTICE: u8 = 0x1b;
 const REWRITTEN: u8 = 0x5e;
-const ERASED: u8 = 0xe0;
+pub(crate) const ERASED: u8 = 0xe0;
 
 /// The management tables whose keys end with the number of a user who may no longer be a member.
 pub(crate) const SCRUBBED_MANAGEMENT: [u8; 3] = [LEDGER, LISTED, IN_USER_GROUP];

@@ -187,7 +187,7 @@ impl From<&AssignedUserGroup> for HeldBadge {
 
 impl ChannelAccess {
     /// Roles and user groups on the list, ascending.
-    pub(super) fn badges(&self) -> Vec<Badge> {
+    pub(crate) fn badges(&self) -> Vec<Badge> {
         let mut badges: Vec<Badge> = self.put_there().map(|held| held.badge).collect();
         badges.sort_unstable();
         badges

@@ -1,13 +1,14 @@
 //! A cluster of which one node is left, whose shards have lost different last commands.
 
-use throng_protocol::ids::{Epoch, NodeId, ShardId};
+use throng_protocol::ids::{ChannelNumber, Epoch, NodeId, Seq, ShardId, UserNumber};
 use throng_protocol::model::AccessChange;
-use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Plane};
+use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Placement, Plane};
 use throng_state::command::{ClusterKey, MetaCommand};
+use throng_state::erasure::is_erased;
 use throng_state::rebuild::incarnation::{ClockError, Incarnation};
 use throng_state::rebuild::{Rebuild, Recovery, Remains};
 use throng_state::record::{
-    ChannelCounterRecord, FencesRecord, GroupRecord, LogRecord, OutgoingRecord, Record as _,
+    ChannelCounterRecord, ChannelRecord, FencesRecord, GroupRecord, LogRecord, OutgoingRecord, Record as _,
 };
 use throng_state::testing::MapView;
 use throng_state::{Command, Effect, Reply, keys, query};
@@ -290,4 +291,203 @@ fn notification_settings_survive_only_with_their_group() {
     assert_eq!(kept, [true, false, false]);
     assert_eq!(followers(&session, "g", 0), [(1, 1)]);
     assert_eq!(followers(&session, "lost", 0), []);
+}
+
+/// The two planes of a group with users 1 to 3 and the channel `a`.
+#[derive(Clone)]
+struct Planes {
+    management: MapView,
+    message: MapView,
+}
+
+impl Planes {
+    fn new() -> Self {
+        let [mut management, mut message] = [Plane::Management, Plane::Message].map(MapView::new);
+        management.run(&Command::Raise { level: 3 });
+        message.run(&Command::Raise { level: 3 });
+        Self { management, message }.after(&[
+            create_group("g", 1),
+            join_all("g", &[2, 3]),
+            create_channel("g", "a", 1),
+        ])
+    }
+
+    fn after(&self, commands: &[Command]) -> Self {
+        let mut next = self.clone();
+        for command in commands {
+            next.management.run(command);
+        }
+        hand_over(&mut next.management, &mut next.message, 100);
+        next
+    }
+
+    /// Recovers this management shard with the message shard of another moment; twice, as after an interruption.
+    fn recovered_with(&self, other: &Self) -> Self {
+        let (mut management, mut message) = (self.management.clone(), other.message.clone());
+        let mut meta = Backup::new().meta;
+        let mut shards = [
+            (META_SHARD, &mut meta),
+            (MANAGEMENT, &mut management),
+            (MESSAGE, &mut message),
+        ];
+        rebuild(&mut shards);
+        rebuild(&mut shards);
+        Self { management, message }
+    }
+
+    fn channel(&self) -> ChannelRecord {
+        let key = keys::channel(&app(), &group("g"), &channel("a"));
+        ChannelRecord::decode(&key, &self.management.records[&key]).expect("readable")
+    }
+
+    fn deletion(&self) -> Command {
+        let info = self.channel().info;
+        access(AccessChange::DeleteChannel {
+            channel: info.channel,
+            number: info.number,
+        })
+    }
+
+    fn log(&self, number: ChannelNumber) -> Option<LogRecord> {
+        let key = keys::log(number);
+        Some(LogRecord::decode(&key, self.message.records.get(&key)?).expect("readable"))
+    }
+}
+
+#[test]
+fn an_older_message_shard_gets_the_access_list_of_management() {
+    let older = Planes::new().after(&[let_in("a", &[2]), put_user_group("staff")]);
+    let newer = older.after(&[
+        set_list("a", true, &[], &["staff"]),
+        put_out("a", 2),
+        let_in("a", &[3]),
+        archive("a", true),
+    ]);
+    let (recovered, number) = (newer.recovered_with(&older), newer.channel().info.number);
+    let (log, expected) = (
+        recovered.log(number).expect("a log"),
+        newer.log(number).expect("a log"),
+    );
+    assert!(log.private > 0 && log.archived && log.badges.len() == 1);
+    assert_eq!(
+        log,
+        LogRecord {
+            epoch: log.epoch,
+            ..expected
+        }
+    );
+    let is_listed = |user| {
+        recovered
+            .message
+            .records
+            .contains_key(&keys::let_in(number, UserNumber(user)))
+    };
+    assert_eq!([2, 3].map(is_listed), [false, true]);
+}
+
+#[test]
+fn a_channel_is_private_if_the_newer_of_its_two_shards_has_it_so() {
+    let public = Planes::new();
+    let private = public.after(&[set_list("a", true, &[], &[])]);
+    let reopened = private.after(&[set_list("a", false, &[], &[])]);
+    for (management, is_private) in [(public, true), (reopened, false)] {
+        let recovered = management.recovered_with(&private);
+        let ChannelRecord { info, access, .. } = recovered.channel();
+        assert_eq!(access.private > 0, is_private);
+        assert_eq!(recovered.log(info.number).expect("a log").private, access.private);
+        let key = keys::group(&app(), &group("g"));
+        let group = GroupRecord::decode(&key, &recovered.management.records[&key]).expect("readable");
+        assert_eq!(group.private, u32::from(is_private));
+    }
+}
+
+#[test]
+fn management_decides_whether_a_log_is_purged() {
+    let mut older = Planes::new();
+    let number = older.channel().info.number;
+    let entry = keys::entry(number, Seq(1));
+    older.message.records.insert(entry.clone(), "an entry".into());
+    let newer = older.after(&[older.deletion()]);
+    for (recovered, is_deleted) in [
+        (newer.recovered_with(&older), true),
+        (older.recovered_with(&newer), false),
+    ] {
+        assert_eq!(recovered.log(number).is_none(), is_deleted);
+        for awaiting_purge in [&keys::doomed_log(number), &entry] {
+            assert_eq!(recovered.message.records.contains_key(awaiting_purge), is_deleted);
+        }
+        let announced = query::deleted_channels(&recovered.message, 0).expect("readable");
+        assert_eq!(announced.is_some(), is_deleted);
+    }
+}
+
+#[test]
+fn pending_changes_of_a_lost_and_deleted_log_do_not_block_the_outbox() {
+    let mut planes = Planes::new();
+    for command in [archive("a", true), planes.deletion()] {
+        planes.management.run(&command);
+    }
+    planes.message = MapView::new(Plane::Message);
+    let mut recovered = planes.recovered_with(&planes);
+    assert_eq!(
+        hand_over(&mut recovered.management, &mut recovered.message, 10),
+        2
+    );
+}
+
+#[test]
+fn an_erasure_that_began_after_meta_was_saved_does_not_block_the_name() {
+    let mut planes = Planes::new().after(&[add_range(1, 10), register(1)]);
+    let tombstone = throng_state::record::ErasedRecord {
+        index: 1,
+        released: false,
+    };
+    // User 2 has no directory entry any more.
+    let users = [1, 2].map(UserNumber);
+    for user in users {
+        let value = tombstone.encode(Level::THIRD);
+        planes.management.records.insert(keys::erased(user), value);
+    }
+    let recovered = planes.recovered_with(&planes).management;
+    assert_eq!(
+        users.map(|user| is_erased(&recovered, user).expect("readable")),
+        [false, true]
+    );
+}
+
+#[test]
+fn the_placement_is_reset_and_a_shard_that_management_uses_enters_the_map() {
+    let (mut backup, added, node) = (Backup::new(), ShardId(104), NodeId(1));
+    let mut expected = Placement::default();
+    expected.closed.insert(MESSAGE);
+    let mut placement = Box::new(expected.clone());
+    placement.replicas = Some(3);
+    placement.moving.insert(MESSAGE, vec![node]);
+    placement.forming.insert(ShardId(103), vec![node]);
+    let next_generation = Command::Meta(MetaCommand::NextGeneration { shard: MESSAGE, node });
+    backup.meta.run(&Command::Raise { level: 3 });
+    backup.meta.run(&Command::Meta(MetaCommand::PutPlacement {
+        map: cluster_map(2),
+        placement,
+    }));
+    assert_eq!(backup.meta.reply(&next_generation), Reply::Generation(3));
+    let mut create = create_channel("g", "a", 1);
+    if let Command::Management(throng_state::command::ManagementCommand::CreateChannel { target, .. }) =
+        &mut create
+    {
+        *target = added;
+    }
+    backup.management.run(&create);
+    let rebuild = backup.recover_at(TODAY).expect("recovered");
+    assert_eq!(
+        rebuild.map().shard(added).expect("in the map").voters,
+        [NodeId(9)]
+    );
+    expected.last_added = Some(added);
+    assert_eq!(query::placement(&backup.meta).expect("readable"), expected);
+    assert!(rebuild.generation() > 3);
+    assert_eq!(
+        backup.meta.reply(&next_generation),
+        Reply::Generation(rebuild.generation() + 1)
+    );
 }

@@ -28,7 +28,7 @@ pub struct FinishArgs {
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
-    /// First back up a core node to this new directory; afterwards, only that backup allows a rollback
+    /// First back up the cluster to this new directory; afterwards, only that backup allows a rollback
     #[arg(long, value_name = "DIR", conflicts_with = "without_backup")]
     backup: Option<PathBuf>,
     /// Skip the backup
@@ -75,7 +75,15 @@ pub async fn run(args: FinishArgs) -> Result<Exit, Failure> {
             PeerId::Core(id) if node.wire.is_some() => Some(id),
             _ => None,
         });
-        let copied = backup::copy(&admin, node.unwrap_or(NodeId(1)), &folder).await;
+        let copied = backup::copy(
+            &admin,
+            backup::Scope {
+                node,
+                allow_missing: false,
+            },
+            &folder,
+        )
+        .await;
         tell::note(copied.map_err(or_copied_before)?);
     }
     let seen = admin.finish_upgrade(without, cores).await?;
