@@ -17,6 +17,7 @@ mod http_client;
 mod json;
 mod log;
 mod manual;
+mod names;
 mod nodes;
 mod own_folder;
 mod push;

@@ -38,9 +38,11 @@ settings! {
         /// A lower version lets edges of an older release connect, and keeps a rollback open until `throng ctl upgrade finish`.
         /// Older releases reject this key, so remove it once the cluster runs.
         initial_level: Option<u16> = None => NewCluster, commented(2);
-        /// The shards of a new cluster. An existing cluster keeps its shards, and a node that joins it needs the same numbers.
+        /// This node's failure domain, such as a rack or an availability zone. Unset: its `region` in `nodes`.
         ///
-        /// If the numbers of a joining node differ, its log names the right ones.
+        /// `throng ctl shards balance` puts the replicas of a shard into different zones.
+        zone: Option<Region> = None => Live, commented("\"zone-a\"");
+        /// The shards of a new cluster. Use the same values on its first nodes. A node that joins later takes them from the cluster.
         shards: InitialShards = InitialShards::default();
         /// Raft heartbeat and election timeouts. Use the same values on all nodes. The defaults suit round-trip times between core
         /// nodes of up to 150 ms; `throng ctl status` recommends values for longer ones.
@@ -67,12 +69,12 @@ settings! {
         /// Number of management shards (groups, channels and members), 1 to 100.
         management: u32 = 4 => NewCluster;
         /// Number of message shards (channel logs), 1 to 100. Choose as many as the cluster will have core nodes: the messages of
-        /// one shard share a group commit.
-        // Clusters that were created without this key have 8, and a node that joins one needs the same default.
+        /// one shard share a group commit. `throng ctl shards add` adds more later.
+        // The defaults here are those of older releases, so that founders of different releases agree on the first map.
         message: u32 = 8 => NewCluster, example(3);
-        /// Number of session shards (per-user state and presence), at most 100. A few are enough, because their write rate is low.
-        session: u32 = 2 => NewCluster;
-        /// Replicas of each shard. Every core node holds every shard regardless of this value. Run 3 or 5 nodes: a majority must be up.
+        /// Number of session shards (per-user state and presence), at most 100. It cannot be raised later.
+        session: u32 = 2 => NewCluster, example(8);
+        /// Has no effect: every core node holds every shard until `throng ctl shards balance --replicas` sets a replication factor.
         replicas: usize = 3 => NewCluster;
     }
 }

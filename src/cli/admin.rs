@@ -8,6 +8,7 @@ mod identity;
 mod limits;
 mod nodes;
 mod push;
+mod shards;
 mod upgrade;
 
 use std::collections::HashSet;

@@ -13,6 +13,7 @@ mod limits;
 mod members;
 mod node;
 mod push;
+pub(super) mod shards;
 mod status;
 mod upgrade;
 mod user;
@@ -23,8 +24,9 @@ use clap::Subcommand;
 use super::failure::{Exit, Failure};
 use super::nodes;
 
+pub(super) use shards::await_shards;
 pub(super) use status::look;
-pub(super) use verify::{Counts, whole_store};
+pub(super) use verify::{Counts, shard_list, whole_store};
 
 /// The subcommands of `throng ctl`.
 #[derive(Debug, Clone, Subcommand)]
@@ -40,9 +42,12 @@ pub enum CtlCommand {
     /// List, add, replace, remove or drain core nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
+    /// List, balance, move, add or close shards
+    #[command(subcommand)]
+    Shards(shards::ShardsCommand),
     /// Show the progress of a rolling upgrade, or finish it
     Upgrade(upgrade::UpgradeArgs),
-    /// Back up a running core node to a directory or an S3-compatible store
+    /// Back up a running cluster to a directory or an S3-compatible store
     Backup(backup::BackupArgs),
     /// Download a backup from an S3-compatible store and verify it
     Fetch(fetch::FetchArgs),
@@ -89,6 +94,7 @@ pub async fn run(command: CtlCommand) -> Result<Exit, Failure> {
         CtlCommand::Edge(args) => edge::run(args).await,
         CtlCommand::Leaders(args) => leaders::run(args).await,
         CtlCommand::Node(command) => node::run(command).await,
+        CtlCommand::Shards(command) => shards::run(command).await,
         CtlCommand::Upgrade(args) => upgrade::run(args).await,
         CtlCommand::Backup(args) => backup::run(args).await,
         CtlCommand::Fetch(args) => fetch::run(args).await,

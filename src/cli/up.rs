@@ -2,6 +2,7 @@
 
 mod api;
 mod app;
+mod balance;
 mod demo;
 mod layout;
 mod page;
@@ -27,7 +28,7 @@ use url::Url;
 
 use self::api::Api;
 use self::demo::Demo;
-use self::layout::{LockedFolder, Process};
+use self::layout::{LockedFolder, Process, Size};
 use self::push::Push;
 use self::supervisor::{Event, Plan, READY_TIMEOUT, Stop};
 use super::admin::Admin;
@@ -50,6 +51,12 @@ pub struct UpArgs {
     /// Number of core nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     pub core_nodes: u8,
+    /// Place each shard on this many core nodes; a new cluster otherwise has every shard on every node
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
+    pub replicas: Option<u8>,
+    /// Number of session shards of a new cluster (for tests, which start faster with few)
+    #[arg(long, hide = true, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=100))]
+    pub session_shards: u8,
     /// Number of edges
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=100))]
     pub edges: u8,
@@ -81,6 +88,16 @@ pub struct UpArgs {
 
 /// Runs until it is told to stop.
 pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
+    if let Some(replicas) = args.replicas.filter(|replicas| *replicas > args.core_nodes) {
+        return Err(Failure::usage(
+            format!(
+                "{replicas} replicas need at least {replicas} core nodes, not {}",
+                args.core_nodes
+            ),
+            "--replicas",
+            "raise --core-nodes, or omit --replicas",
+        ));
+    }
     let (mut signals, mut hangups) = (Signals::listen(args.supervised)?, Hangups::listen()?);
     let unused = super::config::for_nodes(std::env::vars_os().map(|(name, _)| name));
     if !unused.is_empty() {
@@ -89,7 +106,12 @@ pub async fn run(args: UpArgs) -> Result<Exit, Failure> {
             unused.join(", ")
         ));
     }
-    let mut held = layout::hold(&args.dir, args.core_nodes.into(), args.edges.into(), args.fresh)?;
+    let size = Size {
+        cores: args.core_nodes.into(),
+        edges: args.edges.into(),
+        session_shards: args.session_shards.into(),
+    };
+    let mut held = layout::hold(&args.dir, size, args.fresh)?;
     let tls = held.dir.join("tls");
     super::tls::development_ca(
         &tls,
@@ -249,6 +271,9 @@ impl System {
             )
         })??;
         let admin = Admin::connect(&self.file).await?;
+        if let Some(replicas) = args.replicas {
+            balance::run(&admin, replicas.into(), &held.dir).await?;
+        }
         app::register(&admin, held, &mut self.file).await?;
         let api = Arc::new(Api::new(&self.file, &held.dir)?);
         let demo = args.demo.then(|| Demo::start(Arc::clone(&api), &held.dir));
@@ -502,9 +527,10 @@ fn plans(held: &LockedFolder, tls: &Path, args: &UpArgs, push: &Push) -> Result<
             nodes: nodes.clone(),
             push: push.section.clone(),
         };
-        // Every node holds every shard.
+        // A cluster starts with every shard on every node.
         file.settings.shards.replicas = nodes.len();
         file.settings.shards.message = layout.message_shards;
+        file.settings.shards.session = layout.session_shards;
         plans.push(plan(held, &logs, "core", &name, &toml::to_string(&file))?);
     }
     for edge in &edges {

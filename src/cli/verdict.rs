@@ -1,12 +1,14 @@
 //! Diagnoses cluster health from the processes' reports and suggests fixes. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod quorums;
+
+use std::collections::BTreeSet;
 use std::fmt;
 
 use throng_core::FAR_BEHIND;
-use throng_protocol::cluster::{NodeStatus, ShardStatus, TooFar};
-use throng_protocol::ids::ShardId;
+use throng_protocol::cluster::{NodeStatus, ShardStatus, ShardsReport, TooFar};
 
+pub use self::quorums::may_vote;
 use super::about::{self, About};
 use super::health::Health;
 use super::tls::RENEW_ADMIN;
@@ -51,6 +53,8 @@ pub struct Edge {
 pub struct Seen {
     pub cores: Vec<Core>,
     pub edges: Vec<Edge>,
+    /// The newest map; `None` while every node holds every shard.
+    pub placed: Option<ShardsReport>,
 }
 
 /// The diagnosis of a cluster.
@@ -116,6 +120,10 @@ impl fmt::Display for Edge {
 impl Seen {
     /// Diagnoses the cluster.
     pub fn verdict(&self) -> Verdict {
+        self.settled().diagnose()
+    }
+
+    fn diagnose(&self) -> Verdict {
         let leaders = self.leaders();
         let unled = leaders.values().filter(|led| !**led).count();
         let silent: Vec<&str> = self
@@ -131,6 +139,7 @@ impl Seen {
         let lists_no_member = waits.iter().all(|wait| wait.contains("is not a member"))
             && silent.len() + waits.len() == self.cores.len();
         match waits.is_empty() {
+            _ if self.placed.is_some() => problems.extend([self.quorum_problems(&silent), waits].concat()),
             true => problems.extend(self.core_problem(unled, leaders.len(), &silent)),
             // Waiting replicas already name the missing nodes and the fix.
             false => problems.extend(waits),
@@ -234,20 +243,6 @@ impl Seen {
                 .collect::<Vec<_>>()
         };
         cores.chain(edges).flat_map(of).collect()
-    }
-
-    /// All shards, and whether each has a leader.
-    fn leaders(&self) -> BTreeMap<ShardId, bool> {
-        let mut leaders = BTreeMap::new();
-        for shard in self
-            .cores
-            .iter()
-            .filter_map(|core| core.status.as_ref())
-            .flat_map(|status| &status.shards)
-        {
-            *leaders.entry(shard.shard).or_default() |= shard.leader.is_some();
-        }
-        leaders
     }
 
     fn core_problem(&self, unled: usize, shards: usize, silent: &[&str]) -> Option<String> {
@@ -418,7 +413,7 @@ fn edge_problem(edge: &Edge, leaderless: bool) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use throng_protocol::ids::NodeId;
+    use throng_protocol::ids::{NodeId, ShardId};
 
     use super::*;
     use crate::cli::about::Certificate;
@@ -465,6 +460,7 @@ mod tests {
         Seen {
             cores: cores.into_iter().enumerate().map(core).collect(),
             edges: edges.iter().enumerate().map(edge).collect(),
+            placed: None,
         }
     }
 

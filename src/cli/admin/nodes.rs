@@ -56,7 +56,7 @@ impl Admin {
         }
     }
 
-    async fn ask_of_nodes(&self, request: NodesRequest) -> Result<NodesReply, Failure> {
+    pub(super) async fn ask_of_nodes(&self, request: NodesRequest) -> Result<NodesReply, Failure> {
         match self.ask(Request::Node(NodeRequest::Nodes(request))).await? {
             Reply::Nodes(reply) => Ok(reply),
             other => Err(surprise(&other)),

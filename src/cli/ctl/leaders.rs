@@ -9,13 +9,14 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use serde::Serialize;
-use throng_protocol::cluster::{LeaderNode, LeadersStatus};
+use throng_protocol::cluster::{LeaderNode, LeadersStatus, ShardsReport};
 use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::{Instant, sleep};
 
 use crate::cli::admin::{Admin, NodeAnswer};
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::tell;
+use crate::cli::verdict::may_vote;
+use crate::cli::{names, tell};
 
 use spread::SpreadArgs;
 
@@ -57,7 +58,7 @@ struct MoveArgs {
     /// Shard to move; may be repeated
     #[arg(long, required_unless_present = "all", conflicts_with = "all")]
     shard: Vec<u32>,
-    /// Move all shards
+    /// Move all shards in which the node votes
     #[arg(long)]
     all: bool,
     /// Core node that becomes leader, as `2` or `core-2`
@@ -96,6 +97,8 @@ struct Seen {
     told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>,
     /// Who leads each shard.
     shards: BTreeMap<ShardId, Option<NodeId>>,
+    /// The newest map; `None` while every node holds every shard.
+    placed: Option<ShardsReport>,
 }
 
 impl Seen {
@@ -105,13 +108,21 @@ impl Seen {
             let node = NodeId(id);
             (node, admin.leaders(node, None).await)
         });
-        Self::of(join_all(asked).await.into_iter().collect())
+        let (told, placed) = tokio::join!(join_all(asked), admin.placed());
+        Self::of(told.into_iter().collect(), placed)
     }
 
-    fn of(told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>) -> Self {
-        let mut shards: BTreeMap<ShardId, Option<NodeId>> = BTreeMap::new();
+    fn of(told: BTreeMap<NodeId, NodeAnswer<LeadersStatus>>, placed: Option<ShardsReport>) -> Self {
+        let mapped = placed.iter().flat_map(|placed| &placed.map.shards);
+        let mut shards: BTreeMap<ShardId, Option<NodeId>> = mapped.map(|shard| (shard.id, None)).collect();
         for (node, status) in answers(&told) {
             for (shard, leader) in &status.shards {
+                if placed
+                    .as_ref()
+                    .is_some_and(|placed| !may_vote(placed, *shard, node))
+                {
+                    continue;
+                }
                 let known = shards.entry(*shard).or_default();
                 // Whoever leads knows it first.
                 if known.is_none() || *leader == Some(node) {
@@ -119,7 +130,13 @@ impl Seen {
                 }
             }
         }
-        Self { told, shards }
+        Self { told, shards, placed }
+    }
+
+    /// Whether the map gives a node a vote in a shard.
+    fn votes(&self, node: NodeId, shard: ShardId) -> bool {
+        let info = self.placed.as_ref().and_then(|placed| placed.map.shard(shard));
+        info.is_none_or(|info| info.voters.contains(&node))
     }
 
     /// A node, as the first that answers has it.
@@ -169,7 +186,7 @@ impl Seen {
             .collect();
         let unled = self.unled();
         if !unled.is_empty() {
-            lines.push(format!("no leader for {}", named(&unled)));
+            lines.push(format!("no leader for {}", names::shards(&unled)));
         }
         lines.push(self.wish());
         if !self.agrees() {
@@ -289,12 +306,6 @@ fn answers(
     })
 }
 
-fn named(shards: &[ShardId]) -> String {
-    let numbers: Vec<String> = shards.iter().map(ToString::to_string).collect();
-    let what = if shards.len() == 1 { "shard" } else { "shards" };
-    format!("{what} {}", numbers.join(", "))
-}
-
 /// Hands shards to the node that the operator names.
 async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
     let admin = Admin::open(&args.cluster).await?;
@@ -309,7 +320,7 @@ async fn hand_over(args: MoveArgs) -> Result<Exit, Failure> {
         let shards: Vec<ShardId> = wanted.into_iter().collect();
         tell::say(format!(
             "core-{to} leads {} already; nothing was changed",
-            named(&shards)
+            names::shards(&shards)
         ));
         return Ok(Exit::Holds);
     }
@@ -331,10 +342,11 @@ async fn take(admin: &Admin, seen: &Seen, wanted: BTreeSet<ShardId>, to: NodeId)
         .filter(|shard| !stay.contains_key(shard))
         .collect();
     if !led.is_empty() {
-        tell::say(format!("core-{to} leads {}", named(&led)));
+        tell::say(format!("core-{to} leads {}", names::shards(&led)));
         let preferred: Vec<String> = seen
             .preferred_to(to)
             .iter()
+            .filter(|node| led.iter().any(|shard| seen.votes(**node, *shard)))
             .map(|node| format!("core-{node}"))
             .collect();
         if !preferred.is_empty() {
@@ -377,10 +389,24 @@ fn can_lead(seen: &Seen, to: NodeId) -> Result<(), Failure> {
 }
 
 fn wanted(seen: &Seen, args: &MoveArgs) -> Result<BTreeSet<ShardId>, Failure> {
-    if args.all {
-        return Ok(seen.shards.keys().copied().collect());
+    let votes = |shard: &ShardId| seen.votes(NodeId(args.to), *shard);
+    let no_vote = |shard: String| {
+        Failure::usage(
+            format!("core-{} has no vote in {shard}, so it cannot lead", args.to),
+            "--to",
+            "choose a node from `throng ctl shards list`, or run `throng ctl shards move` first",
+        )
+    };
+    let wanted: BTreeSet<ShardId> = match args.all {
+        true => seen.shards.keys().copied().filter(votes).collect(),
+        false => args.shard.iter().copied().map(ShardId).collect(),
+    };
+    if wanted.is_empty() {
+        return Err(no_vote("any shard".to_owned()));
     }
-    let wanted: BTreeSet<ShardId> = args.shard.iter().copied().map(ShardId).collect();
+    if let Some(shard) = wanted.iter().find(|shard| !votes(shard)) {
+        return Err(no_vote(format!("shard {shard}")));
+    }
     match wanted.iter().find(|shard| !seen.shards.contains_key(shard)) {
         None => Ok(wanted),
         Some(unknown) => Err(Failure::usage(
@@ -460,7 +486,7 @@ mod tests {
     }
 
     fn seen(told: [NodeAnswer<LeadersStatus>; 3]) -> Seen {
-        Seen::of((1..).map(NodeId).zip(told).collect())
+        Seen::of((1..).map(NodeId).zip(told).collect(), None)
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod change;
 mod file;
+mod placed;
 mod spare;
 
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ use crate::cli::tell;
 pub enum NodeCommand {
     /// List the core nodes and the progress of a membership change
     List(ListArgs),
-    /// Add a started, empty core node and wait until it has replicated all data
+    /// Add a started, empty core node and wait until it has replicated its shards
     Add(AddArgs),
     /// Replace a core node, which may be dead, with a new one
     Replace(ReplaceArgs),
@@ -61,7 +62,7 @@ struct Common {
     /// Directory that contains cluster.json
     #[arg(long, value_name = "DIR")]
     cluster: PathBuf,
-    /// Only check whether the operation is possible now
+    /// Only check whether the operation is possible now, and print the replicas that it would move
     #[arg(long)]
     dry_run: bool,
 }
@@ -174,19 +175,33 @@ async fn refresh(dir: &Path) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-fn progress(node: &NodeStanding, shards: u32) -> String {
-    let NodeStanding {
-        node,
-        address,
-        votes,
-        answers,
-        ..
-    } = node;
-    let silent = if *answers { "" } else { ", and does not answer" };
-    match address {
-        Some(_) => format!("core-{node} comes: it has a vote in {votes} of {shards} shards{silent}"),
-        None => format!("core-{node} is leaving: it still has a vote in {votes} of {shards} shards"),
+/// A node's part in the change in progress, worded to follow its name.
+fn progress(node: &NodeStanding, seen: &ClusterNodes) -> Option<String> {
+    if let Some(placed) = &seen.placed {
+        return placed::progress(placed, node);
     }
+    let (votes, shards) = (node.votes, seen.shards);
+    let silent = if node.answers { "" } else { ", and does not answer" };
+    match node.address {
+        Some(_) => {
+            (votes != shards).then(|| format!("comes: it has a vote in {votes} of {shards} shards{silent}"))
+        }
+        None => (votes > 0).then(|| format!("is leaving: it still has a vote in {votes} of {shards} shards")),
+    }
+}
+
+/// The progress of each node whose votes differ from the map.
+fn changes(seen: &ClusterNodes) -> impl Iterator<Item = String> {
+    seen.nodes
+        .iter()
+        .filter_map(|node| Some(format!("core-{} {}", node.node, progress(node, seen)?)))
+}
+
+/// Whether a planned change is incomplete. Its leader transfers follow the last vote.
+fn is_moving(seen: &ClusterNodes) -> bool {
+    seen.placed
+        .as_ref()
+        .is_some_and(|placed| placed.placement.is_changing())
 }
 
 async fn list(args: ListArgs) -> Result<Exit, Failure> {
@@ -198,10 +213,11 @@ async fn list(args: ListArgs) -> Result<Exit, Failure> {
     } else {
         for node in &seen.nodes {
             let refill = refills.get(&node.node).map(Refill::text);
-            tell::say(line(node, seen.shards) + refill.as_deref().unwrap_or_default());
+            tell::say(line(node, &seen) + refill.as_deref().unwrap_or_default());
         }
     }
-    let is_whole = seen.changing().next().is_none() && seen.nodes.iter().all(|node| node.answers);
+    let is_whole =
+        seen.changing().next().is_none() && !is_moving(&seen) && seen.nodes.iter().all(|node| node.answers);
     Ok(if is_whole { Exit::Holds } else { Exit::Broken })
 }
 
@@ -258,19 +274,16 @@ fn snapshot_text(snapshot: &SnapshotProgress) -> String {
     format!("; snapshot of shard {shard} from core-{from}: {state}, {waiting} more queued")
 }
 
-fn line(node: &NodeStanding, shards: u32) -> String {
+fn line(node: &NodeStanding, seen: &ClusterNodes) -> String {
     let address = node.address.as_deref().unwrap_or("-");
-    let wanted = if node.address.is_some() { shards } else { 0 };
-    let says = match (node.answers, node.votes == wanted) {
-        (true, true) => format!("leads {} of {shards} shards", node.leads),
-        (false, true) => "does not answer".to_owned(),
-        (_, false) => {
-            let text = progress(node, shards);
-            text.split_once(' ')
-                .map(|(_, text)| text.to_owned())
-                .unwrap_or(text)
-        }
-    };
+    let says = progress(node, seen).unwrap_or_else(|| match (node.answers, &seen.placed) {
+        (false, _) => "does not answer".to_owned(),
+        (true, None) => format!("leads {} of {} shards", node.leads, seen.shards),
+        (true, Some(_)) => format!(
+            "leads {} of {} shards, votes in {}",
+            node.leads, seen.shards, node.votes
+        ),
+    });
     format!("{:<8} {address:<24} {says}", format!("core-{}", node.node))
 }
 
@@ -333,10 +346,13 @@ fn hindrance(seen: &ClusterNodes, node: NodeId) -> Option<(String, String)> {
             "add others with `throng ctl node add`, or stop it anyway".to_owned(),
         ));
     }
-    if let Some(changing) = seen.changing().next() {
+    if let Some(placed) = &seen.placed {
+        return placed::drain_hindrance(seen, placed, node);
+    }
+    if let Some(changing) = changes(seen).next() {
         let next = "wait for the membership change to complete: `throng ctl node list` shows its progress"
             .to_owned();
-        return Some((progress(changing, seen.shards), next));
+        return Some((changing, next));
     }
     let silent = seen
         .nodes
@@ -436,6 +452,7 @@ mod tests {
         ClusterNodes {
             version: 2,
             shards: 15,
+            placed: None,
             nodes,
         }
     }
@@ -461,7 +478,7 @@ mod tests {
             ),
         ];
         for (node, text) in lines {
-            assert_eq!(line(&node, 15), text);
+            assert_eq!(line(&node, &seen(Vec::new())), text);
         }
     }
 

@@ -9,6 +9,7 @@ use throng_protocol::cluster::ClusterIdentity;
 use throng_protocol::ids::NodeId;
 use throng_protocol::placement::META_SHARD;
 
+use super::shards::show;
 use crate::cli::about::About;
 use crate::cli::admin::{Admin, NodeAnswer, REJOIN, Silence};
 use crate::cli::cluster_file::ClusterFile;
@@ -85,6 +86,10 @@ struct Status {
     serves: Option<bool>,
     verdict: String,
     problems: Vec<String>,
+    /// The shards without a leader, including those of which no replica is reachable.
+    unavailable_shards: Vec<u32>,
+    /// How many more core nodes may fail, whichever they are.
+    tolerated_failures: usize,
     /// What all nodes can do, as the core nodes know it.
     level: Option<u16>,
     /// None if no reachable node reports them.
@@ -136,9 +141,9 @@ pub(in crate::cli) async fn look(file: &ClusterFile, admin: &Admin) -> Seen {
             about,
         }
     });
-    let (mut cores, edges) = tokio::join!(join_all(cores), join_all(edges));
+    let (mut cores, edges, placed) = tokio::join!(join_all(cores), join_all(edges), admin.placed());
     mark_superseded(&mut cores);
-    Seen { cores, edges }
+    Seen { cores, edges, placed }
 }
 
 /// Recognizes nodes from before a recovery by their log index. Those that run an older release claim no incarnation.
@@ -176,10 +181,11 @@ pub async fn run(args: StatusArgs) -> Result<Exit, Failure> {
     }
     // Edges come and go: what the code tells is whether the core is whole.
     let whole = status.unreachable.is_empty()
-        && status
-            .shards
-            .iter()
-            .all(|line| line.leader.is_some() && line.failed.is_none());
+        && status.unavailable_shards.is_empty()
+        && seen
+            .settled()
+            .replicas()
+            .all(|(_, replica)| replica.leader.is_some() && replica.failed.is_none());
     Ok(if whole { Exit::Holds } else { Exit::Broken })
 }
 
@@ -207,6 +213,8 @@ fn status(seen: &Seen, identity: Option<ClusterIdentity>) -> Status {
         serves: verdict.serves,
         verdict: verdict.text,
         problems: verdict.problems,
+        unavailable_shards: seen.unavailable().iter().map(|shard| shard.0).collect(),
+        tolerated_failures: seen.tolerated_failures(),
         level: seen.cores.iter().filter_map(|core| core.about.level).max(),
         cluster_id: identity.map(|identity| identity.id().to_string()),
         incarnation: identity.map(ClusterIdentity::incarnation),
@@ -269,6 +277,18 @@ fn text(seen: &Seen, status: &Status, shards: bool) -> String {
     }
     for edge in &seen.edges {
         lines.push(row(&edge.name, &edge.address, &edge.about, edge.to_string()));
+    }
+    if let Some(placed) = &seen.placed {
+        lines.push(format!(
+            "{}; further node failures tolerated: {}",
+            show::factor(placed),
+            status.tolerated_failures
+        ));
+        lines.extend(
+            show::plan(placed)
+                .iter()
+                .map(|step| format!("in progress: {step}")),
+        );
     }
     let identity = status.cluster_id.as_ref().zip(status.incarnation);
     lines.extend(identity.map(|(id, incarnation)| format!("cluster {id}, incarnation {incarnation}")));
@@ -350,6 +370,7 @@ mod tests {
                 &Seen {
                     cores: vec![core],
                     edges: vec![edge],
+                    placed: None,
                 },
                 Some(3),
             )

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use throng_core::PeerReport;
-use throng_protocol::cluster::{NodeRequest, NodesReply, NodesRequest, PeerId, Reply, Request};
+use throng_protocol::cluster::{MetaRequest, NodeRequest, NodesReply, NodesRequest, PeerId, Reply, Request};
 use throng_protocol::ids::NodeId;
+use throng_protocol::placement::ClusterMap;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
 use crate::cli::admin::{Silence, ask_node};
@@ -58,6 +59,23 @@ impl Others {
     pub async fn serves(&self, node: NodeId, address: &str) -> bool {
         let claim = self.pool.probe(node, address).await;
         claim.is_some_and(|claim| claim.member().is_some())
+    }
+
+    /// A node's copy of the cluster map.
+    pub async fn map(&self, node: NodeId, address: &str) -> Option<ClusterMap> {
+        let address = self.pool.look_up(address);
+        match ask_node(
+            &self.pool,
+            node,
+            address,
+            &Request::Meta(MetaRequest::Map),
+            ANSWER,
+        )
+        .await
+        {
+            Ok(Ok(Reply::Map(map))) => Some(map),
+            _ => None,
+        }
     }
 
     /// Queries which Raft groups a node is a member of.

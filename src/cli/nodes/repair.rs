@@ -12,6 +12,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use throng_core::{
     ClosedStore, CoreError, CoreNode, Damage, DiscardBlocker, OpenError, STORE_FOLDER, discard_blocker,
     missing_wal,
@@ -225,10 +226,19 @@ pub async fn tidy(data: &Path, node: &CoreNode) -> Infallible {
 
 /// What keeps the others from doing without this node; `None` if nothing does.
 async fn missing(file: &CoreFile, others: &Others) -> Option<DiscardBlocker> {
-    let mut found = BTreeMap::new();
-    for node in file.nodes.iter().filter(|node| node.id != file.id) {
-        let id = NodeId(node.id);
-        found.insert(id, others.look(id, &node.address()).await);
+    let configured = file.nodes.iter().filter(|node| node.id != file.id);
+    let mut peers: BTreeMap<NodeId, String> =
+        configured.map(|node| (NodeId(node.id), node.address())).collect();
+    // A shard's other replicas may be on nodes that were added after the file was written.
+    let maps = join_all(peers.iter().map(|(id, address)| others.map(*id, address))).await;
+    let newest = maps
+        .into_iter()
+        .flatten()
+        .max_by_key(|map| map.version)
+        .unwrap_or_default();
+    for node in newest.nodes.into_iter().filter(|node| node.id.0 != file.id) {
+        peers.entry(node.id).or_insert(node.address);
     }
-    discard_blocker(&found)
+    let reports = join_all(peers.iter().map(|(id, address)| others.look(*id, address))).await;
+    discard_blocker(&peers.into_keys().zip(reports).collect())
 }

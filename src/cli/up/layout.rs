@@ -56,6 +56,34 @@ pub struct Layout {
     /// The message shards that the cluster began with; absent in a folder of an older build.
     #[serde(default = "message_shards_before")]
     pub message_shards: u32,
+    /// Its session shards; absent in a folder of an older build.
+    #[serde(default = "session_shards_before")]
+    pub session_shards: u32,
+}
+
+/// The requested size of a cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct Size {
+    pub cores: usize,
+    pub edges: usize,
+    /// Applies only to a new cluster.
+    pub session_shards: u32,
+}
+
+#[cfg(test)]
+impl Size {
+    pub fn of(cores: usize, edges: usize) -> Self {
+        Self {
+            cores,
+            edges,
+            session_shards: 8,
+        }
+    }
+}
+
+/// How many session shards each cluster had before the layout named them.
+fn session_shards_before() -> u32 {
+    2
 }
 
 /// How many message shards each cluster had before the layout named them.
@@ -121,7 +149,7 @@ impl Process {
 }
 
 /// Opens DIR for one `up`: creates it, or finds what an earlier one left.
-pub fn hold(dir: &Path, cores: usize, edges: usize, fresh: bool) -> Result<LockedFolder, Failure> {
+pub fn hold(dir: &Path, size: Size, fresh: bool) -> Result<LockedFolder, Failure> {
     fs::create_dir_all(dir).map_err(|error| Failure::io("creating the directory", dir, &error))?;
     let dir = dir
         .canonicalize()
@@ -141,8 +169,8 @@ pub fn hold(dir: &Path, cores: usize, edges: usize, fresh: bool) -> Result<Locke
     }
     own_folder::ignore_itself(&dir, own_folder::OF_CLUSTER);
     let layout = match read(&dir)? {
-        Some(layout) => grown(layout, &dir, cores, edges)?,
-        None => created(&dir, cores, edges)?,
+        Some(layout) => grown(layout, &dir, size.cores, size.edges)?,
+        None => created(&dir, size)?,
     };
     Ok(LockedFolder {
         dir,
@@ -282,7 +310,12 @@ fn with_server_api(layout: &mut Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-fn created(dir: &Path, cores: usize, edges: usize) -> Result<Layout, Failure> {
+fn created(dir: &Path, size: Size) -> Result<Layout, Failure> {
+    let Size {
+        cores,
+        edges,
+        session_shards,
+    } = size;
     let mut layout = Layout {
         format: FORMAT,
         cluster: "throng".to_owned(),
@@ -294,6 +327,7 @@ fn created(dir: &Path, cores: usize, edges: usize) -> Result<Layout, Failure> {
         edges: Vec::new(),
         page: None,
         message_shards: u32::try_from(cores).unwrap_or(u32::MAX),
+        session_shards,
     };
     for _ in 0..cores {
         layout.cores.push(process(&layout)?);
@@ -347,8 +381,10 @@ mod tests {
     #[test]
     fn a_second_start_finds_the_same_ports_and_secret() {
         let dir = tempfile::tempdir().expect("a folder");
-        let first = hold(dir.path(), 3, 1, false).expect("held").layout;
-        let second = hold(dir.path(), 3, 2, false).expect("held again").layout;
+        let first = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
+        let second = hold(dir.path(), Size::of(3, 2), false)
+            .expect("held again")
+            .layout;
         assert_eq!(
             (&first.cores, &first.app_secret),
             (&second.cores, &second.app_secret)
@@ -371,10 +407,10 @@ mod tests {
     #[test]
     fn a_folder_of_a_build_without_server_api_gets_one() {
         let dir = tempfile::tempdir().expect("a folder");
-        let mut old = hold(dir.path(), 1, 1, false).expect("held").layout;
+        let mut old = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
         (old.api_key, old.cores[0].server_api) = (None, None);
         store(dir.path(), &old).expect("stored");
-        let new = hold(dir.path(), 1, 1, false).expect("held").layout;
+        let new = hold(dir.path(), Size::of(1, 1), false).expect("held").layout;
         assert_eq!(new.cores[0].addr, old.cores[0].addr);
         assert!(new.api_key.is_some() && new.cores[0].server_api.is_some());
     }
@@ -383,45 +419,52 @@ mod tests {
     fn a_cluster_keeps_the_shards_that_it_began_with() {
         let dir = tempfile::tempdir().expect("a folder");
         assert_eq!(
-            hold(dir.path(), 3, 1, false).expect("held").layout.message_shards,
+            hold(dir.path(), Size::of(3, 1), false)
+                .expect("held")
+                .layout
+                .message_shards,
             3
         );
         assert_eq!(
-            hold(dir.path(), 3, 1, false).expect("held").layout.message_shards,
+            hold(dir.path(), Size::of(3, 1), false)
+                .expect("held")
+                .layout
+                .message_shards,
             3
         );
         let path = dir.path().join(LAYOUT);
         let mut older: serde_json::Value =
             serde_json::from_slice(&fs::read(&path).expect("read")).expect("JSON");
-        older
-            .as_object_mut()
-            .expect("an object")
-            .remove("message_shards")
-            .expect("it was there");
+        assert_eq!(older["session_shards"], 8);
+        for key in ["message_shards", "session_shards"] {
+            older
+                .as_object_mut()
+                .expect("an object")
+                .remove(key)
+                .expect("it was there");
+        }
         fs::write(&path, older.to_string()).expect("written");
-        assert_eq!(
-            hold(dir.path(), 3, 1, false).expect("held").layout.message_shards,
-            8
-        );
+        let layout = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
+        assert_eq!((layout.message_shards, layout.session_shards), (8, 2));
     }
 
     #[test]
     fn a_folder_in_use_of_a_newer_format_or_of_another_size_is_refused() {
         let dir = tempfile::tempdir().expect("a folder");
-        let held = hold(dir.path(), 3, 1, false).expect("held");
-        let again = hold(dir.path(), 3, 1, false).expect_err("locked");
+        let held = hold(dir.path(), Size::of(3, 1), false).expect("held");
+        let again = hold(dir.path(), Size::of(3, 1), false).expect_err("locked");
         assert_eq!(again, Failure::locked(&held.dir));
         let path = held.dir.clone();
         drop(held);
         assert!(
-            hold(&path, 5, 1, false)
+            hold(&path, Size::of(5, 1), false)
                 .expect_err("other size")
                 .what
                 .contains("3 core nodes")
         );
         fs::write(path.join(LAYOUT), r#"{"format": 2, "whatever": 1}"#).expect("written");
         assert_eq!(
-            hold(&path, 3, 1, false).expect_err("newer"),
+            hold(&path, Size::of(3, 1), false).expect_err("newer"),
             Failure::newer_format(&path, 2, FORMAT)
         );
     }
@@ -429,12 +472,12 @@ mod tests {
     #[test]
     fn fresh_empties_only_what_is_ours() {
         let dir = tempfile::tempdir().expect("a folder");
-        let first = hold(dir.path(), 3, 1, false).expect("held").layout;
-        let second = hold(dir.path(), 3, 1, true).expect("held").layout;
+        let first = hold(dir.path(), Size::of(3, 1), false).expect("held").layout;
+        let second = hold(dir.path(), Size::of(3, 1), true).expect("held").layout;
         assert_ne!(first.app_secret, second.app_secret);
         fs::write(dir.path().join("thesis.txt"), "years of work").expect("written");
         assert!(
-            hold(dir.path(), 3, 1, true)
+            hold(dir.path(), Size::of(3, 1), true)
                 .expect_err("refused")
                 .what
                 .contains("thesis.txt")

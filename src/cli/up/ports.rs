@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn nobody_else_is_given_the_port_of_a_process_that_is_down() {
         let dir = tempfile::tempdir().expect("a folder");
-        let held = layout::hold(dir.path(), 1, 1, false).expect("held");
+        let held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
         let kept = keep(&held.layout);
         let mut ports = 0;
         for (name, process) in held.layout.processes() {
@@ -241,7 +241,7 @@ mod tests {
     #[tokio::test]
     async fn a_port_that_another_program_has_is_given_up_and_the_others_stay() {
         let dir = tempfile::tempdir().expect("a folder");
-        let mut held = layout::hold(dir.path(), 1, 1, false).expect("held");
+        let mut held = layout::hold(dir.path(), layout::Size::of(1, 1), false).expect("held");
         assert_eq!(settle(&mut held).await, Ok(Vec::new()));
         let before = held.layout.clone();
         let edge = UdpSocket::bind(before.edges[0].addr).expect("free");
@@ -259,6 +259,11 @@ mod tests {
         assert_eq!(held.layout.cores[0].addr, before.cores[0].addr);
         let after = held.layout.clone();
         drop(held);
-        assert_eq!(layout::hold(dir.path(), 1, 1, false).expect("held").layout, after);
+        assert_eq!(
+            layout::hold(dir.path(), layout::Size::of(1, 1), false)
+                .expect("held")
+                .layout,
+            after
+        );
     }
 }

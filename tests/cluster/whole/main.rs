@@ -19,6 +19,7 @@ mod environment;
 mod erasure;
 mod errors;
 mod first_day;
+mod gathered_backup;
 mod hangup;
 mod hidden;
 mod import_faults;
@@ -59,6 +60,7 @@ mod roles;
 mod row_requests;
 mod screen;
 mod server_api;
+mod shards;
 mod signals;
 mod site;
 mod slow_link;
@@ -93,11 +95,19 @@ const START: Duration = Duration::from_secs(90);
 /// How the line begins by which `throng up` says that it serves.
 const SERVES: &str = "Talk to it";
 
-/// `throng up` on a folder, serving.
+/// `throng up` on a folder, serving. It has few session shards, to save CPU time.
 fn up(dir: &Path, edges: u8) -> Running {
     let dir = dir.display().to_string();
     let mut up = throng()
-        .start(["up", "--dir", &dir, "--edges", &edges.to_string()])
+        .start([
+            "up",
+            "--dir",
+            &dir,
+            "--edges",
+            &edges.to_string(),
+            "--session-shards",
+            "2",
+        ])
         .expect("up starts");
     up.wait_for_line(SERVES, START).expect("up serves");
     up

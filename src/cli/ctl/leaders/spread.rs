@@ -1,16 +1,18 @@
 //! `throng ctl leaders spread`: balances shard leadership across core nodes, per plane and overall.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 use clap::Args;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::SHARDS_PER_PLANE_MAX;
 
-use super::{Seen, answers, named, take};
+use super::{Seen, answers, take};
 use crate::cli::admin::Admin;
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::tell;
+use crate::cli::{names, tell};
 
 /// The arguments of `throng ctl leaders spread`.
 #[derive(Debug, Clone, Args)]
@@ -37,11 +39,14 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
             "check that the core nodes run (`throng ctl status --cluster DIR`)",
         ));
     }
-    let moves = moves(&seen.shards, &may_lead(&seen));
+    let moves = moves(&seen.shards, |shard| may_lead(&seen, shard));
     let mut exit = Exit::Holds;
     let unled = seen.unled();
     if !unled.is_empty() {
-        tell::say(format!("no leader for {} yet: run this again", named(&unled)));
+        tell::say(format!(
+            "no leader for {} yet: run this again",
+            names::shards(&unled)
+        ));
         exit = Exit::Broken;
     } else if moves.is_empty() {
         tell::say("the leaders are already balanced; nothing was changed");
@@ -51,7 +56,7 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     for (to, shards) in moves {
         if args.dry_run {
             let shards: Vec<ShardId> = shards.into_iter().collect();
-            tell::say(format!("core-{to} would take {}", named(&shards)));
+            tell::say(format!("core-{to} would take {}", names::shards(&shards)));
         } else if take(&admin, &seen, shards, to).await != Exit::Holds {
             exit = Exit::Broken;
         }
@@ -59,9 +64,12 @@ pub(super) async fn run(args: SpreadArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// The nodes that answer and are preferred, or all that answer if none is.
-fn may_lead(seen: &Seen) -> Vec<NodeId> {
-    let there: Vec<NodeId> = answers(&seen.told).map(|(node, _)| node).collect();
+/// A shard's most preferred voters among those that answer.
+fn may_lead(seen: &Seen, shard: ShardId) -> Vec<NodeId> {
+    let there: Vec<NodeId> = answers(&seen.told)
+        .map(|(node, _)| node)
+        .filter(|node| seen.votes(*node, shard))
+        .collect();
     let first = there.iter().filter_map(|node| seen.rank(*node)).min();
     there
         .into_iter()
@@ -69,48 +77,81 @@ fn may_lead(seen: &Seen) -> Vec<NodeId> {
         .collect()
 }
 
-/// Which shards have to move, so that some nodes lead about as many of each plane and in all. As few as that takes within a plane.
-fn moves(shards: &BTreeMap<ShardId, Option<NodeId>>, nodes: &[NodeId]) -> Moves {
-    let mut moves = Moves::new();
-    // How many of the planes before each node leads.
-    let mut before: BTreeMap<NodeId, usize> = nodes.iter().map(|node| (*node, 0)).collect();
-    let mut planes: BTreeMap<u32, Vec<(ShardId, NodeId)>> = BTreeMap::new();
-    for (shard, leader) in shards {
-        if let Some(leader) = leader {
-            planes.entry(plane(*shard)).or_default().push((*shard, *leader));
+/// A shard with its planned leader, and the nodes that may lead it.
+struct Led {
+    shard: ShardId,
+    leader: NodeId,
+    candidates: Vec<NodeId>,
+}
+
+/// The transfers after which the candidates lead about as many shards of each plane, and in all.
+fn moves(shards: &BTreeMap<ShardId, Option<NodeId>>, candidates: impl Fn(ShardId) -> Vec<NodeId>) -> Moves {
+    let mut planes: BTreeMap<u32, Vec<Led>> = BTreeMap::new();
+    for (&shard, leader) in shards {
+        if let Some(leader) = *leader {
+            let candidates = candidates(shard);
+            planes.entry(plane(shard)).or_default().push(Led {
+                shard,
+                leader,
+                candidates,
+            });
         }
     }
-    for led in planes.into_values() {
-        let mut leads: BTreeMap<NodeId, Vec<ShardId>> =
-            nodes.iter().map(|node| (*node, Vec::new())).collect();
-        let mut astray = Vec::new();
-        for (shard, leader) in led {
-            leads.get_mut(&leader).unwrap_or(&mut astray).push(shard);
+    let mut done: Vec<Led> = Vec::new();
+    for mut plane in planes.into_values() {
+        while let Some(transfers) = improvement(&plane, &done) {
+            for led in &mut plane {
+                led.leader = transfers.get(&led.shard).copied().unwrap_or(led.leader);
+            }
         }
-        loop {
-            let load = |node: &NodeId| {
-                let here = leads.get(node).map_or(0, Vec::len);
-                (here, here + before.get(node).copied().unwrap_or(0))
-            };
-            let least = nodes.iter().copied().min_by_key(load);
-            let most = nodes.iter().copied().max_by_key(load);
-            let (Some(least), Some(most)) = (least, most) else {
-                return moves;
-            };
-            let ((few, few_in_all), (many, many_in_all)) = (load(&least), load(&most));
-            let is_even = many <= few + 1 && (many == few || many_in_all <= few_in_all + 1);
-            let giver = if is_even { None } else { leads.get_mut(&most) };
-            let Some(shard) = astray.pop().or_else(|| giver?.pop()) else {
-                break;
-            };
-            leads.entry(least).or_default().push(shard);
-            moves.entry(least).or_default().insert(shard);
-        }
-        for (node, led) in leads {
-            *before.entry(node).or_default() += led.len();
+        done.append(&mut plane);
+    }
+    let mut moves = Moves::new();
+    for led in done {
+        if shards.get(&led.shard) != Some(&Some(led.leader)) {
+            moves.entry(led.leader).or_default().insert(led.shard);
         }
     }
     moves
+}
+
+/// Transfers that make a plane strictly more even, or take a shard from a node that may not lead it. The planes in `done` break ties.
+fn improvement(plane: &[Led], done: &[Led]) -> Option<BTreeMap<ShardId, NodeId>> {
+    let load =
+        |node: &NodeId| [plane, done].map(|shards| shards.iter().filter(|led| led.leader == *node).count());
+    for led in plane.iter().filter(|led| !led.candidates.contains(&led.leader)) {
+        if let Some(to) = led.candidates.iter().copied().min_by_key(load) {
+            return Some(BTreeMap::from([(led.shard, to)]));
+        }
+    }
+    let mut leaders: Vec<NodeId> = plane.iter().map(|led| led.leader).collect();
+    leaders.sort_by_key(|node| (Reverse(load(node)), *node));
+    leaders.dedup();
+    leaders.into_iter().find_map(|from| {
+        let (to, transfers) = paths(plane, from)
+            .into_iter()
+            .min_by_key(|(to, path)| (load(to), path.len()))?;
+        let [here, earlier] = load(&to);
+        ([here + 1, earlier] < load(&from)).then_some(transfers)
+    })
+}
+
+/// Augmenting paths, by breadth-first search: for each reachable node, the transfers after which it leads one shard more and `from` one less.
+fn paths(plane: &[Led], from: NodeId) -> BTreeMap<NodeId, BTreeMap<ShardId, NodeId>> {
+    let mut paths = BTreeMap::from([(from, BTreeMap::new())]);
+    let mut queue = VecDeque::from([(from, BTreeMap::new())]);
+    while let Some((node, path)) = queue.pop_front() {
+        for led in plane.iter().rev().filter(|led| led.leader == node) {
+            for &to in &led.candidates {
+                if let Entry::Vacant(entry) = paths.entry(to) {
+                    let longer = entry.insert(path.clone());
+                    longer.insert(led.shard, to);
+                    queue.push_back((to, longer.clone()));
+                }
+            }
+        }
+    }
+    paths
 }
 
 /// Shards of one plane bear about the same load. The meta shard counts as one of management.
@@ -151,7 +192,7 @@ mod tests {
                 .enumerate()
                 .map(|(place, shard)| (*shard, Some(leader(place))))
                 .collect();
-            for (node, taken) in moves(&shards, &nodes) {
+            for (node, taken) in moves(&shards, |_| nodes.clone()) {
                 for shard in taken {
                     assert_ne!(shards.insert(shard, Some(node)), Some(Some(node)), "case {case}");
                 }
@@ -164,14 +205,25 @@ mod tests {
                 shards.values().flatten().all(|leader| nodes.contains(leader)),
                 "case {case}"
             );
-            assert!(moves(&shards, &nodes).is_empty(), "case {case}");
+            assert!(moves(&shards, |_| nodes.clone()).is_empty(), "case {case}");
         }
+    }
+
+    #[test]
+    fn leadership_passes_along_a_chain_of_nodes_that_share_shards() {
+        let shards = BTreeMap::from(
+            [(101, 1), (102, 1), (103, 2)].map(|(shard, node)| (ShardId(shard), Some(NodeId(node)))),
+        );
+        let voters = |shard: ShardId| vec![NodeId(2), NodeId(if shard.0 == 103 { 3 } else { 1 })];
+        let expected =
+            [(2, 102), (3, 103)].map(|(node, shard)| (NodeId(node), BTreeSet::from([ShardId(shard)])));
+        assert_eq!(moves(&shards, voters), Moves::from(expected));
     }
 
     #[test]
     fn shards_without_a_leader_stay_and_nodes_are_needed() {
         let shards = BTreeMap::from([(ShardId(0), None), (ShardId(1), Some(NodeId(1)))]);
-        assert!(moves(&shards, &[NodeId(1), NodeId(2)]).is_empty());
-        assert!(moves(&shards, &[]).is_empty());
+        assert!(moves(&shards, |_| vec![NodeId(1), NodeId(2)]).is_empty());
+        assert!(moves(&shards, |_| Vec::new()).is_empty());
     }
 }

@@ -6,9 +6,10 @@ use throng_protocol::cluster::{ClusterNodes, NewNode, NodeStanding, NodesChange}
 use throng_protocol::ids::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::{Common, Place, file, progress};
+use super::{Common, Place, changes, file, is_moving, placed};
 use crate::cli::admin::Admin;
 use crate::cli::cluster_file::{ClusterFile, NodeRecord};
+use crate::cli::ctl::shards::show;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
 
@@ -52,13 +53,19 @@ impl Change {
         }
     }
 
-    fn done(&self, node: u64) -> String {
+    fn done(&self, node: u64, seen: &ClusterNodes) -> String {
+        let data = if seen.placed.is_some() {
+            "its shards"
+        } else {
+            "all the data"
+        };
         match self {
+            Self::Add(_) if seen.placed.is_some() => format!("core-{node} is a member and has its shards"),
             Self::Add(_) => format!(
                 "core-{node} has all the data and is a voter; run `throng ctl leaders spread` to give it shards to lead"
             ),
             Self::Replace { old, .. } => format!(
-                "core-{node} has all the data and replaces core-{old}: stop the old node if it runs; its data directory is no longer \
+                "core-{node} has {data} and replaces core-{old}: stop the old node if it runs; its data directory is no longer \
                  needed"
             ),
             Self::Remove { .. } | Self::Cancel => format!(
@@ -91,7 +98,16 @@ impl Change {
                 .any(|(id, known)| id == node && known.addr == place.address);
             !is_listed && place.address.as_str() != address
         };
+        let is_joining = seen
+            .placed
+            .as_ref()
+            .map(|placed| placed::is_joining(placed, NodeId(node)));
         let (what, next) = match self {
+            Self::Cancel if is_joining == Some(true) => return Ok(()),
+            Self::Cancel if is_joining == Some(false) => (
+                "the node holds shards already, so it counts as a member".to_owned(),
+                "use `throng ctl node remove`, or undo a move with `throng ctl shards move`",
+            ),
             Self::Cancel if votes == seen.shards => (
                 "the node is a voter in all shards, so there is no change to cancel".to_owned(),
                 "use `throng ctl node remove` or `throng ctl node replace`",
@@ -129,6 +145,10 @@ pub(super) async fn run(common: Common, node: u64, change: Change) -> Result<Exi
         _ => format!("core-{node}"),
     };
     let seen = answer.map_err(|hindrance| Failure::usage(hindrance.what, at, hindrance.next))?;
+    if let Some(placed) = &seen.placed {
+        show::plan(placed).iter().for_each(tell::say);
+        show::warn(placed);
+    }
     if dry_run {
         tell::say("dry run: the operation is possible; nothing was changed");
         return Ok(Exit::Holds);
@@ -157,7 +177,7 @@ pub(super) async fn run(common: Common, node: u64, change: Change) -> Result<Exi
     update(&mut file, &seen);
     let admin = Admin::connect(&file).await?.discover_all().await;
     admin.remember(&cluster, |file| update(file, &seen));
-    tell::say(change.done(node));
+    tell::say(change.done(node, &seen));
     let nodes: Vec<String> = seen
         .nodes
         .iter()
@@ -177,9 +197,14 @@ fn note_if_leaving(node: u64, seen: &ClusterNodes) {
     let is_leaving = seen
         .changing()
         .any(|known| known.node.0 == node && known.address.is_none());
+    let is_new = |node| {
+        seen.placed
+            .as_ref()
+            .is_none_or(|placed| placed::is_joining(placed, node))
+    };
     if let Some(joining) = seen
         .changing()
-        .find(|known| is_leaving && known.address.is_some())
+        .find(|known| is_leaving && known.address.is_some() && is_new(known.node))
     {
         tell::note(format_args!(
             "core-{node} is leaving already; to keep it instead, run `throng ctl node cancel {}`",
@@ -191,27 +216,38 @@ fn note_if_leaving(node: u64, seen: &ClusterNodes) {
 /// Whether all shards match the map, and the joining node, if it runs, has finished with all of them.
 fn is_complete(seen: &ClusterNodes, joins: Option<u64>) -> bool {
     let is_busy = |node: &NodeStanding| joins == Some(node.node.0) && node.answers && !node.takes_part;
-    seen.changing().next().is_none() && !seen.nodes.iter().any(is_busy)
+    changes(seen).next().is_none() && !is_moving(seen) && !seen.nodes.iter().any(is_busy)
 }
 
 /// Waits until all shards have followed a change, and reports the progress.
 async fn follow(admin: &Admin, mut seen: ClusterNodes, joins: Option<u64>) -> Result<ClusterNodes, Failure> {
     let (mut reported, mut since, mut is_advised) = (String::new(), Instant::now(), false);
     while !is_complete(&seen, joins) {
-        let changing: Vec<String> = seen.changing().map(|node| progress(node, seen.shards)).collect();
+        let changing: Vec<String> = changes(&seen).collect();
         let now = changing.join("; ");
         if now != reported && !now.is_empty() {
             tell::note(&now);
             (reported, since, is_advised) = (now, Instant::now(), false);
         }
+        // A node that only gives up replicas is not needed.
+        let receives = |node| {
+            seen.placed
+                .as_ref()
+                .is_none_or(|placed| !placed::pending(placed, node).0.is_empty())
+        };
         let silent = seen
             .changing()
-            .find(|node| node.address.is_some() && !node.answers);
+            .find(|node| node.address.is_some() && !node.answers && receives(node.node));
         let stalled = silent.filter(|_| since.elapsed() > STALLED_AFTER && !is_advised);
         match stalled.map(|node| node.node) {
             Some(node) if joins == Some(node.0) => {
+                let is_new = seen
+                    .placed
+                    .as_ref()
+                    .is_none_or(|placed| placed::is_joining(placed, node));
+                let undo = if is_new { "cancel" } else { "remove" };
                 tell::note(format_args!(
-                    "the change waits for core-{node}: start it, or run `throng ctl node cancel {node}`"
+                    "the change waits for core-{node}: start it, or run `throng ctl node {undo} {node}`"
                 ));
                 is_advised = true;
             }
@@ -248,6 +284,7 @@ mod tests {
             version: 2,
             shards: 15,
             nodes: vec![leader],
+            placed: None,
         };
         assert!(!lacks_vote(14, &seen));
         assert!(lacks_vote(13, &seen));

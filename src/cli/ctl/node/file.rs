@@ -77,6 +77,7 @@ mod tests {
             leads: 0,
         };
         let seen = ClusterNodes {
+            placed: None,
             version: 2,
             shards: 1,
             nodes: vec![standing(1), standing(4)],

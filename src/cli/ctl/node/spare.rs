@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use throng_protocol::cluster::ShardStatus;
-use throng_protocol::ids::ShardId;
+use throng_protocol::ids::{NodeId, ShardId};
 use tokio::time::{Instant, sleep};
 
 use super::change::PAUSE;
@@ -19,7 +19,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The problems that make it unsafe to stop `node`. Nodes report a stall only after some seconds, so this also watches their replicas
 /// reach the highest applied index of each shard.
 pub async fn problems(file: &ClusterFile, admin: &Admin, node: u64) -> Vec<String> {
-    let mut seen = look(file, admin).await;
+    let mut seen = look(file, admin).await.shared_with(NodeId(node));
     let (targets, deadline) = (highest_applied(&seen), Instant::now() + CATCH_UP_TIMEOUT);
     loop {
         let problems = seen.core_problems(node);
@@ -32,7 +32,7 @@ pub async fn problems(file: &ClusterFile, admin: &Admin, node: u64) -> Vec<Strin
             return lagging;
         }
         sleep(PAUSE).await;
-        seen = look(file, admin).await;
+        seen = look(file, admin).await.shared_with(NodeId(node));
     }
 }
 
@@ -73,7 +73,6 @@ fn lagging(core: &Core, targets: &BTreeMap<ShardId, u64>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use throng_protocol::cluster::NodeStatus;
-    use throng_protocol::ids::NodeId;
 
     use super::*;
     use crate::cli::about::About;
@@ -108,7 +107,11 @@ mod tests {
     fn a_replica_lags_without_a_leader_or_one_entry_below_its_target() {
         let cores = vec![core(1, Some(1), 42), core(2, Some(1), 41)];
         let edges = Vec::new();
-        let targets = highest_applied(&Seen { cores, edges });
+        let targets = highest_applied(&Seen {
+            cores,
+            edges,
+            placed: None,
+        });
         let problem = lagging(&core(2, Some(1), 41), &targets).expect("it lags");
         assert!(
             problem.starts_with("core-2: its replicas of shards 101"),

@@ -11,10 +11,11 @@ use serde::Serialize;
 use throng_protocol::cluster::DigestReply;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
-use throng_protocol::placement::NodeInfo;
+use throng_protocol::placement::{META_SHARD, NodeInfo};
 use tokio::time::{Instant, sleep};
 
 use crate::cli::admin::Admin;
+use crate::cli::ctl::look;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::tell;
 
@@ -73,26 +74,11 @@ pub async fn run(cluster: &Path, json: bool) -> Result<Exit, Failure> {
             "finish the upgrade with `throng ctl upgrade finish`, or verify a backup of each node",
         ));
     }
-    let map = admin.shard_map().await?;
     let mut check = Check {
         admin: &admin,
         unreachable: BTreeSet::new(),
     };
-    let (mut shards, mut problems) = (Vec::new(), Vec::new());
-    for shard in &map.shards {
-        let voters: Vec<&NodeInfo> = shard.voters.iter().filter_map(|id| map.node(*id)).collect();
-        match check.shard(shard.id, &voters).await {
-            Ok(report) => shards.push(report),
-            Err(failure) => {
-                // Every further shard would wait as long for a quorum.
-                problems.push(format!(
-                    "shard {} and later shards were not compared: {}; see `throng ctl status`",
-                    shard.id, failure.what
-                ));
-                break;
-            }
-        }
-    }
+    let (shards, mut problems) = check.all().await?;
     problems.extend(shards.iter().filter_map(divergence));
     problems.extend(not_compared(&shards));
     let report = Report {
@@ -118,6 +104,61 @@ struct Check<'a> {
 }
 
 impl Check<'_> {
+    /// The compared shards of the map, and a problem for each of the others.
+    async fn all(&mut self) -> Result<(Vec<ShardReport>, Vec<String>), Failure> {
+        let placed = self.admin.placed().await;
+        let map = match &placed {
+            Some(placed) => placed.map.clone(),
+            None => self.admin.shard_map().await?,
+        };
+        let (mut shards, mut problems, mut unavailable) = (Vec::new(), Vec::new(), Vec::new());
+        for shard in &map.shards {
+            let id = shard.id;
+            // An incoming replica may be incomplete, and an outgoing one deleted at any moment.
+            let stays = |node: &&NodeId| {
+                placed
+                    .as_ref()
+                    .is_none_or(|placed| !placed.placement.is_incoming(id, **node))
+            };
+            let nodes: Vec<&NodeInfo> = match placed.is_some() && id == META_SHARD {
+                true => map.nodes.iter().collect(),
+                false => shard
+                    .voters
+                    .iter()
+                    .filter(stays)
+                    .filter_map(|node| map.node(*node))
+                    .collect(),
+            };
+            if unavailable.contains(&id) {
+                problems.push(format!(
+                    "shard {id} was not compared: it has no leader; see `throng ctl status`"
+                ));
+                continue;
+            }
+            if nodes.len() < shard.voters.len() {
+                problems.push(format!("shard {id} is being moved, and its new replicas were not compared: run this again afterwards"));
+            }
+            match self.shard(id, &nodes).await {
+                Ok(report) => shards.push(report),
+                Err(Failure { what, .. }) if placed.is_some() => {
+                    problems.push(format!(
+                        "shard {id} was not compared: {what}; see `throng ctl status`"
+                    ));
+                    // Each of them would take as long to fail.
+                    unavailable = look(self.admin.file(), self.admin).await.unavailable();
+                }
+                Err(Failure { what, .. }) => {
+                    // Every further shard would wait as long for a quorum.
+                    problems.push(format!(
+                        "shard {id} and later shards were not compared: {what}; see `throng ctl status`"
+                    ));
+                    break;
+                }
+            }
+        }
+        Ok((shards, problems))
+    }
+
     async fn shard(&mut self, shard: ShardId, voters: &[&NodeInfo]) -> Result<ShardReport, Failure> {
         let mut attempts = 0;
         loop {
