@@ -24,7 +24,7 @@ pub struct ReplayArgs {
     /// Directory of a running cluster
     #[arg(
         long,
-        conflicts_with_all = ["embedded", "push"],
+        conflicts_with_all = ["embedded", "push", "core_nodes", "replicas"],
         required_unless_present = "embedded",
         value_name = "DIR"
     )]
@@ -57,7 +57,7 @@ pub async fn run(args: ReplayArgs) -> Result<Exit, Failure> {
     let replay = Replay::new(args.options.clone(), trace::read(&args.trace, args.limit)?)?;
     let system = match &args.cluster {
         Some(dir) => System::Running(dir.clone()),
-        None => System::embedded(args.edges, replay.relay()).await?,
+        None => System::embedded(args.edges, &args.options, replay.relay()).await?,
     };
     let outcome = play(&args, replay, system.dir()).await;
     system.stop().await;

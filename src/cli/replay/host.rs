@@ -9,7 +9,8 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
 use throng_protocol::cluster::{
-    AppChange, AppOutcome, AppSettingsUpdate, Entry, FenceAt, NodeStatus, Permissions, Retention,
+    AppChange, AppOutcome, AppSettingsUpdate, Entry, FenceAt, Hindrance, NodeStatus, Permissions, Retention,
+    ShardsChange, ShardsReport,
 };
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::model::Level;
@@ -176,6 +177,19 @@ impl Host for ClusterHost {
 
     async fn management_shard(&self, group: &GroupId) -> Result<ShardId, Error> {
         Ok(self.admin.management_shard(&self.app, group).await?)
+    }
+
+    async fn message_shard(&self, group: &GroupId, channel: &ChannelId) -> Result<ShardId, Error> {
+        let info = self.admin.channel(&self.app, group.as_str(), channel.as_str());
+        Ok(info.await?.shard)
+    }
+
+    async fn shards(&self) -> Result<ShardsReport, Error> {
+        Ok(self.admin.shards().await?)
+    }
+
+    async fn change_shards(&self, change: ShardsChange) -> Result<Result<(), Hindrance>, Error> {
+        Ok(self.admin.change_shards(&change, false).await?.map(drop))
     }
 
     async fn set_push_policy(&self, group: &GroupId, policy: PushPolicy) -> Result<(), Error> {

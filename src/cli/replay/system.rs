@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use throng_replay::Options;
 use throng_replay::relay::Relay;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
@@ -46,8 +47,8 @@ impl System {
         }
     }
 
-    /// Starts a system of three core nodes and some edges on a temporary folder, which sends its pushes to `relay`.
-    pub async fn embedded(edges: u8, relay: Option<&Relay>) -> Result<Self, Failure> {
+    /// Starts a cluster in a temporary directory, which sends its pushes to `relay`.
+    pub async fn embedded(edges: u8, options: &Options, relay: Option<&Relay>) -> Result<Self, Failure> {
         let place = std::env::temp_dir();
         let dir = tempfile::Builder::new()
             .prefix("throng-replay-")
@@ -70,6 +71,8 @@ impl System {
         let mut child = Command::new(&binary)
             .args(["up", "--supervised", "--edges", &edges.to_string(), "--dir"])
             .arg(dir.path())
+            .args(["--core-nodes", &options.core_nodes.to_string()])
+            .args(options.replicas.map(|replicas| format!("--replicas={replicas}")))
             .args(relay.iter().flat_map(|relay| ["--push-relay", relay.url()]))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -242,6 +242,30 @@ fn kills_of_leaders_edges_shards_and_connections_lose_nothing() {
 }
 
 #[test]
+fn a_moved_and_an_added_shard_lose_nothing_and_end_on_three_of_four_nodes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let trace = dir.path().join("trace.jsonl");
+    throng_cluster::trace::write(&trace, 800, 4).expect("a trace");
+    let trace = trace.display().to_string();
+    let (code, report) = replay(&[
+        &trace,
+        "--embedded",
+        "--core-nodes=4",
+        "--replicas=3",
+        "--observers=3",
+        "--chaos=shard-move=1",
+        "--chaos=shard-add=1",
+    ]);
+    holds(&report, 800);
+    assert_eq!(code, Some(0), "{report}");
+    let copies = report["placement"]["copies"].as_object().expect("a placement");
+    assert!(
+        copies.contains_key("106") && copies.values().all(|count| *count == 3),
+        "{report}"
+    );
+}
+
+#[test]
 fn what_changes_have_made_of_messages_is_the_same_everywhere_under_faults() {
     let dir = tempfile::tempdir().expect("a folder");
     let trace = dir.path().join("trace.jsonl");

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::context::Context;
 use super::external::Fault;
 use super::report::Chaos;
-use crate::{Error, Host, Node};
+use crate::{Error, Host, Node, shards};
 
 /// The poll interval while nodes are not ready; a restart takes seconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -57,9 +57,13 @@ pub enum Kind {
     ObserverKill,
     /// The token key is replaced, which ends every session.
     KeyRotation,
+    /// A leader's replica moves to another node.
+    ShardMove,
+    /// A message shard is added.
+    ShardAdd,
 }
 
-const KINDS: [(Kind, &str); 9] = [
+const KINDS: [(Kind, &str); 11] = [
     (Kind::LeaderKill, "leader-kill"),
     (Kind::EdgeKill, "edge-kill"),
     (Kind::CoreRestart, "core-restart"),
@@ -69,6 +73,8 @@ const KINDS: [(Kind, &str); 9] = [
     (Kind::ObserverFreeze, "observer-freeze"),
     (Kind::ObserverKill, "observer-kill"),
     (Kind::KeyRotation, "key-rotation"),
+    (Kind::ShardMove, "shard-move"),
+    (Kind::ShardAdd, "shard-add"),
 ];
 
 impl Kind {
@@ -82,6 +88,10 @@ impl Kind {
     /// Whether it targets an external observer.
     fn targets_external(self) -> bool {
         matches!(self, Self::ObserverFreeze | Self::ObserverKill)
+    }
+
+    fn changes_shards(self) -> bool {
+        matches!(self, Self::ShardMove | Self::ShardAdd)
     }
 
     /// Whether it takes something away from the system that has to be there again before the next one.
@@ -113,6 +123,15 @@ impl FromStr for FaultSpec {
         let count = count.parse().map_err(|_| format!("`{count}` is not a count"))?;
         Ok(Self { kind, count })
     }
+}
+
+/// The number of requested faults of a kind.
+pub fn asked(specs: &[FaultSpec], kind: Kind) -> u64 {
+    specs
+        .iter()
+        .filter(|spec| spec.kind == kind)
+        .map(|spec| spec.count)
+        .sum()
 }
 
 /// The schedule of faults, by ascending trace index.
@@ -192,7 +211,7 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
         .collect();
     let mut recoveries = Vec::new();
     for (turn, (index, kind)) in plan.faults.iter().enumerate() {
-        if kind.kills_a_process() || *kind == Kind::KeyRotation {
+        if kind.kills_a_process() || kind.changes_shards() || *kind == Kind::KeyRotation {
             wait_until_ready(&context).await?;
         }
         let kept = plan.share * (plan.faults.len() - turn - 1);
@@ -200,19 +219,22 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
         if !context.acked_at_least(*index).await {
             break;
         }
-        let Some(inflight) = inject_under_load(&context, *kind, kept, &mut random).await? else {
+        let result = results.entry(*kind).or_default();
+        let Some(inflight) = inject_under_load(&context, *kind, result.done, kept, &mut random).await? else {
             continue;
         };
         let started = Instant::now();
-        let result = results.entry(*kind).or_default();
         result.done += 1;
         result.inflight_hit += u64::from(!inflight.is_empty());
-        let context = context.clone();
+        let shared = context.clone();
         let kind = *kind;
         recoveries.push(tokio::spawn(async move {
-            context.all_acked(&inflight).await;
+            shared.all_acked(&inflight).await;
             (kind, started.elapsed())
         }));
+        if kind.changes_shards() {
+            shards::complete_under_load(&context, kept).await?;
+        }
     }
     context.gate.open_all();
     for recovery in recoveries {
@@ -227,18 +249,17 @@ pub async fn run(context: Arc<Context>, plan: Plan, seed: u64) -> Result<BTreeMa
         .collect())
 }
 
-/// The number of injected faults that killed core nodes, in the result of [`run`].
-pub fn core_kills(results: &BTreeMap<String, Chaos>) -> u64 {
-    let kinds = [Kind::LeaderKill, Kind::CoreRestart].into_iter();
-    kinds
-        .filter_map(|kind| Some(results.get(kind.name())?.done))
-        .sum()
+/// The number of injected faults that may have interrupted the group's push worker, in the result of [`run`].
+pub fn push_failovers(results: &BTreeMap<String, Chaos>) -> u64 {
+    let done = |kind: Kind| results.get(kind.name()).map_or(0, |result| result.done);
+    done(Kind::LeaderKill) + done(Kind::CoreRestart) + shards::management_moves(done(Kind::ShardMove))
 }
 
 /// Retries a fault until it hits while sends are in flight, and returns their trace indices.
 async fn inject_under_load(
     context: &Context,
     kind: Kind,
+    turn: u64,
     kept: usize,
     random: &mut StdRng,
 ) -> Result<Option<Vec<usize>>, Error> {
@@ -247,7 +268,7 @@ async fn inject_under_load(
     while Instant::now() < deadline {
         started.mark_unchanged();
         let inflight = context.inflight();
-        if !inflight.is_empty() && inject(context, kind, random).await? {
+        if !inflight.is_empty() && inject(context, kind, turn, random).await? {
             return Ok(Some(inflight));
         }
         // The client chosen was between two connections, or nothing was in flight: let more be sent.
@@ -262,8 +283,8 @@ async fn inject_under_load(
     Ok(None)
 }
 
-/// One fault; `false` if there was nothing to hit.
-async fn inject(context: &Context, kind: Kind, random: &mut StdRng) -> Result<bool, Error> {
+/// One fault, after `turn` others of its kind; `false` if there was nothing to hit.
+async fn inject(context: &Context, kind: Kind, turn: u64, random: &mut StdRng) -> Result<bool, Error> {
     match kind {
         Kind::LeaderKill => {
             let nodes = context.host.nodes()?;
@@ -285,7 +306,6 @@ async fn inject(context: &Context, kind: Kind, random: &mut StdRng) -> Result<bo
             edges.choose(random).map_or(Ok(false), |edge| kill(&[*edge]))
         }
         Kind::CoreRestart => {
-            // Every core node holds a replica of every shard while there are three of them.
             let nodes = context.host.nodes()?;
             let cores: Vec<&Node> = nodes.iter().filter(|node| node.core.is_some()).collect();
             kill(&cores)
@@ -308,6 +328,8 @@ async fn inject(context: &Context, kind: Kind, random: &mut StdRng) -> Result<bo
         Kind::ObserverFreeze => Ok(context.programs.inject(Fault::Freeze, random)),
         Kind::ObserverKill => Ok(context.programs.inject(Fault::Kill, random)),
         Kind::KeyRotation => crate::rotation::rotate(context).await.map(|()| true),
+        Kind::ShardMove => shards::start_move(context, turn, random).await,
+        Kind::ShardAdd => shards::start_add(&*context.host).await,
     }
 }
 
@@ -328,7 +350,9 @@ async fn pick_leader(
             .filter(|shard| shards.contains(&shard.shard.0))
             .filter_map(|shard| shard.leader)
             .collect();
-        let leader = leaders.choose(random)?;
+        let Some(leader) = leaders.choose(random) else {
+            continue;
+        };
         return nodes.iter().find(|node| node.core == Some(*leader)).cloned();
     }
     None

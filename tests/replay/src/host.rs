@@ -8,7 +8,9 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use throng_client::{ChannelId, Client, GroupId, NotifyLevel};
 use throng_protocol::cluster::push::WorkerStatus;
-use throng_protocol::cluster::{Entry, FenceAt, NodeStatus, Permissions, Retention};
+use throng_protocol::cluster::{
+    Entry, FenceAt, Hindrance, NodeStatus, Permissions, Retention, ShardsChange, ShardsReport,
+};
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::push::PushPolicy;
 
@@ -64,6 +66,15 @@ pub trait Host: fmt::Debug + Send + Sync {
 
     /// The management shard of a group.
     async fn management_shard(&self, group: &GroupId) -> Result<ShardId, Error>;
+
+    /// The message shard of a channel.
+    async fn message_shard(&self, group: &GroupId, channel: &ChannelId) -> Result<ShardId, Error>;
+
+    /// The wanted and the actual placement of all shards.
+    async fn shards(&self) -> Result<ShardsReport, Error>;
+
+    /// Starts a change of the shards, without waiting for its completion.
+    async fn change_shards(&self, change: ShardsChange) -> Result<Result<(), Hindrance>, Error>;
 
     /// Replaces a group's overrides of the app's push policy.
     async fn set_push_policy(&self, group: &GroupId, policy: PushPolicy) -> Result<(), Error>;

@@ -20,6 +20,7 @@
 //! | delivery | `senders`, `observers`, `external` | `audit` |
 //! | faults (`--chaos`) | `chaos`, `gate` | `audit` |
 //! | key rotation (`--chaos key-rotation`) | `rotation` | `audit` |
+//! | placement (`--replicas`, `--chaos shard-move`, `shard-add`) | `shards` | `shards::verdict` |
 //! | kicks (`--kicks`) | `kicks`, `members` | `fences` |
 //! | edits, recalls, deletions and quotes (`--changes`) | `changes` | `changes::model` |
 //! | skipping (`--skipping`) | `screens` | `screens::verdict`, `fences` |
@@ -51,6 +52,7 @@ mod report;
 mod rotation;
 mod screens;
 mod senders;
+mod shards;
 mod trace;
 
 use std::collections::BTreeMap;
@@ -90,6 +92,12 @@ const SENDER_DEVICE: &str = "replay";
 /// The workload and the faults of a replay, as flags of `throng replay`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
+    /// Number of core nodes of the embedded cluster
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
+    pub core_nodes: u8,
+    /// Keep each shard of the embedded cluster on this many nodes, and check the placement [default: on all nodes]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=9))]
+    pub replicas: Option<u8>,
     /// Send rate in messages per second, or max
     #[arg(long, default_value = "max", value_parser = rate)]
     rate: Rate,
@@ -109,7 +117,7 @@ pub struct Options {
     #[arg(long, default_value = "120s", value_parser = duration)]
     pub patience: Duration,
     /// Inject faults: leader-kill, edge-kill, core-restart, client-drop, client-rebind, client-freeze, observer-freeze, observer-kill,
-    /// key-rotation
+    /// key-rotation, shard-move, shard-add
     #[arg(long, value_name = "KIND=COUNT")]
     chaos: Vec<chaos::FaultSpec>,
     /// Kick members while they send, and let them rejoin
@@ -190,6 +198,7 @@ impl Replay {
             let what = "an external observer has one fixed token, which a key rotation revokes";
             return Err(Error::usage(what, "--chaos", "omit --observer or key-rotation"));
         }
+        shards::check_options(&options)?;
         if options.kicks > 0 && trace.users().len() < 2 {
             let what = "no member can be kicked: the group's owner is the only user";
             return Err(Error::usage(what, "--kicks", "use a trace with more users"));
@@ -309,13 +318,17 @@ async fn play(
         report.unread = Some(readers.judged(&context).await?);
     }
     if let Some(push) = &context.push {
-        report.push = Some(push.judge(&context, &kicked, chaos::core_kills(&chaos)).await?);
+        report.push = Some(
+            push.judge(&context, &kicked, chaos::push_failovers(&chaos))
+                .await?,
+        );
     }
     let mut screen_stays = BTreeMap::new();
     if let Some(screens) = screens {
         let (skipping, stays) = screens.judge(&context).await?;
         (report.skipping, screen_stays) = (Some(skipping), stays);
     }
+    report.placement = shards::judge(&*context.host, args).await?;
     report.chaos = chaos;
     if args.kicks > 0 {
         report.kicks = Some(judge_kicks(args, &context, &kicked, &received, &screen_stays).await?);
@@ -371,6 +384,9 @@ async fn enroll(
     let refused =
         |what: &str, error: &throng_client::RequestError| Error::refused(what, group.as_str(), error);
     host.create_or_join(owner, group).await?;
+    if chaos::asked(&args.chaos, chaos::Kind::ShardAdd) > 0 {
+        shards::create_on_added_shard(host, owner, group, trace, args.patience).await?;
+    }
     for channel in trace.channels() {
         owner
             .create_channel(group, &channel)
@@ -597,6 +613,7 @@ fn summary(
         unread: None,
         push: None,
         skipping: None,
+        placement: None,
         wall_s: 0.0,
     };
     report.judge(verdict);

@@ -12,6 +12,7 @@ use super::push::PushReport;
 use super::readers::verdict::UnreadReport;
 use super::rotation::RotationReport;
 use super::screens::SkipReport;
+use super::shards::PlacementReport;
 
 /// The report.
 #[derive(Debug, Clone, Serialize)]
@@ -62,6 +63,9 @@ pub struct Report {
     /// The result of `--skipping`; absent without it.
     #[serde(flatten)]
     pub skipping: Option<SkipReport>,
+    /// The placement of the shards; absent without `--replicas`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement: Option<PlacementReport>,
     /// Seconds of the whole run.
     pub wall_s: f64,
 }
@@ -199,6 +203,11 @@ impl Report {
         failures.extend(badges.and_then(|badges| badges.failure(self.sent)));
         failures.extend(self.push.as_ref().and_then(|push| push.failure(self.sent)));
         failures.extend(self.skipping.as_ref().and_then(SkipReport::failure));
+        failures.extend(
+            self.placement
+                .iter()
+                .flat_map(|placement| placement.wrong.clone()),
+        );
         failures
     }
 
@@ -284,6 +293,9 @@ impl fmt::Display for Report {
         if let Some(skipping) = &self.skipping {
             writeln!(out, "{}", skipping.line())?;
         }
+        if let Some(placement) = &self.placement {
+            writeln!(out, "{}", placement.line())?;
+        }
         write!(out, "resumes {}, {:.1} s", self.resumes, self.wall_s)
     }
 }
@@ -314,6 +326,7 @@ mod tests {
             unread: None,
             push: None,
             skipping: None,
+            placement: None,
             wall_s: 1.0,
         }
     }
