@@ -176,15 +176,20 @@ async fn one(
 /// Names of channels so that each message shard of a shape has as many, with their shards: what the
 /// map of a new cluster says.
 pub(crate) fn channels(shape: Shape, per_shard: usize) -> Result<Vec<(u32, String)>> {
+    channels_on(shape.message, per_shard)
+}
+
+/// The same for a number of message shards.
+pub(crate) fn channels_on(shards: u32, per_shard: usize) -> Result<Vec<(u32, String)>> {
     let nodes = (1..=CORES as u64).map(|id| NodeInfo {
         id: NodeId(id),
         address: String::new(),
     });
-    let map = ClusterMap::initial(nodes.collect(), (shape.management, shape.message, 0), CORES);
+    let map = ClusterMap::initial(nodes.collect(), (1, shards, 0), CORES);
     let (app, group) = (AppId::new(APP)?, GroupId::new(GROUP)?);
     let mut placed: Vec<(u32, String)> = Vec::new();
     for n in 0.. {
-        if placed.len() == shape.message as usize * per_shard {
+        if placed.len() == shards as usize * per_shard {
             break;
         }
         let name = format!("channel-{n}");

@@ -25,6 +25,7 @@ pub mod raid;
 pub mod regions;
 pub mod s3;
 pub mod sdk;
+pub mod shards;
 pub mod status;
 pub mod system;
 pub mod trace;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow};
+use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 use serde::Serialize;
 use throng_cluster::crash::{self, Fault};
@@ -80,19 +81,28 @@ enum Command {
         common: Common,
     },
     /// Add, replace, drain and remove core nodes under load, and kill leaders in between
-    Operate {
-        /// How many changes
-        #[arg(long, default_value_t = 30)]
-        rounds: usize,
-        #[command(flatten)]
-        common: Common,
-    },
+    Operate(Operate),
     /// Change to this build and back, node by node, from the released one; check that its users notice nothing
     Upgrade(Upgrade),
     /// Check that reconnecting devices write nothing, and that push tokens claimed by three users while leaders are killed end with one owner
     Devices(Devices),
     /// Undo a raid with one `ctl members remove` across slow links; measure outbox batches and kicks in another group
     Raid(Raid),
+}
+
+#[derive(Debug, Args)]
+struct Operate {
+    /// How many changes
+    #[arg(long, default_value_t = 30)]
+    rounds: usize,
+    /// Core nodes at the start; more than --replicas [default: three, which hold every shard]
+    #[arg(long, requires = "replicas", value_parser = clap::value_parser!(u8).range(4..=15))]
+    nodes: Option<u8>,
+    /// Replicas of each shard, each in its own zone; replicas are then also moved, and zones killed
+    #[arg(long, requires = "nodes", value_parser = clap::value_parser!(u8).range(3..=5))]
+    replicas: Option<u8>,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -228,16 +238,7 @@ fn run(command: Command) -> Result<ExitCode> {
             let report = runtime.block_on(leader_kill::run(&orders))?;
             tell(&report, common.json, report.holds(kills))
         }
-        Command::Operate { rounds, common } => {
-            let orders = operate::Orders {
-                binary: common.binary()?,
-                rounds,
-                seed: common.seed,
-                dir: common.dir()?,
-            };
-            let report = runtime.block_on(operate::run(&orders))?;
-            tell(&report, common.json, report.holds(rounds))
-        }
+        Command::Operate(args) => runtime.block_on(args.run()),
         Command::Upgrade(args) => {
             let (json, orders) = (args.common.json, args.orders()?);
             let report = runtime.block_on(upgrade::run(&orders))?;
@@ -277,6 +278,29 @@ fn of_regions(
         phases: some_or_all(phases, &Phase::ALL),
         dir: common.dir()?,
     })
+}
+
+impl Operate {
+    async fn run(self) -> Result<ExitCode> {
+        let layout = self
+            .nodes
+            .zip(self.replicas)
+            .map(|(nodes, replicas)| operate::Layout {
+                nodes: nodes.into(),
+                replicas: replicas.into(),
+            });
+        if layout.is_some_and(|layout| layout.nodes <= layout.replicas) {
+            clap::Error::raw(ErrorKind::ValueValidation, "--nodes must exceed --replicas\n").exit();
+        }
+        let orders = operate::Orders {
+            binary: self.common.binary()?,
+            rounds: self.rounds,
+            seed: self.common.seed,
+            dir: self.common.dir()?,
+        };
+        let report = operate::run_with(&orders, layout).await?;
+        tell(&report, self.common.json, report.holds(self.rounds))
+    }
 }
 
 impl Devices {

@@ -1,6 +1,7 @@
 //! A cluster started by hand: `throng core` and `throng gateway` processes from the printed
 //! examples, on free ports.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -16,6 +17,9 @@ use crate::process::{Binary, Running};
 /// How long a node may take to say that it is ready.
 const READY: Duration = Duration::from_secs(60);
 
+/// The addresses in the examples: three per core node and two per edge.
+const EXAMPLE_PORTS: usize = 3 * 3 + 2 * 2;
+
 /// Processes started by hand, and the folder tools find them by.
 #[derive(Debug)]
 pub struct Nodes {
@@ -23,6 +27,8 @@ pub struct Nodes {
     pub cores: Vec<Running>,
     /// Edges, by number from 1.
     pub edges: Vec<Running>,
+    /// The zone with which each core node is started, by id.
+    pub zones: BTreeMap<usize, usize>,
     /// Where core nodes listen.
     at: Vec<SocketAddr>,
     binary: Binary,
@@ -44,8 +50,31 @@ impl Nodes {
         disks: &[Disk],
         change: impl Fn(String) -> String,
     ) -> Result<Self> {
+        Self::launch(binary, dir, edges, disks, &[], change)
+    }
+
+    /// Starts one core node per entry of `zones`, in that zone; at least three.
+    pub fn in_zones(
+        binary: &Binary,
+        dir: &Path,
+        edges: usize,
+        zones: &[usize],
+        change: impl Fn(String) -> String,
+    ) -> Result<Self> {
+        Self::launch(binary, dir, edges, &[], zones, change)
+    }
+
+    fn launch(
+        binary: &Binary,
+        dir: &Path,
+        edges: usize,
+        disks: &[Disk],
+        zones: &[usize],
+        change: impl Fn(String) -> String,
+    ) -> Result<Self> {
         let mut text = [example(binary, "core")?, example(binary, "gateway")?].map(change);
-        let ports = free_ports(3 + 3 + 2 + 2 + 3)?;
+        let mut ports = free_ports(EXAMPLE_PORTS + zones.len().saturating_sub(3))?;
+        let more = ports.split_off(EXAMPLE_PORTS);
         let used = [
             "127.0.0.1:7101",
             "127.0.0.1:7102",
@@ -61,6 +90,9 @@ impl Nodes {
         for (example, port) in used.zip(&ports) {
             text = text.map(|text| text.replace(example, &port.to_string()));
         }
+        for (id, address) in (4..).zip(&more) {
+            text = text.map(|text| with_core(&text, id, *address));
+        }
         let data = dir.join("throng-data").display().to_string();
         let text = text.map(|text| text.replace("throng-data", &data));
         for (name, text) in ["core.toml", "gateway.toml"].into_iter().zip(&text) {
@@ -69,12 +101,13 @@ impl Nodes {
         let mut nodes = Self {
             cores: Vec::new(),
             edges: Vec::new(),
-            at: ports[..3].to_vec(),
+            zones: (1..).zip(zones.iter().copied()).collect(),
+            at: [&ports[..3], &more].concat(),
             binary: binary.clone(),
             dir: dir.to_owned(),
         };
         // One after the other, as scripts do it: the first is ready before there is anybody to serve with.
-        for id in 1..=3 {
+        for id in 1..=nodes.at.len() {
             let mut core = nodes.spawn_core(id, disks.get(id - 1))?;
             core.wait_for_line("ready", READY)?;
             nodes.cores.push(core);
@@ -133,7 +166,7 @@ impl Nodes {
         let address = free_ports(1)?[0];
         let path = self.dir.join("core.toml");
         let text = fs::read_to_string(&path).context("reading a configuration")?;
-        let text = format!("{text}\n[[nodes]]\nid = {id}\naddr = \"{address}\"\n");
+        let text = with_core(&text, id, address);
         fs::write(&path, text).context("writing a configuration")?;
         Ok(address)
     }
@@ -143,6 +176,11 @@ impl Nodes {
         self.dir.join("cluster")
     }
 
+    /// The directory of a core node's store.
+    pub fn store(&self, id: usize) -> PathBuf {
+        self.dir.join(format!("throng-data-by-hand/core-{id}/store"))
+    }
+
     fn command(&self, kind: &str, id: usize, disk: Option<&Disk>) -> Result<Running> {
         let mut command = Command::new(self.binary.path());
         command
@@ -150,6 +188,9 @@ impl Nodes {
             .arg("--config")
             .arg(self.dir.join(format!("{kind}.toml")));
         command.args(["--id", &id.to_string()]);
+        if let Some(zone) = self.zones.get(&id).filter(|_| kind == "core") {
+            command.args(["--set", &format!("zone=zone-{zone}")]);
+        }
         if let Some(disk) = disk {
             disk.preload(&mut command);
         }
@@ -180,6 +221,10 @@ impl Nodes {
     }
 }
 
+fn with_core(text: &str, id: usize, address: SocketAddr) -> String {
+    format!("{text}\n[[nodes]]\nid = {id}\naddr = \"{address}\"\n")
+}
+
 fn stop(node: &mut Running) -> Result<()> {
     node.signal(Signal::TERM)?;
     node.wait(READY).map(drop)
@@ -188,7 +233,8 @@ fn stop(node: &mut Running) -> Result<()> {
 fn example(binary: &Binary, kind: &str) -> Result<String> {
     let output = binary.run(["config", kind])?;
     ensure!(output.status.success(), "no example of {kind}");
-    Ok(String::from_utf8(output.stdout)?)
+    // Few session shards save CPU time.
+    Ok(String::from_utf8(output.stdout)?.replace("\nsession = 8\n", "\nsession = 2\n"))
 }
 
 /// Addresses on loopback that nothing uses now.

@@ -1,8 +1,10 @@
 //! Years of an operator in minutes: core nodes are added, replaced, drained and removed while people write, leaders are killed in
-//! between, and commands are interrupted and given again.
+//! between, and commands are interrupted and given again. With a [`Layout`], replicas are also moved and whole zones are killed.
+
+mod zones;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -12,6 +14,7 @@ use rand::{Rng, SeedableRng};
 use rustix::process::Signal;
 use serde::Serialize;
 
+pub use self::zones::Layout;
 use crate::audit;
 use crate::figures::Gaps;
 use crate::load::Load;
@@ -103,6 +106,10 @@ enum Change {
     ReplaceDead,
     /// And a restart.
     Drain,
+    /// Of one replica.
+    Move,
+    /// And a restart.
+    KillZone,
 }
 
 impl Change {
@@ -113,6 +120,8 @@ impl Change {
             Self::Replace => "replace",
             Self::ReplaceDead => "replace-dead",
             Self::Drain => "drain",
+            Self::Move => "move",
+            Self::KillZone => "kill-zone",
         }
     }
 
@@ -130,20 +139,23 @@ impl Change {
 
 /// Changes the nodes of a system. Fails only where the machine is in the way.
 pub async fn run(orders: &Orders) -> Result<Report> {
+    run_with(orders, None).await
+}
+
+/// The same with a replication factor; without a layout, three nodes hold every shard.
+pub async fn run_with(orders: &Orders, layout: Option<Layout>) -> Result<Report> {
     let began = Instant::now();
     let mut random = StdRng::seed_from_u64(orders.seed);
     let folder = orders.dir.join("operate");
     std::fs::create_dir_all(&folder).context("making a folder")?;
-    let mut nodes = blocking(|| Nodes::start(&orders.binary, &folder, 2, &[]))?;
-    let cores = std::mem::take(&mut nodes.cores);
-    let mut system = System {
-        binary: orders.binary.clone(),
-        cores: (1..).zip(cores).collect(),
-        next: 4,
-        nodes,
+    let mut system = System::new(&orders.binary, &folder, layout)?;
+    let (channels, schedule) = match layout {
+        Some(_) => (Layout::channels()?, Layout::schedule(orders.rounds, &mut random)),
+        None => (
+            (0..CHANNELS).map(|n| format!("channel-{n}")).collect(),
+            Vec::new(),
+        ),
     };
-    status::await_whole(&system.binary, &system.nodes.cluster(), PATIENCE)?;
-    let channels = (0..CHANNELS).map(|n| format!("channel-{n}")).collect();
     let cluster = system.nodes.cluster();
     let mut load = Load::start(&orders.binary, &cluster, USERS, channels, random.random()).await?;
     let mut report = Report {
@@ -152,7 +164,8 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     };
     let mut gaps = Vec::new();
     for round in 1..=orders.rounds {
-        let change = Change::any(system.cores.len(), &mut random);
+        let scheduled = schedule.get(round - 1).copied();
+        let change = scheduled.unwrap_or_else(|| Change::any(system.cores.len(), &mut random));
         let at = Instant::now();
         if let Err(error) = system.round(change, &load, &mut random, &mut report).await {
             let name = change.name();
@@ -181,6 +194,12 @@ pub async fn run(orders: &Orders) -> Result<Report> {
     report
         .violations
         .extend(told.into_iter().chain(audited.violations));
+    if let Some(layout) = layout
+        && report.violations.is_empty()
+        && let Err(error) = system.check_stores(layout)
+    {
+        report.violations.push(format!("{error:#}"));
+    }
     report.gap_ms = Gaps::of(&gaps);
     report.wall_s = began.elapsed().as_secs_f64();
     drop(system);
@@ -196,6 +215,7 @@ pub async fn run(orders: &Orders) -> Result<Report> {
 struct System {
     binary: Binary,
     nodes: Nodes,
+    layout: Option<Layout>,
     cores: BTreeMap<usize, Running>,
     /// The id of the next new node: none is used twice.
     next: usize,
@@ -211,6 +231,27 @@ struct Round<'a> {
 }
 
 impl System {
+    fn new(binary: &Binary, dir: &Path, layout: Option<Layout>) -> Result<Self> {
+        let mut nodes = blocking(|| match layout {
+            Some(layout) => layout.start(binary, dir),
+            None => Nodes::start(binary, dir, 2, &[]),
+        })?;
+        let cores = std::mem::take(&mut nodes.cores);
+        let system = Self {
+            binary: binary.clone(),
+            next: cores.len() + 1,
+            cores: (1..).zip(cores).collect(),
+            nodes,
+            layout,
+        };
+        status::await_whole(binary, &system.nodes.cluster(), PATIENCE)?;
+        if let Some(layout) = layout {
+            system.shards(&["balance", "--replicas", &layout.replicas.to_string()])?;
+            system.check_placement(layout)?;
+        }
+        Ok(system)
+    }
+
     async fn round(
         &mut self,
         change: Change,
@@ -221,7 +262,9 @@ impl System {
         let silent = |silent: String| anyhow!(silent);
         let status = status::await_whole(&self.binary, &self.nodes.cluster(), PATIENCE)?;
         load.served(MOMENT, PATIENCE).await.map_err(silent)?;
-        let ids: Vec<usize> = self.cores.keys().copied().collect();
+        let mut ids: Vec<usize> = self.cores.keys().copied().collect();
+        // No zone may lose its last node.
+        ids.retain(|id| change != Change::Remove || self.zone_of(*id).len() > 1);
         let old = *ids.choose(random).context("there are nodes")?;
         let round = Round {
             load,
@@ -230,19 +273,24 @@ impl System {
             report,
         };
         self.carry_out(change, old, round).await?;
+        if let Some(layout) = self.layout {
+            self.check_placement(layout)?;
+        }
         load.served(MOMENT, PATIENCE).await.map_err(silent)
     }
 
     async fn carry_out(&mut self, change: Change, old: usize, mut round: Round<'_>) -> Result<()> {
         let (new, place) = (self.next, format!("core-{old}"));
         match change {
+            Change::Move => self.move_replica(&mut round).await,
+            Change::KillZone => self.kill_zone(old, round.load).await,
             Change::Add => {
-                let address = self.start_new()?;
+                let address = self.start_new(old)?;
                 let args = ["add".to_owned(), new.to_string(), "--address".to_owned(), address];
-                self.command(&args, None, &mut round).await
+                self.command("node", &args, None, &mut round).await
             }
             Change::Remove => {
-                self.command(&["remove".to_owned(), place], Some(old), &mut round)
+                self.command("node", &["remove".to_owned(), place], Some(old), &mut round)
                     .await?;
                 self.stop(old)
             }
@@ -250,7 +298,7 @@ impl System {
                 if change == Change::ReplaceDead {
                     self.kill(old)?;
                 }
-                let address = self.start_new()?;
+                let address = self.start_new(old)?;
                 let with = [
                     "--with".to_owned(),
                     new.to_string(),
@@ -260,13 +308,14 @@ impl System {
                 let args = [&["replace".to_owned(), place][..], &with].concat();
                 if change == Change::ReplaceDead {
                     // Another loss would be one too many.
-                    return self.await_done(&args, round.load).await;
+                    return self.await_done("node", &args, round.load).await;
                 }
-                self.command(&args, Some(old), &mut round).await?;
+                self.command("node", &args, Some(old), &mut round).await?;
                 self.stop(old)
             }
             Change::Drain => {
-                self.await_done(&["drain".to_owned(), place], round.load).await?;
+                self.await_done("node", &["drain".to_owned(), place], round.load)
+                    .await?;
                 self.stop(old)?;
                 self.start(old)
             }
@@ -274,8 +323,14 @@ impl System {
     }
 
     /// Gives a command, interrupts it now and then, and kills the leader of a shard while it is carried out.
-    async fn command(&mut self, args: &[String], leaves: Option<usize>, round: &mut Round<'_>) -> Result<()> {
-        let mut command = self.binary.start(self.arguments("node", args))?;
+    async fn command(
+        &mut self,
+        of: &str,
+        args: &[String],
+        leaves: Option<usize>,
+        round: &mut Round<'_>,
+    ) -> Result<()> {
+        let mut command = self.binary.start(self.arguments(of, args))?;
         let moment = round.random.random_range(1..=MOMENT_MAX);
         round
             .load
@@ -302,7 +357,7 @@ impl System {
             self.start(leader)?;
         }
         drop(command);
-        self.await_done(args, round.load).await
+        self.await_done(of, args, round.load).await
     }
 
     fn arguments(&self, of: &str, args: &[String]) -> Vec<String> {
@@ -324,12 +379,12 @@ impl System {
     }
 
     /// Gives a command until nothing is in its way any more, as an operator would.
-    async fn await_done(&self, args: &[String], load: &Load) -> Result<()> {
+    async fn await_done(&self, of: &str, args: &[String], load: &Load) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
-        while let Err(said) = self.give("node", args)? {
+        while let Err(said) = self.give(of, args)? {
             ensure!(
                 Instant::now() < deadline,
-                "`throng ctl node {}`: {said}",
+                "`throng ctl {of} {}`: {said}",
                 args.join(" ")
             );
             load.served(1, PATIENCE).await.map_err(|silent| anyhow!(silent))?;
@@ -337,8 +392,11 @@ impl System {
         Ok(())
     }
 
-    /// Starts a node that nobody knows yet; says where it listens.
-    fn start_new(&mut self) -> Result<String> {
+    /// Starts a new node in the zone of `neighbour`, and returns its address.
+    fn start_new(&mut self, neighbour: usize) -> Result<String> {
+        if let Some(&zone) = self.nodes.zones.get(&neighbour) {
+            self.nodes.zones.insert(self.next, zone);
+        }
         let address = self.nodes.enter_core(self.next)?;
         self.start(self.next)?;
         self.next += 1;

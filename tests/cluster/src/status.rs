@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
 use crate::process::Binary;
+use crate::shards::Shard;
 use crate::system::blocking;
 
 /// One replica.
@@ -61,6 +62,17 @@ impl Status {
             .filter(leads)
             .max_by_key(|replica| replica.term);
         newest.map(|replica| (replica.node, replica.term))
+    }
+
+    /// Whether a majority of a shard's voters follow a leader that answered.
+    pub fn has_quorum(&self, shard: &Shard) -> bool {
+        let leader = self.leader(shard.shard);
+        let follows = |replica: &&Replica| {
+            replica.shard == shard.shard
+                && replica.leader == leader
+                && shard.nodes.contains(&(replica.node as usize))
+        };
+        leader.is_some() && 2 * self.shards.iter().filter(follows).count() > shard.nodes.len()
     }
 
     /// Whether all nodes answered, every shard has one leader that all its replicas know, and every

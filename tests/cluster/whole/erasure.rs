@@ -1,6 +1,9 @@
 //! Erasing a connected user through the Server API, while the coordinator's node is killed.
 //!
 //! `THRONG_ERASURE_SIZE=MESSAGES,CHANNELS` sets the size of the user's history; `.ci/release` runs `10000,30`.
+//! `THRONG_ERASURE_SCALE_OUT=1` uses six nodes with three replicas, and an added shard that moves during the erasure.
+
+mod stage;
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,9 +16,10 @@ use throng_client::{
 };
 use throng_cluster::sdk::connect;
 use throng_cluster::status::Status;
-use throng_cluster::system::{Shape, System, blocking};
+use throng_cluster::system::blocking;
 use tokio::time::{interval, timeout};
 
+use self::stage::Stage;
 use crate::{START, throng};
 
 /// The user whose messages are deleted too, and the text of those.
@@ -24,16 +28,6 @@ const TEXT: &str = "words of the first erased user";
 
 /// The user whose messages stay.
 const KEPT_NAME: &str = "yolanda-quux";
-
-const SHAPE: Shape = Shape {
-    edges: 1,
-    regions: 0,
-    management: 2,
-    message: 2,
-    snapshot_every: 20_000,
-    log_keep: 2_000,
-    settings: "",
-};
 
 fn size() -> (usize, usize) {
     let size = std::env::var("THRONG_ERASURE_SIZE").unwrap_or_else(|_| "150,3".to_owned());
@@ -62,14 +56,16 @@ async fn until_done(cluster: &Path, user: &str) {
 }
 
 /// Whether a new backup contains each of some texts.
-fn in_backup<const N: usize>(system: &System, texts: [&str; N]) -> [bool; N] {
+fn in_backup<const N: usize>(system: &Stage, texts: [&str; N]) -> [bool; N] {
     let (cluster, target) = (
         system.cluster().display().to_string(),
         tempfile::tempdir().expect("a directory"),
     );
     let backup = target.path().join("backup").display().to_string();
-    let output =
-        blocking(|| throng().run(["ctl", "backup", "--cluster", &cluster, "core-1", &backup])).expect("runs");
+    let args = ["ctl", "backup", "--cluster", &cluster]
+        .into_iter()
+        .chain(system.backup_node());
+    let output = blocking(|| throng().run(args.chain([backup.as_str()]))).expect("runs");
     assert!(output.status.success(), "{output:?}");
     texts.map(|text| {
         let grep = std::process::Command::new("grep")
@@ -168,12 +164,13 @@ async fn check_channels(ann: &Client, group: &GroupId, channels: &[ChannelId]) {
 }
 
 /// Requests both erasures, and kills their coordinator as soon as the users' clients are disconnected.
-async fn erase_across_a_leader_change(system: &mut System, clients: [&Client; 2]) {
+async fn erase_across_a_leader_change(system: &mut Stage, clients: [&Client; 2]) {
     let (cluster, binary) = (system.cluster(), throng());
     let coordinator = Status::ask(&binary, &cluster)
         .expect("a status")
         .leader(0)
         .expect("a leader") as usize;
+    let moving = system.start_move();
     let requests = [
         format!("/v1/users/{NAME}?messages=true"),
         format!("/v1/users/{KEPT_NAME}"),
@@ -197,21 +194,19 @@ async fn erase_across_a_leader_change(system: &mut System, clients: [&Client; 2]
         let closed = timeout(START, state.wait_for(|state| matches!(state, State::Closed(_)))).await;
         assert!(closed.is_ok(), "the client stays connected");
     }
-    system.kill_core(coordinator).expect("killed");
-    system.spawn_core(coordinator).expect("restarted");
-    system.await_core(coordinator).expect("ready");
+    system.kill_and_restart(coordinator);
     for request in requests {
         request.await.expect("joined").expect("runs");
+    }
+    if let Some(moving) = moving {
+        moving.finish(&cluster);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() {
     let folder = tempfile::tempdir().expect("a directory");
-    let mut system = System::start(&throng(), folder.path(), 1, SHAPE)
-        .await
-        .expect("a system");
-    system.finish_upgrade().expect("the newest level");
+    let mut system = Stage::start(folder.path()).await;
     let (cluster, binary) = (system.cluster(), throng());
     let login = async |user: &str| connect(&binary, &cluster, user, 0).await.expect("connected");
     let (ann, kept, gone) = (login("ann").await, login(KEPT_NAME).await, login(NAME).await);
@@ -222,7 +217,10 @@ async fn an_erased_user_is_disconnected_and_in_no_backup_and_the_name_is_free() 
     let channels: Vec<_> = (0..size().1)
         .map(|number| ChannelId::new(&format!("c{number}")).expect("valid"))
         .collect();
-    for channel in &channels {
+    for (number, channel) in channels.iter().enumerate() {
+        if number == channels.len() / 2 {
+            system.add_shard();
+        }
         gone.create_channel(&group, channel).await.expect("created");
     }
     // Fills the edge's hot ring, and below its history cache.
