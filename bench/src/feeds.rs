@@ -36,7 +36,7 @@ const WARM_UP_MESSAGES: u32 = 60;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An edge's counter, with one series per core node.
-const RECEIVED: &str = "throng_gateway_core_received_bytes_total{";
+const RECEIVED: &str = "throng_gateway_core_received_bytes_total";
 
 /// The arguments of `throng-bench feeds`.
 #[derive(Debug, clap::Args)]
@@ -204,11 +204,7 @@ impl Stage {
     async fn egress(&self) -> Result<f64> {
         let mut bytes = 0.0;
         for edge in &self.edges {
-            let metrics = observed::figures(*edge).await?;
-            for series in metrics.lines().filter_map(|line| line.strip_prefix(RECEIVED)) {
-                let (_, value) = series.rsplit_once(' ').context("a series has no value")?;
-                bytes += value.parse::<f64>()?;
-            }
+            bytes += observed::sum(&observed::figures(*edge).await?, RECEIVED)?;
         }
         Ok(bytes)
     }

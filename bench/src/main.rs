@@ -23,6 +23,7 @@ mod operator;
 mod push;
 mod push_model;
 mod readers;
+mod scale;
 mod trace;
 mod unread;
 
@@ -77,6 +78,8 @@ enum Command {
     PushModel(push_model::PushModelArgs),
     /// How many commands it costs session shards that many people read a lively channel
     Readers(readers::ReadersArgs),
+    /// The cost of a message, and the busiest node's share of it, as core nodes are added
+    Scale(scale::ScaleArgs),
     /// Memory of an idle connection, as the slope between two crowds
     Idle(crowd::idle::IdleArgs),
     /// Very many live connections, each with a message a minute
@@ -108,6 +111,7 @@ fn main() -> ExitCode {
         Command::Push(args) => on_tokio(push::run(args)),
         Command::PushModel(args) => push_model::run(&args),
         Command::Readers(args) => on_tokio(readers::run(args)),
+        Command::Scale(args) => scale::run(&args),
         Command::Idle(args) => on_tokio(crowd::idle::run(args)),
         Command::Hold(args) => on_tokio(crowd::hold::run(args)),
         Command::Fanout(args) => fanout::run(&args),

@@ -50,6 +50,21 @@ pub fn count(figures: &str, name: &str) -> Result<u64> {
         .context("a count")
 }
 
+/// The sum of all series of a metric with labels.
+pub fn sum(figures: &str, name: &str) -> Result<f64> {
+    let series = figures
+        .lines()
+        .filter_map(|line| line.strip_prefix(name)?.strip_prefix('{'));
+    let value = |series: &str| {
+        Ok(series
+            .rsplit_once(' ')
+            .context("a series has no value")?
+            .1
+            .parse::<f64>()?)
+    };
+    series.map(value).sum()
+}
+
 /// The index of the last applied Raft entry of each shard on a core node.
 pub async fn applied_indexes(core: SocketAddr) -> Result<BTreeMap<u32, u64>> {
     let of_shard = |line: &str| {

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use throng_protocol::cluster::{
     self, Answer, GroupRequest, MEMBERS_PAGE_MAX, MetaRequest, PeerId, REQUEST_LANE, Refusal, Reply, Request,
 };
-use throng_protocol::ids::{AppId, GroupId, NodeId, UserId, UserNumber};
+use throng_protocol::ids::{AppId, ChannelId, GroupId, NodeId, ShardId, UserId, UserNumber};
 use throng_protocol::placement::ClusterMap;
 use throng_transport::{ClusterEndpoint, ClusterPool, ClusterTls};
 
@@ -69,6 +69,18 @@ impl Operator {
         match self.ask(&Request::Meta(MetaRequest::Map)).await? {
             Reply::Map(map) => Ok(map),
             other => bail!("the reply to a request for the map is {other:?}"),
+        }
+    }
+
+    /// The message shard of a channel.
+    pub async fn shard_of(&self, group: &GroupId, channel: &ChannelId) -> Result<ShardId> {
+        let channel = channel.clone();
+        match self
+            .ask(&GroupRequest::Channel { channel }.of(&self.app, group))
+            .await?
+        {
+            Reply::Channel { info, .. } => Ok(info.shard),
+            other => bail!("the reply to a request for a channel is {other:?}"),
         }
     }
 

@@ -83,6 +83,15 @@ fn process_ticks(stat: &str) -> Option<u64> {
     Some(fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?)
 }
 
+/// The bytes that a process has passed to `write` and its variants. Datagrams are not among them.
+pub fn written_bytes(pid: u32) -> Result<u64> {
+    let io = read(&format!("/proc/{pid}/io"))?;
+    let bytes = io
+        .lines()
+        .find_map(|line| line.strip_prefix("wchar: ")?.parse().ok());
+    bytes.with_context(|| format!("reading the writes of process {pid}"))
+}
+
 /// Resident bytes of processes.
 pub fn rss(pids: &[u32]) -> Result<u64> {
     memory(pids, "VmRSS:")
