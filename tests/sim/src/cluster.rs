@@ -15,7 +15,7 @@ use throng_gateway::{
     GatewayParts, KeptPages, PageStore, TimeSource,
 };
 use throng_protocol::cluster::PeerId;
-use throng_protocol::ids::{EdgeId, NodeId, ShardId};
+use throng_protocol::ids::{EdgeId, NodeId, Region, ShardId};
 use throng_protocol::model::Level;
 use throng_raft_store::sim_disk::Image;
 use throng_raft_store::{NodeStore, SimDisk};
@@ -89,6 +89,8 @@ pub struct Core {
     pub has_declared_stale: bool,
     /// Runs beside the node from its next start.
     pub guest: Option<Arc<dyn Guest>>,
+    /// Its failure domain, from its next start.
+    pub zone: Option<Region>,
     /// The cluster version at which it founds the cluster.
     initial_level: u16,
     config: CoreConfig,
@@ -116,9 +118,10 @@ enum Slot<T> {
     Failed(String),
 }
 
-/// The address of a core node, whose hosts are the first of the network.
+/// The address of a core node. The first [`CORES`] hosts of the network are core nodes, and further ones follow the edges.
 pub fn core_address(id: u8) -> SocketAddr {
-    Network::address(crate::net::HostId(usize::from(id) - 1), CORE_PORT)
+    let place = if id > CORES { id + EDGES } else { id };
+    Network::address(crate::net::HostId(usize::from(place) - 1), CORE_PORT)
 }
 
 /// The address of an edge, whose hosts come after those of the core nodes.
@@ -149,6 +152,7 @@ impl Core {
             is_restored: false,
             has_declared_stale: false,
             guest: None,
+            zone: None,
             initial_level: crate::levels::initial(seed).number(),
             config: core_config(id),
             node: Arc::new(Mutex::new(Slot::Starting)),
@@ -198,6 +202,14 @@ impl Core {
         core
     }
 
+    /// One of `nodes` nodes that found the cluster at the newest version.
+    pub fn one_of(nodes: u8, net: &Network, id: u8, seed: u64) -> Self {
+        let mut core = Self::new(net, id, seed);
+        core.initial_level = Level::NEWEST.number();
+        core.config.peers = peers(nodes);
+        core
+    }
+
     /// Starts the process.
     pub fn start(&mut self, net: &Network, now: Us) -> std::io::Result<()> {
         let clock = self.host.boot(now)?;
@@ -207,6 +219,7 @@ impl Core {
         let slot = Arc::clone(&self.node);
         let (config, guest) = (self.config.clone(), self.guest.clone());
         let mut settings = config.settings();
+        settings.zone = self.zone.clone();
         settings.initial_level = Some(self.initial_level);
         self.host.spawn(async move {
             let peer = PeerId::Core(NodeId(id.into()));
@@ -414,11 +427,15 @@ fn open_edge(
     Gateway::start_on(edge_config(id), parts).map_err(|error| error.to_string())
 }
 
-fn core_config(id: u8) -> CoreConfig {
-    let peers = (1..=CORES).map(|id| PeerConfig {
+fn peers(nodes: u8) -> Vec<PeerConfig> {
+    let peers = (1..=nodes).map(|id| PeerConfig {
         id: NodeId(id.into()),
         address: core_address(id).to_string(),
     });
+    peers.collect()
+}
+
+fn core_config(id: u8) -> CoreConfig {
     CoreConfig {
         group_limits: Default::default(),
         clients_create_groups: true,
@@ -433,7 +450,7 @@ fn core_config(id: u8) -> CoreConfig {
             cert: "simulated".into(),
             key: "simulated".into(),
         },
-        peers: peers.collect(),
+        peers: peers(CORES),
         shards: SHARDS,
         timings: TIMINGS,
         leaders: Default::default(),

@@ -1,7 +1,7 @@
 //! Scenarios: a load of their own on a simulated cluster, with measurements that must stay within bounds.
 //!
 //! Most check latency and throughput, which need a steady load and fixed faults; the seed still decides network delays, disk
-//! latencies and jitter. `hot`, `lists`, `notifications` and `push` check safety under the seed's random faults.
+//! latencies and jitter. `hot`, `lists`, `notifications`, `push` and `scale_out` check safety under the seed's random faults.
 
 use std::num::NonZeroU32;
 
@@ -12,6 +12,7 @@ mod noisy_neighbour;
 pub(crate) mod notifications;
 pub(crate) mod push;
 mod push_limits;
+pub(crate) mod scale_out;
 mod slow_mode;
 mod tallies;
 mod testbed;
@@ -27,6 +28,7 @@ const ALL: &[Scenario] = &[
     notifications::SCENARIO,
     push::SCENARIO,
     push_limits::SCENARIO,
+    scale_out::SCENARIO,
     slow_mode::SCENARIO,
 ];
 

@@ -82,26 +82,33 @@ pub struct Outcome {
 impl Simulation {
     /// All hosts of a seed, down.
     pub fn new(seed: u64) -> Self {
-        Self::with_hosts(seed, Core::new, world::clients())
+        Self::with_hosts(seed, CORES, Core::new, world::clients())
     }
 
     /// The hosts for a scenario that brings its own clients, down. `core` must found the cluster at the newest version.
     pub(crate) fn without_workload(seed: u64, core: fn(&Network, u8, u64) -> Core) -> Self {
+        Self::with_nodes(seed, CORES, core)
+    }
+
+    /// The same with `nodes` core nodes. With more than [`CORES`], the scenario also brings its own faults.
+    pub(crate) fn with_nodes(seed: u64, nodes: u8, core: impl Fn(&Network, u8, u64) -> Core) -> Self {
         Self {
             has_risen: true,
             recording: true,
-            ..Self::with_hosts(seed, core, std::iter::empty())
+            ..Self::with_hosts(seed, nodes, core, std::iter::empty())
         }
     }
 
     fn with_hosts(
         seed: u64,
-        core: fn(&Network, u8, u64) -> Core,
+        nodes: u8,
+        core: impl Fn(&Network, u8, u64) -> Core,
         clients: impl Iterator<Item = Client>,
     ) -> Self {
         let net = Network::new(seed, WINDOW);
-        let cores = (1..=CORES).map(|id| core(&net, id, seed)).collect();
+        let mut cores: Vec<Core> = (1..=CORES).map(|id| core(&net, id, seed)).collect();
         let edges = (1..=EDGES).map(|id| Edge::new(&net, id)).collect();
+        cores.extend((CORES + 1..=nodes).map(|id| core(&net, id, seed)));
         let devices = clients.map(|client| Device::new(&net, client)).collect();
         let mut simulation = Self {
             seed,
@@ -252,7 +259,7 @@ impl Simulation {
     }
 
     /// Lets all hosts run through a window.
-    fn window(&mut self) {
+    pub(crate) fn window(&mut self) {
         let start = self.now;
         for host in self.hosts_mut() {
             host.run(start, WINDOW);
@@ -449,6 +456,11 @@ impl Simulation {
         let operates = exchange::operate(self.net.clone(), self.setup.id, node, exchange.clone());
         self.setup.spawn(operates);
         self.exchange = Some(exchange);
+    }
+
+    /// Whether an operator is still exchanging a node.
+    pub(crate) fn is_exchanging(&self) -> bool {
+        self.exchange.is_some()
     }
 
     fn go_on_with_exchange(&mut self) {

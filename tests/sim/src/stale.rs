@@ -73,7 +73,7 @@ impl StaleDisks {
 }
 
 /// Whether the peers have durably recorded a later state than the snapshot's. Detection is guaranteed only from then on.
-fn is_detectable(cores: &[Core], place: usize, snapshot: &Image) -> bool {
+pub fn is_detectable(cores: &[Core], place: usize, snapshot: &Image) -> bool {
     let node = NodeId(cores[place].id.into());
     let lineage = |disk: &Image| Lineages::stored(disk).ok()?.remove(&node);
     let old = lineage(snapshot).unwrap_or_default();

@@ -88,6 +88,11 @@ fn the_limits_of_a_push_provider_hold_across_workers() {
 }
 
 #[test]
+fn replicas_move_under_faults_without_losing_a_message() {
+    passes("scale_out");
+}
+
+#[test]
 fn arguments_that_make_no_sense_are_a_usage_error() {
     assert_eq!(sim(&["--seeds", "many"]).status.code(), Some(2));
     assert_eq!(sim(&["--scenario", "unknown"]).status.code(), Some(2));

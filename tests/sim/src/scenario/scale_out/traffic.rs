@@ -1,0 +1,160 @@
+//! The clients: each channel has a writer on one edge and a subscriber on the other.
+//!
+//! A writer numbers its messages from 1 and retries each until it is acked, so message `n` must be the channel's entry `n`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::Result;
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use parking_lot::Mutex;
+use throng_client::{ChannelId, Client as Sdk, DeviceId, Event, From, GroupId};
+use throng_protocol::cluster::MetaRequest;
+use throng_protocol::ids::{AppId, ClientMessageId};
+use tokio::time::sleep;
+
+use crate::clients::BackEnd;
+use crate::cluster::{EDGES, REQUEST_DEADLINE, edge_address};
+use crate::net::{HostId, Network};
+use crate::{setup, token, world};
+
+/// A writer pauses this long for each channel that exists, which keeps the total rate constant.
+const PAUSE: Duration = Duration::from_millis(60);
+const FIRST_CHANNELS: usize = 4;
+
+#[derive(Debug)]
+pub(super) struct Traffic {
+    group: GroupId,
+    /// One per edge.
+    sessions: Vec<Sdk>,
+    is_paused: AtomicBool,
+    channels: Mutex<BTreeMap<ChannelId, Journal>>,
+}
+
+/// The clients' record of one channel.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Journal {
+    pub sent: usize,
+    /// The sequence number of each ack, with the message's body.
+    pub acked: Vec<(u64, Bytes)>,
+    pub delivered: Vec<(u64, Bytes)>,
+}
+
+impl Traffic {
+    /// Creates the app, its group and the first channels. Also returns the operator's connections.
+    pub async fn start(net: Network, host: HostId, seed: u64) -> Result<(BackEnd, Arc<Self>)> {
+        let operator = BackEnd::new(&net, host)?;
+        let (app, keys) = (AppId::new(token::APP)?, vec![token::key()]);
+        operator.insist(&MetaRequest::PutApp { app, keys }.into()).await;
+        let mut sessions = Vec::new();
+        for edge in 1..=EDGES {
+            let (tokens, device) = (
+                token::source(&net, world::CREATOR),
+                DeviceId::new(&format!("d{edge}"))?,
+            );
+            let config = setup::client_config(&net, host, tokens, device, seed << 8 | u64::from(edge));
+            let mut config = config.map_err(anyhow::Error::msg)?;
+            config.edges = vec![edge_address(edge).to_string()];
+            config.request_deadline = REQUEST_DEADLINE;
+            sessions.push(Sdk::connect(config).await?);
+        }
+        let group = GroupId::new("town")?;
+        while sessions[0].create_group(&group).await.is_err() {
+            sleep(PAUSE).await;
+        }
+        let traffic = Arc::new(Self {
+            group,
+            sessions,
+            is_paused: AtomicBool::new(false),
+            channels: Mutex::default(),
+        });
+        try_join_all((0..FIRST_CHANNELS).map(|_| Arc::clone(&traffic).add_channel())).await?;
+        Ok((operator, traffic))
+    }
+
+    /// Creates a channel through both edges at once, and starts its writer and its subscriber.
+    pub async fn add_channel(self: Arc<Self>) -> Result<ChannelId> {
+        let number = self.channels.lock().len();
+        let channel = ChannelId::new(&format!("room{number}"))?;
+        self.channels.lock().insert(channel.clone(), Journal::default());
+        let create = || {
+            self.sessions
+                .iter()
+                .map(|sdk| sdk.create_channel(&self.group, &channel))
+        };
+        while let Err(error) = try_join_all(create()).await {
+            tracing::debug!("{channel} is not created: {error}");
+            sleep(PAUSE).await;
+        }
+        let [writer, reader] =
+            [number, number + 1].map(|turn| self.sessions[turn % self.sessions.len()].clone());
+        tokio::spawn(Arc::clone(&self).write(writer, channel.clone()));
+        tokio::spawn(Arc::clone(&self).read(reader, channel.clone()));
+        Ok(channel)
+    }
+
+    /// Stops or resumes new messages. Retries continue, and a channel's first message is always sent.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.is_paused.store(is_paused, Ordering::Relaxed);
+    }
+
+    pub fn journals(&self) -> BTreeMap<ChannelId, Journal> {
+        self.channels.lock().clone()
+    }
+
+    pub fn acked(&self) -> usize {
+        self.channels
+            .lock()
+            .values()
+            .map(|journal| journal.acked.len())
+            .sum()
+    }
+
+    fn note(&self, channel: &ChannelId, change: impl FnOnce(&mut Journal)) {
+        change(self.channels.lock().entry(channel.clone()).or_default());
+    }
+
+    async fn write(self: Arc<Self>, sdk: Sdk, channel: ChannelId) {
+        for key in 1..u64::MAX {
+            self.note(&channel, |journal| journal.sent += 1);
+            let body = Bytes::from(format!("{channel} {key}"));
+            let ack = loop {
+                match sdk
+                    .send_with_id(&self.group, &channel, ClientMessageId(key), body.clone())
+                    .await
+                {
+                    Ok(ack) => break ack,
+                    Err(error) => tracing::debug!("message {key} of {channel} is retried: {error}"),
+                }
+                sleep(PAUSE).await;
+            };
+            self.note(&channel, |journal| journal.acked.push((ack.seq.0, body)));
+            let channels = self.channels.lock().len();
+            sleep(PAUSE * channels as u32).await;
+            while self.is_paused.load(Ordering::Relaxed) {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Subscribes only once: no move may end a subscription.
+    async fn read(self: Arc<Self>, sdk: Sdk, channel: ChannelId) {
+        let mut entries = loop {
+            match sdk.subscribe(&self.group, &channel, From::Start).await {
+                Ok(entries) => break entries,
+                Err(_) => sleep(PAUSE).await,
+            }
+        };
+        while let Some(event) = entries.recv_event().await {
+            if let Event::Delivery(delivery) = event {
+                self.note(&channel, |journal| {
+                    journal.delivered.push((delivery.seq.0, delivery.entry().body))
+                });
+            }
+        }
+        tracing::debug!("the subscription of {channel} ends: {:?}", entries.ended());
+    }
+}
