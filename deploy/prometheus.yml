@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} is down"
-          description: "Check the process: systemctl status 'throng-*'. The cluster keeps serving while a majority of core nodes is up."
+          description: "Check the process: systemctl status 'throng-*'. A shard keeps serving while a majority of its replicas is up: see throng ctl status."
       - alert: ThrongNotReady
         expr: |-
           throng_core_ready == 0 or throng_gateway_ready == 0
