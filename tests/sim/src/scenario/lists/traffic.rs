@@ -297,7 +297,7 @@ impl World {
         let is_updated = device.style == Style::Personal
             && device
                 .wire
-                .last_news_at()
+                .last_news_at(channel)
                 .is_some_and(|at| self.now() < at + JUST_UPDATED);
         let begin_read = || {
             self.journal

@@ -10,7 +10,7 @@ use throng_protocol::message::Message;
 use throng_transport::link::BiStream;
 use throng_transport::{LinkClosed, ReadError, RecvHalf, SendHalf, WriteError};
 
-use super::layout::Style;
+use super::layout::{Channel, Style};
 use crate::carrier::Tap;
 use crate::net::{Network, Us};
 
@@ -60,11 +60,12 @@ impl Wire {
         }
     }
 
-    /// The time of the last `ListNews`.
-    pub fn last_news_at(&self) -> Option<Us> {
+    /// The time of the last `ListNews` with a channel's row. The updates of different shards arrive at different times.
+    pub fn last_news_at(&self, channel: Channel) -> Option<Us> {
         let record = self.record.lock();
+        let (group, id) = (channel.0.id(), channel.id());
         let mut updates = record.updates.iter();
-        let last = updates.rfind(|(_, message)| matches!(message, Message::ListNews(_)));
+        let last = updates.rfind(|(_, message)| matches!(message, Message::ListNews(news) if news.group == group && news.rows.iter().any(|row| row.channel == id)));
         last.map(|(at, _)| *at)
     }
 
