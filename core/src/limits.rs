@@ -322,6 +322,9 @@ pub const EDGES_KNOWN_MAX: usize = 4_096;
 /// are not reused.
 pub const BACKUP_CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a gathered backup may keep erasure jobs from finishing, in case the command hangs.
+pub const BACKUP_HOLD_MAX: Duration = Duration::from_secs(24 * 3_600);
+
 /// Pause before a shard's level is raised again, or the format of the folder: a short election.
 pub const RAISE_RETRY_PAUSE: Duration = Duration::from_millis(500);
 

@@ -26,7 +26,7 @@ use super::nodes;
 
 pub(super) use shards::await_shards;
 pub(super) use status::look;
-pub(super) use verify::{Counts, shard_list, whole_store};
+pub(super) use verify::{Counts, shard_list, warn_without_quorum, whole_store};
 
 /// The subcommands of `throng ctl`.
 #[derive(Debug, Clone, Subcommand)]

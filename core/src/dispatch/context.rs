@@ -32,6 +32,8 @@ pub(crate) struct Context {
     pub counter_pacing: tokio::sync::Mutex<()>,
     /// The requests in flight, which a graceful shutdown waits for.
     pub requests: TaskTracker,
+    /// The backups being gathered, which keep erasure jobs from finishing.
+    pub backups: TaskTracker,
 }
 
 impl Context {

@@ -108,6 +108,9 @@ async fn notices(ctx: &Context, after: u64) -> Result<ErasureReply, Refusal> {
 async fn log_released(ctx: &Context, shard: ShardId) -> Result<ErasureReply, Refusal> {
     let replica = ctx.cluster.replica(shard)?;
     replica.linearize().await?;
+    if !ctx.backups.is_empty() {
+        return Err(refused(Code::Unavailable, "a backup is being gathered"));
+    }
     match replica.handle().holds_log() {
         true => Err(refused(
             Code::Unavailable,

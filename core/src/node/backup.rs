@@ -6,11 +6,12 @@ use throng_raft_store::{NodeStore, rebuild};
 use throng_transport::cluster::{LaneReader, LaneWriteError, LaneWriter};
 use tokio::time::timeout;
 
-use crate::limits::BACKUP_CHUNK_TIMEOUT;
+use crate::dispatch::Context;
+use crate::limits::{BACKUP_CHUNK_TIMEOUT, BACKUP_HOLD_MAX};
 
 /// Answers the request of a shard backup lane.
 pub(crate) async fn serve_shard(
-    store: &NodeStore,
+    ctx: &Context,
     version: u16,
     mut writer: LaneWriter,
     mut reader: LaneReader,
@@ -18,8 +19,19 @@ pub(crate) async fn serve_shard(
     let Ok(Ok(Some(frame))) = timeout(BACKUP_CHUNK_TIMEOUT, reader.next()).await else {
         return Err("no request was received".to_owned());
     };
+    let store = ctx.cluster.shards.store();
     let sent = match cluster::decode_at(&frame, version).map_err(|error| error.to_string())? {
         ShardBackupRequest::Copy(shard) => serve(store, Some(shard), version, writer).await,
+        ShardBackupRequest::HoldErasures => {
+            let _hold = ctx.backups.token();
+            let sent = writer
+                .write_one(cluster::encode_at(&BackupEvent::Done, version))
+                .await;
+            if sent.is_ok() && timeout(BACKUP_HOLD_MAX, reader.next()).await.is_err() {
+                tracing::warn!("a backup has run for too long; erasures no longer wait for it");
+            }
+            sent
+        }
         ShardBackupRequest::Ends => {
             let ends = rebuild::log_ends(store).map_err(|error| error.to_string())?;
             let sent = writer.write_one(cluster::encode_at(&ends, version)).await;

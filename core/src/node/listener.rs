@@ -146,7 +146,7 @@ impl Listener {
                 served.map_err(|error| error.to_string())
             }
             (SHARD_BACKUP_LANE, PeerId::Admin) => {
-                backup::serve_shard(self.ctx.cluster.shards.store(), version, writer, reader).await
+                backup::serve_shard(&self.ctx, version, writer, reader).await
             }
             (kind, PeerId::Core(from)) if is_raft_lane(kind) => {
                 self.raft(from, version, kind, writer, reader).await

@@ -21,6 +21,8 @@ pub enum ShardBackupRequest {
     Ends,
     /// Answered by the [`BackupEvent`]s of a store that has only this shard.
     Copy(ShardId),
+    /// Answered by [`BackupEvent::Done`]. Until the tool closes the lane, no erasure job is removed while this node leads any shard.
+    HoldErasures,
 }
 
 /// The last entry of a replica's log. As in a Raft election, the greater one is more up to date.

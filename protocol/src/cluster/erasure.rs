@@ -60,7 +60,8 @@ pub enum ErasureRequest {
         /// The step, as core nodes encode commands.
         command: Bytes,
     },
-    /// Answered with `Step(None)` by the leader of a shard, unless it holds its log for a replica that is being refilled. Core nodes only.
+    /// Answered with `Step(None)` by the leader of a shard, unless it holds its log for a replica that is being refilled, or a
+    /// backup is being gathered. Core nodes only.
     LogReleased {
         /// The shard.
         shard: ShardId,

@@ -44,7 +44,11 @@ pub fn add(samples: &mut Samples) {
         },
     ];
     samples.answers(replies, |reply| Ok(Reply::Inventory(reply)));
-    samples.messages(vec![ShardBackupRequest::Ends, ShardBackupRequest::Copy(shard)]);
+    samples.messages(vec![
+        ShardBackupRequest::Ends,
+        ShardBackupRequest::Copy(shard),
+        ShardBackupRequest::HoldErasures,
+    ]);
     samples.messages(vec![LogEnd { term: 2, index: 20 }]);
 }
 

@@ -14,6 +14,7 @@ use throng_state::keys::{self, Counted};
 use throng_state::record::{MapRecord, PlacementRecord, Record as _};
 
 use crate::backup::inspect::{self, InspectError, LogEntry};
+use crate::backup::merge::had_quorum;
 use crate::lmdb::closed;
 use crate::lmdb::read_only::ReadOnlyStore;
 use crate::store::folder::{FORMAT_FILE, OpenError};
@@ -51,6 +52,12 @@ pub struct Contents {
     /// The shards of the cluster map of which it has no data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<ShardId>,
+    /// Whether it is a backup that was gathered from several nodes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub gathered: bool,
+    /// The shards that were gathered without a quorum, and so may lack acked writes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without_quorum: Vec<ShardId>,
 }
 
 /// A store is not whole, or cannot be looked at.
@@ -134,7 +141,11 @@ fn check_shards(reads: &dyn Reads) -> Result<Contents, VerifyError> {
         ..Holding::default()
     };
     let (mut map, mut placement) = (None, None);
+    let mut without_quorum = Vec::new();
     for shard in &shards {
+        if had_quorum(reads, *shard)? == Some(false) {
+            without_quorum.push(*shard);
+        }
         let without_payload = |entry: LogEntry| LogEntry {
             payload: Bytes::new(),
             ..entry
@@ -171,7 +182,12 @@ fn check_shards(reads: &dyn Reads) -> Result<Contents, VerifyError> {
             )));
         }
     }
-    Ok(Contents { holding, missing })
+    Ok(Contents {
+        holding,
+        missing,
+        gathered: had_quorum(reads, META_SHARD)?.is_some(),
+        without_quorum,
+    })
 }
 
 impl Holding {

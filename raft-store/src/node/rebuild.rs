@@ -347,6 +347,7 @@ fn reset_log(batch: &mut Batch, end: &End, member: Member, incarnation: Incarnat
         ..end.applied.clone()
     };
     batch.delete_range(Table::Log, keys::log(shard, 0), keys::log_end(shard));
+    batch.delete(Table::Meta, keys::meta(shard, Meta::Gathered));
     put_meta(batch, shard, Meta::Applied, &applied);
     put_meta(batch, shard, Meta::Purged, &at);
     put_meta(batch, shard, Meta::Committed, &at);

@@ -32,6 +32,8 @@ pub(crate) enum Meta {
     Lineages = 16,
     /// The same, written as a late change.
     LateLineages = 17,
+    /// Only in a gathered backup: one byte, 1 if the shard had a quorum. It must remain the highest tag, because it is appended.
+    Gathered = 255,
 }
 
 pub(crate) fn meta(shard: ShardId, which: Meta) -> Bytes {

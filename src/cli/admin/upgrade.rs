@@ -12,7 +12,7 @@ use throng_protocol::cluster::{
 };
 use throng_protocol::ids::{EdgeId, NodeId, ShardId};
 use throng_protocol::model::Level;
-use throng_transport::cluster::LaneReader;
+use throng_transport::cluster::{LaneReader, LaneWriter};
 
 use super::{ANSWER_TIMEOUT, Admin, PATIENCE, STATUS_TIMEOUT, Silence, surprise};
 use crate::cli::failure::Failure;
@@ -21,6 +21,8 @@ use crate::cli::failure::Failure;
 #[derive(Debug)]
 pub struct BackupLane {
     reader: LaneReader,
+    /// Dropping it ends a hold on erasures.
+    _writer: LaneWriter,
     /// The wire version of the connection.
     version: u16,
     place: String,
@@ -223,10 +225,10 @@ impl Admin {
                 .write_one(cluster::encode_at(&request, connection.version()))
                 .await;
             sent.map_err(|error| unreached(error.to_string()))?;
-            writer.finish();
         }
         Ok(BackupLane {
             reader,
+            _writer: writer,
             version: connection.version(),
             place,
         })

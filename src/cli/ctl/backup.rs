@@ -138,12 +138,6 @@ pub async fn run(args: BackupArgs) -> Result<Exit, Failure> {
         None => copy(&admin, scope, folder).await?,
         Some((place, object)) => copy_away(&admin, scope, place, &object).await?,
     };
-    if !copied.without_quorum.is_empty() {
-        tell::note(format_args!(
-            "warning: no quorum of {} was available: writes that only the other replicas have are not in the backup",
-            shard_list(&copied.without_quorum)
-        ));
-    }
     let is_complete = copied
         .holds
         .as_ref()
@@ -235,7 +229,7 @@ pub async fn look_at(folder: &Path) -> Result<Contents, Failure> {
     let copied = folder.to_owned();
     let looked = tokio::task::spawn_blocking(move || verify::apart(&copied)).await;
     let found = looked.map_err(|error| Failure::io("verifying the backup", folder, &error.into()))??;
-    found.holds.ok_or_else(|| {
+    found.holds.inspect(verify::warn_without_quorum).ok_or_else(|| {
         let next = "this node's store is corrupt: back up another node, and restart this one to rebuild it from its peers";
         let why = found.damage.unwrap_or_default();
         Failure::new(format!("the backup is corrupt: {why}"), folder.display().to_string(), next)

@@ -56,6 +56,8 @@ fn contents<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Contents
         let mut contents = Contents::default();
         contents.holding = Holding::deserialize(&value)?;
         contents.missing = Option::deserialize(&value["missing"])?.unwrap_or_default();
+        contents.gathered = value["gathered"] == true;
+        contents.without_quorum = Option::deserialize(&value["without_quorum"])?.unwrap_or_default();
         Ok(contents)
     };
     Option::deserialize(from)?
@@ -81,14 +83,24 @@ impl fmt::Display for Counts<'_> {
             f,
             "users {users}, groups {groups}, channels {channels}, messages and changes {entries}"
         )?;
-        match missing.is_empty() {
-            true => Ok(()),
-            false => write!(
+        if !missing.is_empty() {
+            write!(
                 f,
                 "; it lacks {}, so it is not a complete backup",
                 shard_list(missing)
-            ),
+            )?;
         }
+        Ok(())
+    }
+}
+
+/// Warns on stderr of the shards that were gathered without a quorum.
+pub fn warn_without_quorum(holds: &Contents) {
+    if !holds.without_quorum.is_empty() {
+        tell::note(format_args!(
+            "warning: no quorum of {} was available: writes that only the other replicas had are not in the backup",
+            shard_list(&holds.without_quorum)
+        ));
     }
 }
 
@@ -139,7 +151,9 @@ pub async fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
     let mut exit = Exit::Holds;
     for store in stores(folder)? {
         let found = apart(&store)?;
-        if found.holds.is_none() {
+        let holds = found.holds.as_ref().inspect(|holds| warn_without_quorum(holds));
+        // A node's store lacks shards by design.
+        if holds.is_none_or(|holds| holds.gathered && !holds.missing.is_empty()) {
             exit = Exit::Broken;
         }
         match args.json {

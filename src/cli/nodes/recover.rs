@@ -20,7 +20,7 @@ use super::data_folder::{self, Owner};
 use super::others::Others;
 use super::{NodeArgs, Ports, core_failure, own};
 use crate::cli::config::CoreFile;
-use crate::cli::ctl::{Counts, shard_list, whole_store};
+use crate::cli::ctl::{Counts, shard_list, warn_without_quorum, whole_store};
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::{tell, when};
 
@@ -117,8 +117,10 @@ pub async fn run(args: RecoverArgs) -> Result<Exit, Failure> {
     let others: BTreeMap<u64, String> = file.nodes.iter().map(|node| (node.id, node.address())).collect();
     let mut silent = silent_ones(&file, client.as_ref(), &others).await?;
     let merged = fill(&found, &args.fill_from)?;
+    let sources = std::iter::once(&found).chain(&args.fill_from);
+    let names: Vec<String> = sources.map(|dir| dir.display().to_string()).collect();
     let found = merged.as_ref().map_or(&*found, TempDir::path);
-    let (left, gaps) = tell_what_is_left(found, args.options(), &ports)?;
+    let (left, gaps) = tell_what_is_left(found, &names.join(" merged with "), args.options(), &ports)?;
     check_shards(&args, NodeId(file.id), &gaps)?;
     // A clone has another cluster id, so the original may keep running.
     if !args.new_cluster {
@@ -308,10 +310,12 @@ fn refuse_foreign(data: &Path) -> Result<(), Failure> {
 /// Prints the contents of a store, and which data may be missing. Refuses a clock that contradicts the store.
 fn tell_what_is_left(
     found: &Path,
+    name: &str,
     options: RecoverOptions,
     ports: &Ports,
 ) -> Result<(LeftOver, ShardGaps), Failure> {
     let holds = whole_store(found)?;
+    warn_without_quorum(&holds);
     let (left, gaps, clock) =
         preview_recovery(found, options).map_err(|error| core_failure(&error, ports))?;
     let nodes: Vec<String> = left
@@ -320,8 +324,7 @@ fn tell_what_is_left(
         .map(|node| format!("core-{}", node.id))
         .collect();
     tell::say(format!(
-        "{} has data of a cluster with the nodes {}: {}",
-        found.display(),
+        "{name} has data of a cluster with the nodes {}: {}",
         nodes.join(", "),
         Counts(&holds)
     ));

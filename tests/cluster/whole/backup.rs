@@ -227,7 +227,12 @@ fn proxy_variables_apply_only_after_the_opt_in() {
 }
 
 /// The exit code and output of a command. It inherits no proxy, endpoint or credentials.
-fn run_with_store(endpoint: &str, temporary: &Path, secret: &str, args: &[&str]) -> (Option<i32>, String) {
+pub fn run_with_store(
+    endpoint: &str,
+    temporary: &Path,
+    secret: &str,
+    args: &[&str],
+) -> (Option<i32>, String) {
     let mut command = Command::new(throng().path());
     command
         .env_clear()

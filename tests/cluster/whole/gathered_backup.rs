@@ -2,15 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use throng_client::{ChannelId, Code, Direction, GroupId, Seq};
 use throng_cluster::nodes::Nodes;
 use throng_cluster::process::Running;
+use throng_cluster::s3;
 use throng_cluster::sdk::connect;
 
+use crate::backup::run_with_store;
 use crate::{START, throng};
 
 /// The channels of a generated trace.
@@ -28,6 +34,14 @@ fn change_shards(args: &[String]) {
             output.status.code() == Some(2) && Instant::now() < deadline,
             "{output:?}"
         );
+    }
+}
+
+fn wait_until(event: &str, mut has_happened: impl FnMut() -> bool) {
+    let deadline = Instant::now() + START;
+    while !has_happened() {
+        assert!(Instant::now() < deadline, "timed out waiting for {event}");
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 
@@ -124,19 +138,84 @@ impl<'a> Cluster<'a> {
     fn start_replay(&self) -> Running {
         throng_cluster::trace::write(&self.dir.join("trace"), 4_000, 4).expect("a trace");
         let mut replay = self.spawn("replay @trace --cluster @cluster --rate 50 --observers 4 --kicks 80");
-        let deadline = Instant::now() + START;
-        while self.log(0).iter().all(|line| line["kind"] != "fence") {
-            assert!(Instant::now() < deadline && !replay.has_exited().expect("a status"));
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        wait_until("a kick", || {
+            assert!(!replay.has_exited().expect("a status"));
+            self.log(0).iter().any(|line| line["kind"] == "fence")
+        });
         replay
     }
 
+    /// The command that moves a replica of a shard to a node without one.
+    fn move_of(&self, shard: u64) -> Vec<String> {
+        let voters = self.voters(shard);
+        let (from, to) = (voters[0], free_node(&voters));
+        self.args(&format!(
+            "ctl shards move {shard} --from {from} --to {to} --cluster @cluster"
+        ))
+    }
+
+    /// Takes a backup, and calls `meanwhile` between the copies of shard 101 and of management. The command prints its progress there,
+    /// and blocks, because its stderr is full.
+    fn back_up_around(&self, meanwhile: impl FnOnce()) {
+        let (mut stderr, mut reader) = UnixStream::pair().expect("sockets");
+        stderr.set_nonblocking(true).expect("set");
+        while stderr.write(b" ").is_ok() {}
+        stderr.set_nonblocking(false).expect("set");
+        let args = self.args("ctl backup --cluster @cluster @backup");
+        let mut backup = Running::start(
+            Command::new(throng().path())
+                .args(args)
+                .stderr(OwnedFd::from(stderr)),
+        )
+        .expect("started");
+        let has_part = |prefix: &str| {
+            let parts = fs::read_dir(self.dir.join("backup/parts")).into_iter().flatten();
+            parts
+                .flatten()
+                .any(|part| part.file_name().to_string_lossy().starts_with(prefix))
+        };
+        wait_until("the copy of shard 101", || has_part("102-"));
+        meanwhile();
+        assert!(has_part("101-") && !has_part("1-"), "the backup was not held");
+        let mut text = String::new();
+        reader.set_read_timeout(Some(START)).expect("set");
+        reader.read_to_string(&mut text).expect("it ends");
+        assert!(backup.wait(START).expect("it ends").success(), "{}", text.trim());
+    }
+
+    /// Takes a backup to a mock S3 server, and fetches it into the directory `name`.
+    fn back_up_through_s3(&self, name: &str) {
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let bucket = tempfile::tempdir().expect("a directory");
+        let server = runtime
+            .block_on(s3::serve(bucket.path(), "copies"))
+            .expect("a server");
+        let run = |line: String| {
+            let args = self.args(&line);
+            let args: Vec<&str> = args.iter().map(String::as_str).collect();
+            let (code, text) = run_with_store(&format!("http://{server}"), self.dir, s3::SECRET, &args);
+            assert_eq!(code, Some(0), "{line}: {text}");
+        };
+        run(format!("ctl backup --cluster @cluster s3://copies/{name}"));
+        run(format!("ctl fetch s3://copies/{name} @{name}"));
+    }
+
+    /// The state of Zed's erasure.
+    fn erasure(&self) -> Value {
+        self.json("ctl api --cluster @cluster GET /v1/users/zed/erasure")["state"].clone()
+    }
+
+    fn has_message_of_zed(&self) -> bool {
+        self.ok("export --cluster @cluster --group town --channel porch")
+            .contains("\"zed\"")
+    }
+
     /// Replaces the cluster by core node 1, recovered from a backup.
-    fn restore(&mut self, flags: &str, expected: &str) {
+    fn restore(&mut self, flags: &str, expected: &[&str]) {
         self.kill(1..=5);
         fs::remove_dir_all(self.nodes.store(1)).expect("removed");
-        self.reports(&format!("{RECOVER} --id 1 {flags}"), 0, expected);
+        let text = self.run(&format!("{RECOVER} --id 1 {flags}"), 0).concat();
+        assert!(expected.iter().all(|part| text.contains(part)), "{text}");
         self.nodes.start_core(1).expect("it serves");
     }
 
@@ -149,31 +228,35 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Checks that only Ann reads the private channel.
+    /// Checks that only Ann reads the private channels, and how many messages the hall has.
     fn assert_access(&self, messages: usize) {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let (town, hall) = (
-            GroupId::new("town").expect("valid"),
-            ChannelId::new("hall").expect("valid"),
-        );
-        let read = ["ann", "bob", "eve"].map(|user| {
+        let town = GroupId::new("town").expect("valid");
+        let (hidden, kicked) = (Err(Some(Code::ChannelUnknown)), Err(Some(Code::NotMember)));
+        for (user, expected) in [
+            ("ann", [Ok(messages), Ok(0)]),
+            ("bob", [hidden; 2]),
+            ("cat", [hidden; 2]),
+            ("dan", [kicked; 2]),
+            ("eve", [kicked; 2]),
+        ] {
             runtime.block_on(async {
                 let client = connect(&throng(), &self.nodes.cluster(), user, 0)
                     .await
                     .expect("connected");
-                let page = client.history(&town, &hall, Seq(0), Direction::After, 9).await;
-                page.map(|page| page.entries.len()).map_err(|error| error.code)
-            })
-        });
-        assert_eq!(
-            read,
-            [
-                Ok(messages),
-                Err(Some(Code::ChannelUnknown)),
-                Err(Some(Code::NotMember))
-            ]
-        );
+                for (name, expected) in ["hall", "yard"].into_iter().zip(expected) {
+                    let channel = ChannelId::new(name).expect("valid");
+                    let page = client.history(&town, &channel, Seq(0), Direction::After, 9).await;
+                    let read = page.map(|page| page.entries.len()).map_err(|error| error.code);
+                    assert_eq!(read, expected, "{user} in {name}");
+                }
+            });
+        }
     }
+}
+
+fn free_node(taken: &[usize]) -> usize {
+    (1..=5).find(|id| !taken.contains(id)).expect("a free node")
 }
 
 const RECOVER: &str = "ctl recover --config @core.toml --others-are-lost";
@@ -184,8 +267,17 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     let mut cluster = Cluster::start(dir.path());
     // The only message shard so far is 101.
     cluster.api("PUT", r#"town {"creator":"ann"}"#);
-    cluster.api("PUT", "town/channels/hall");
-    cluster.api("POST", r#"town/members {"users":["bob","eve"]}"#);
+    for channel in ["hall", "yard", "porch"] {
+        cluster.api("PUT", &format!("town/channels/{channel}"));
+    }
+    cluster.api(
+        "POST",
+        r#"town/members {"users":["bob","cat","dan","eve","zed"]}"#,
+    );
+    cluster.api(
+        "POST",
+        r#"town/channels/porch/messages {"sender":"zed","text":"mine"}"#,
+    );
     cluster.api("POST", r#"town/channels/hall/messages {"text":"public"}"#);
     cluster.reports("ctl backup core-2 --cluster @cluster @older", 0, "gathered");
     change_shards(&cluster.args("ctl shards add --message 1 --cluster @cluster"));
@@ -193,47 +285,65 @@ fn a_backup_during_a_replay_and_a_move_restores_all_acked_writes_and_no_access()
     let mut replay = cluster.start_replay();
     cluster.api(
         "POST",
-        r#"town/channels/hall/access/members {"users":["ann","eve"]}"#,
+        r#"town/channels/hall/access/members {"users":["ann","cat","dan","eve"]}"#,
     );
     cluster.api("PUT", r#"town/channels/hall/access {"private":true}"#);
     cluster.api("DELETE", "town/members/eve");
     cluster.api("POST", r#"town/channels/hall/messages {"text":"private"}"#);
-    let (voters, acked) = (cluster.voters(101), cluster.messages());
-    let (from, to) = (
-        voters[0],
-        (1..=5).find(|id| !voters.contains(id)).expect("a free node"),
-    );
-    let command = cluster.args(&format!(
-        "ctl shards move 101 --from {from} --to {to} --cluster @cluster"
-    ));
+    let acked = cluster.messages();
+    assert!(cluster.has_message_of_zed());
+    cluster.back_up_around(|| change_during_backup(&cluster));
+    wait_until("the erasure", || cluster.erasure() == "done");
+
+    // This move races with the copy of its shard.
+    let (voters, command) = (cluster.voters(101), cluster.move_of(101));
     let moving = std::thread::spawn(move || change_shards(&command));
-    cluster.ok("ctl backup --cluster @cluster @backup");
+    cluster.back_up_through_s3("fetched");
     moving.join().expect("the move succeeds");
     assert!(!acked.is_empty() && !replay.has_exited().expect("a status"));
     replay.kill().expect("killed");
-    assert_eq!(
-        cluster.json("ctl verify --json @backup")["holds"]["missing"],
-        Value::Null
-    );
+    for backup in ["backup", "fetched"] {
+        let holds = &cluster.json(&format!("ctl verify --json @{backup}"))["holds"];
+        assert!(holds["gathered"] == true && holds["missing"].is_null(), "{holds}");
+    }
 
-    let other = (1..=5).find(|id| *id != to && !voters.contains(id));
-    back_up_without_shard_101(&mut cluster, other.expect("a fifth node"));
-    cluster.restore("--copy @backup", "single-node cluster");
+    let other = free_node(&[voters, cluster.voters(101)].concat());
+    back_up_without_shard_101(&mut cluster, other);
+    cluster.restore("--copy @backup", &["single-node cluster"]);
     let restored = cluster.messages();
     for (place, message) in &acked {
         assert_eq!(restored.get(place), Some(message), "{place:?}");
     }
     cluster.assert_access(2);
     assert_eq!(cluster.voters(101), [1]);
+    wait_until("the resumed erasure", || cluster.erasure() == "done");
+    assert!(!cluster.has_message_of_zed());
 
     // In the older backup the channel is public.
-    cluster.restore("--copy @partial --fill-from @older", "kicks, erasures");
+    cluster.restore(
+        "--copy @partial --fill-from @older",
+        &["kicks, erasures", "partial merged with"],
+    );
     cluster.assert_access(1);
     cluster.restore(
         "--copy @partial --allow-empty-shards",
-        "shard 101 will start empty",
+        &["shard 101 will start empty"],
     );
     cluster.assert_access(0);
+}
+
+/// An erasure, each kind of revocation, a move and a new shard.
+fn change_during_backup(cluster: &Cluster<'_>) {
+    cluster.ok("ctl api --cluster @cluster DELETE /v1/users/zed?messages=true");
+    wait_until("the scrub", || !cluster.has_message_of_zed());
+    cluster.api("DELETE", "town/members/dan");
+    cluster.api("DELETE", "town/channels/hall/access/members/cat");
+    cluster.api("POST", r#"town/channels/yard/access/members {"users":["ann"]}"#);
+    cluster.api("PUT", r#"town/channels/yard/access {"private":true}"#);
+    cluster.api("POST", r#"town/channels/hall/messages {"text":"later"}"#);
+    change_shards(&cluster.move_of(1));
+    change_shards(&cluster.args("ctl shards add --message 1 --cluster @cluster"));
+    assert_eq!(cluster.erasure(), "scrubbing");
 }
 
 /// Kills all replicas of a shard, and with them the quorum of the meta shard. The `other` node has no replica of it.
@@ -245,6 +355,7 @@ fn back_up_without_shard_101(cluster: &mut Cluster<'_>, other: usize) {
     let partial = cluster.json(&format!("{backup} --allow-missing --json"));
     assert_eq!(partial["holds"]["missing"], json!([101]));
     assert_eq!(partial["without_quorum"][0], 0);
+    cluster.reports("ctl verify @partial", 1, "no quorum of shard");
     cluster.kill(1..=5);
     cluster.reports(
         &format!("ctl verify @throng-data-by-hand/core-{other}"),

@@ -36,6 +36,11 @@ pub fn erasure(digest: NameDigest) -> Key {
     of_digest(ERASURE, digest).done()
 }
 
+/// The last erasures of all names, as a range.
+pub fn last_erasures() -> (Bytes, Bytes) {
+    (Parts::new(ERASURE).bytes(), Parts::new(ERASURE + 1).bytes())
+}
+
 /// An unfinished job.
 pub fn erasure_job(digest: NameDigest, number: UserNumber) -> Key {
     of_digest(ERASURE_JOB, digest).u64(number.0).done()

@@ -1,6 +1,7 @@
 //! Rolls back the erasures that a recovery cannot resume: the user is still in the directory, and the meta shard has no job.
 //!
-//! Their tombstones would block the name for ever, and hide the user from a repeated erasure.
+//! That happens if the meta shard is older than others. The tombstones would block the name for ever, and hide the user from a
+//! repeated erasure.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! A cluster of which one node is left, whose shards have lost different last commands.
 
 use throng_protocol::ids::{ChannelNumber, Epoch, NodeId, Seq, ShardId, UserNumber};
-use throng_protocol::model::AccessChange;
+use throng_protocol::model::{AccessChange, Retention};
 use throng_protocol::placement::{ClusterMap, META_SHARD, NodeInfo, Placement, Plane};
 use throng_state::command::{ClusterKey, MetaCommand};
 use throng_state::erasure::is_erased;
@@ -398,6 +398,22 @@ fn a_channel_is_private_if_the_newer_of_its_two_shards_has_it_so() {
         let key = keys::group(&app(), &group("g"));
         let group = GroupRecord::decode(&key, &recovered.management.records[&key]).expect("readable");
         assert_eq!(group.private, u32::from(is_private));
+    }
+}
+
+#[test]
+fn a_channel_has_the_retention_of_the_newer_of_its_two_shards() {
+    let [short, long] = [1_000, 9_000].map(|entries| Retention {
+        max_entries: Some(entries),
+        ..Retention::FOREVER
+    });
+    let older = Planes::new().after(&[set_retention("a", short)]);
+    let newer = older.after(&[set_retention("a", long)]);
+    assert_eq!(older.channel().retention, short);
+    for recovered in [older.recovered_with(&newer), newer.recovered_with(&older)] {
+        let channel = recovered.channel();
+        let log = recovered.log(channel.info.number).expect("a log");
+        assert_eq!([channel.retention, log.retention], [long; 2]);
     }
 }
 

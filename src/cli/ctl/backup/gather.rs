@@ -1,11 +1,19 @@
 //! Gathers one backup from several nodes: downloads each shard from its most advanced replica, and merges the parts.
+//!
+//! The shards are from different moments, so each is copied after the data that it governs:
+//!
+//! * Management follows the message shards, so it has every revocation that precedes a copied message. Recovery reapplies it.
+//! * Session shards follow the message shards, so a mention is in the sender's outbox or in the receiver's copy.
+//! * The meta shard is last, and erasure jobs are held meanwhile, so it has the job of every erasure that only some copies reflect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use futures_util::future::join_all;
 use throng_core::Merge;
+use throng_protocol::cluster::ShardBackupRequest;
 use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, Plane};
 
@@ -15,9 +23,6 @@ use crate::cli::admin::Admin;
 use crate::cli::ctl::verify::shard_list;
 use crate::cli::failure::Failure;
 use crate::cli::tell;
-
-/// Senders are copied before receivers, so an outbox record is either still in the sender's copy or already in the receiver's.
-const ORDER: [Plane; 4] = [Plane::Meta, Plane::Management, Plane::Message, Plane::Session];
 
 /// The directory within an unfinished backup that holds the downloaded shards.
 const PARTS: &str = "parts";
@@ -29,7 +34,10 @@ struct Gather<'a> {
     nodes: Vec<NodeId>,
     survey: Survey,
     parts: PathBuf,
+    /// The number of downloads so far, which names the next part.
+    downloads: usize,
     merge: Merge,
+    sources: BTreeMap<u32, String>,
 }
 
 /// Writes and verifies the backup.
@@ -64,21 +72,12 @@ pub(super) async fn run(
         nodes: survey.nodes(),
         survey,
         parts,
+        downloads: 0,
         merge: Merge::default(),
+        sources: BTreeMap::new(),
     };
-    let (mut sources, mut without_quorum) = (BTreeMap::new(), Vec::new());
-    for plane in ORDER {
-        // The copies so far may refer to later entries, and to shards that were added meanwhile.
-        gather.refresh().await?;
-        for shard in gather.survey.shards(plane) {
-            if plane != Plane::Meta && lost.contains(&shard) {
-                continue;
-            }
-            let source = gather.copy(shard).await?;
-            sources.insert(shard.0, format!("core-{}", source.node));
-            without_quorum.extend((!source.has_quorum).then_some(shard));
-        }
-    }
+    gather.copy_holding_erasures(&lost).await?;
+    let sources = std::mem::take(&mut gather.sources);
     let merge = std::mem::take(&mut gather.merge);
     let merged = tokio::task::spawn_blocking(move || merge.write(written)).await;
     let bytes = merged.map_err(io::Error::from).flatten().map_err(failed)?;
@@ -90,7 +89,7 @@ pub(super) async fn run(
     Ok(Copied {
         node: sources.get(&META_SHARD.0).cloned().unwrap_or_default(),
         sources,
-        without_quorum,
+        without_quorum: holds.without_quorum.clone(),
         folder: folder.to_owned(),
         bytes,
         level: holds.holding.level,
@@ -99,6 +98,66 @@ pub(super) async fn run(
 }
 
 impl Gather<'_> {
+    /// One hold on the leader of any shard is enough, so nodes may fail. Two copies of the meta shard show whether all holds were lost.
+    async fn copy_holding_erasures(&mut self, lost: &[ShardId]) -> Result<(), Failure> {
+        let (admin, parts) = (self.admin, self.parts.clone());
+        let failed = |error: io::Error| Failure::io("reading the meta shard", &parts, &error);
+        let hold = |node| async move {
+            let mut lane = admin.backup(node, Some(ShardBackupRequest::HoldErasures)).await?;
+            lane.next().await.map(|_| lane)
+        };
+        let _holds = join_all(self.nodes.iter().copied().map(hold)).await;
+        self.copy_plane(Plane::Meta, &[]).await?;
+        let scrubbed = self
+            .merge
+            .erasures_except(|job| !job.checkpoint.is_scrubbed())
+            .map_err(failed)?;
+        self.copy_planes(lost).await?;
+        let finished = self.merge.erasures_except(|_| true).map_err(failed)?;
+        match finished.is_subset(&scrubbed) {
+            true => Ok(()),
+            false => Err(Failure::new(
+                "an erasure finished while the backup was disconnected, and would be restored incompletely",
+                "the cluster",
+                "run the command again",
+            )),
+        }
+    }
+
+    /// Takes another round if message shards were added meanwhile. Their number is bounded.
+    async fn copy_planes(&mut self, lost: &[ShardId]) -> Result<(), Failure> {
+        let mut done = lost.to_vec();
+        loop {
+            done.extend(self.copy_plane(Plane::Message, &done).await?);
+            tell::note("copied the message shards; copying the management, session and meta shards");
+            self.copy_plane(Plane::Management, lost).await?;
+            self.copy_plane(Plane::Session, lost).await?;
+            self.copy_plane(Plane::Meta, &[]).await?;
+            self.refresh().await?;
+            if self
+                .survey
+                .shards(Plane::Message)
+                .iter()
+                .all(|shard| done.contains(shard))
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Copies the current state of a plane's shards, and returns them.
+    async fn copy_plane(&mut self, plane: Plane, except: &[ShardId]) -> Result<BTreeSet<ShardId>, Failure> {
+        self.refresh().await?;
+        let mut shards = self.survey.shards(plane);
+        shards.retain(|shard| !except.contains(shard));
+        for shard in &shards {
+            let source = self.copy(*shard).await?;
+            self.sources.insert(shard.0, format!("core-{}", source.node));
+            self.merge.mark_gathered(*shard, source.has_quorum);
+        }
+        Ok(shards)
+    }
+
     async fn refresh(&mut self) -> Result<(), Failure> {
         self.survey = Survey::take(self.admin, self.nodes.clone()).await;
         match self.survey.shards(Plane::Meta).is_empty() {
@@ -129,7 +188,8 @@ impl Gather<'_> {
     async fn copy_from(&mut self, node: NodeId, shard: ShardId, wanted: u64) -> Result<(), Failure> {
         // Without a leader the replica may never apply these entries. Its log has them, and a recovery applies it.
         await_applied(self.admin, node, &BTreeMap::from([(shard.0, wanted)])).await;
-        let part = self.parts.join(format!("{shard}-{node}"));
+        self.downloads += 1;
+        let part = self.parts.join(format!("{shard}-{}", self.downloads));
         download(self.admin, node, Some(shard), &part).await?;
         let added = self.merge.add(&part);
         added.map_err(|error| Failure::io("reading a downloaded shard", &part, &error))?;
