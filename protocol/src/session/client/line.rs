@@ -1,10 +1,25 @@
 //! Ordering keys: which commands execute in call order, across retries and edges.
 
+use std::ops::Range;
+
 use super::operations::{Operations, Task};
 use super::{ClientMachine, Key, OpId};
 use crate::cluster::KeepChange;
-use crate::ids::{ChannelId, GroupId, UserId};
+use crate::ids::{ChannelId, Epoch, GroupId, UserId};
 use crate::message::{self, Change, CreateGroup, Join, Leave, MarkRead, Request, Send};
+
+/// The most channels whose marks as unread are remembered. A caller learns the new generation from the result or from its list, so
+/// only the latest marks matter.
+const OWN_MARKS_MAX: usize = 64;
+
+/// The generations of a channel's read position that this client has ended itself, by consecutive marks as unread.
+#[derive(Debug)]
+pub(super) struct OwnMarks {
+    key: Key,
+    /// A channel that is created again counts its generations from 0.
+    epoch: Epoch,
+    ended: Range<u32>,
+}
 
 /// What keeps an order of its own.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,19 +108,49 @@ impl Operations {
         }
     }
 
+    /// Moves a new call into the generation that this client's own marks have begun: only another device makes a call stale.
+    pub(super) fn follow_own_marks(&self, task: &mut Task) {
+        if let Task::Ask(Request::MarkRead(mark)) = task
+            && let Some(own) = self
+                .own_marks
+                .iter()
+                .find(|own| own.key.0 == mark.group && own.key.1 == mark.channel)
+            && own.epoch == mark.read.position.epoch
+            && own.ended.contains(&mark.read.generation)
+        {
+            mark.read.generation = own.ended.end;
+        }
+    }
+
+    fn remember_mark(&mut self, key: Key, epoch: Epoch, mut ended: Range<u32>) {
+        let index = self.own_marks.iter().position(|own| own.key == key);
+        if let Some(earlier) = index.and_then(|index| self.own_marks.remove(index))
+            && (earlier.epoch, earlier.ended.end) == (epoch, ended.start)
+        {
+            ended.start = earlier.ended.start;
+        }
+        self.own_marks.push_front(OwnMarks { key, epoch, ended });
+        self.own_marks.truncate(OWN_MARKS_MAX);
+    }
+
     /// A mark as unread has begun the next generation. The calls queued behind it could not know that generation, and the
     /// cluster would ignore them as stale although they are the later ones.
     pub(super) fn pass_generation_on(&mut self, op: OpId, answer: &message::ReadUpTo) {
         let Some(Task::Ask(Request::MarkRead(mark))) = self.task(op) else {
             return;
         };
-        let (before, holds) = (mark.read.generation, answer.read);
+        let holds = answer.read;
+        let before = match mark.read.is_always_current() {
+            true => holds.generation.saturating_sub(1),
+            false => mark.read.generation,
+        };
         if !mark.back || holds.position != mark.read.position || holds.generation != before.saturating_add(1)
         {
             return;
         }
-        let line = Line::Unread((mark.group.clone(), mark.channel.clone()));
-        for queued in self.lines.get(&line).cloned().unwrap_or_default() {
+        let key = (mark.group.clone(), mark.channel.clone());
+        self.remember_mark(key.clone(), holds.position.epoch, before..holds.generation);
+        for queued in self.lines.get(&Line::Unread(key)).cloned().unwrap_or_default() {
             if let Some(Task::Ask(Request::MarkRead(next))) = self.task_mut(queued)
                 && next.read.generation == before
             {

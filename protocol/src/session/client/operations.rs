@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::line::Line;
+use super::line::{Line, OwnMarks};
 use super::rate_limits::Refusal;
 use super::{
     Answer, ClientEvent, ClientMachine, CommandError, Draft, Key, OpId, Purpose, RequestError,
@@ -80,6 +80,8 @@ pub(super) struct Operations {
     all: BTreeMap<OpId, Operation>,
     ready: BTreeSet<OpId>,
     pub(super) lines: BTreeMap<Line, VecDeque<OpId>>,
+    /// The latest first.
+    pub(super) own_marks: VecDeque<OwnMarks>,
     /// Those that were refused for the moment and are tried again.
     refused: BTreeSet<OpId>,
 }
@@ -226,7 +228,7 @@ impl ClientMachine {
         self.in_flight.len()
     }
 
-    pub(super) fn command(&mut self, now_ms: u64, task: Task) -> Result<OpId, CommandError> {
+    pub(super) fn command(&mut self, now_ms: u64, mut task: Task) -> Result<OpId, CommandError> {
         if !self.has_room() {
             return Err(CommandError::QueueFull(self.config.operations_max));
         }
@@ -238,6 +240,7 @@ impl ClientMachine {
             _ => self.config.request_deadline_ms,
         };
         let deadline_ms = now_ms.saturating_add(patience_ms);
+        self.operations.follow_own_marks(&mut task);
         let lines = self.operations.lines_for(&task);
         for line in &lines {
             self.operations

@@ -178,6 +178,26 @@ fn read_positions_behind_a_mark_as_unread_take_the_generation_that_it_begins() {
 }
 
 #[test]
+fn a_call_follows_the_clients_own_mark_that_was_answered_before_it() {
+    let mut machine = machine();
+    open(&mut machine, 0);
+    // Each: the call, whether it marks as unread, the generation on the wire, and the response.
+    for (call, back, generation, holds) in [
+        (read(0, 5), true, 0, read(1, 5)),
+        (read(0, 3), true, 1, read(2, 3)),
+        (read(0, 7), false, 2, read(2, 7)),
+        // Another device has begun generation 3, and its mark still wins.
+        (read(0, 1), true, 2, read(3, 4)),
+        (read(0, 9), false, 2, read(3, 4)),
+        (read(3, 2), true, 3, read(4, 2)),
+        (read(2, 9), false, 2, read(4, 2)),
+    ] {
+        mark(&mut machine, call, back);
+        assert_eq!(answer_mark(&mut machine, holds).generation, generation);
+    }
+}
+
+#[test]
 fn a_mark_as_unread_does_not_overtake_a_position_that_is_always_current() {
     let mut machine = machine();
     open(&mut machine, 0);
