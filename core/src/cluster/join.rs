@@ -89,28 +89,19 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
                     Ok(_) => {}
                     Err(reason) => wait(replica, reason).await,
                 },
-                Ok(_) if !cluster.identity.adopt(source) => {}
-                Ok((life, _)) => {
-                    tracing::warn!(
-                        shard = %replica.shard(),
-                        life,
-                        "this node's store was emptied: restoring the shard from its peers"
-                    );
-                    return Member { node: me, life };
-                }
-                Err(reason) => {
-                    // Who leads may have come after this configuration was written.
-                    let map = learn_nodes(cluster, &others.hold).await;
-                    let voters = cluster.peers.target(replica.shard()).voters;
-                    let reason = match map
-                        .as_ref()
-                        .is_some_and(|map| map.has(me) && voters.len() < map.nodes.len())
-                    {
-                        true => others.lost_in_shard(me, &voters, &reason),
-                        false => others.lost(me, map.as_ref(), &reason),
-                    };
-                    wait(replica, reason).await;
-                }
+                Ok((life, _)) => match may_rejoin(cluster, replica, &others.hold).await {
+                    Ok(()) if cluster.identity.adopt(source) => {
+                        tracing::warn!(
+                            shard = %replica.shard(),
+                            life,
+                            "this node's store was emptied: restoring the shard from its peers"
+                        );
+                        return Member { node: me, life };
+                    }
+                    Ok(()) => {}
+                    Err(reason) => wait(replica, reason).await,
+                },
+                Err(reason) => wait(replica, not_admitted(cluster, replica, &others, &reason).await).await,
             }
         } else if others.unreachable.is_empty()
             && others.has_no_peers()
@@ -128,8 +119,42 @@ async fn resolve_member(cluster: &Cluster, replica: &Replica) -> Member {
     }
 }
 
+/// Checks that an emptied replica may replace its predecessor. The meta replica decides for the whole node, and rejoins first.
+async fn may_rejoin(cluster: &Cluster, replica: &Replica, holders: &[NodeId]) -> Result<(), String> {
+    match replica.shard() == META_SHARD {
+        true => membership::check_rejoin(cluster, holders).await,
+        false => meta_wait_reason(cluster).map_or(Ok(()), Err),
+    }
+}
+
+/// The wait reason of this node's meta replica, while that has no member id.
+fn meta_wait_reason(cluster: &Cluster) -> Option<String> {
+    let meta = cluster
+        .shards
+        .get(META_SHARD)
+        .filter(|meta| meta.handle().member().is_none())?;
+    let reason = meta.handle().wait_reason();
+    Some(reason.unwrap_or_else(|| "this node rejoins the meta shard first".to_owned()))
+}
+
+/// The wait reason after the peers with data have refused a join request.
+async fn not_admitted(cluster: &Cluster, replica: &Replica, others: &PeerStates, refusal: &str) -> String {
+    // The leader may be a node that was added after this configuration was written.
+    let map = learn_nodes(cluster, &others.hold).await;
+    let (me, voters) = (cluster.id(), cluster.peers.target(replica.shard()).voters);
+    match map
+        .as_ref()
+        .is_some_and(|map| map.has(me) && voters.len() < map.nodes.len())
+    {
+        true => meta_wait_reason(cluster)
+            .filter(|_| replica.shard() != META_SHARD)
+            .unwrap_or_else(|| others.lost_in_shard(me, &voters, refusal)),
+        false => others.lost(me, map.as_ref(), refusal),
+    }
+}
+
 /// Fetches the map from peers that have it, and adopts its nodes.
-async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap> {
+pub(super) async fn learn_nodes(cluster: &Cluster, others: &[NodeId]) -> Option<ClusterMap> {
     let request = Request::Meta(MetaRequest::Map);
     for node in others {
         let time_limit = cluster.peers.timeout_for(*node, CALL_ATTEMPT_TIMEOUT);
@@ -263,14 +288,15 @@ impl PeerStates {
         }
     }
 
-    /// Like [`Self::lost`], for a shard on a subset of the nodes. Emptied nodes rejoin their other shards, which outdates their old disks.
+    /// Like [`Self::lost`], for a shard on a subset of the nodes.
     fn lost_in_shard(&self, me: NodeId, voters: &BTreeSet<NodeId>, reason: &str) -> String {
         let empty = voters
             .iter()
             .filter(|node| **node == me || self.new.contains(node));
         let advice = match empty.count() * 2 > voters.len() {
             true => {
-                ". If a majority of its replicas has lost its data, run `throng ctl backup` and recover from that (docs/operate/backup.md)"
+                ". If a majority of its replicas has lost its data, put the lost data directories back, or run `throng ctl backup` \
+                 and recover from that (docs/operate/backup.md)"
             }
             false => "",
         };

@@ -10,6 +10,7 @@ mod local;
 mod plan;
 mod reconcile;
 mod regain;
+mod rejoin;
 mod shard_plan;
 mod shards;
 
@@ -40,6 +41,7 @@ pub(crate) use leader_call::{may_delete, may_form, next_generation};
 pub(crate) use local::LocalNode;
 pub(crate) use reconcile::{follow, watch};
 pub(crate) use regain::regain_votes;
+pub(crate) use rejoin::check_rejoin;
 pub(crate) use shards::complete_changes;
 
 use plan::{Candidate, Survey};

@@ -28,7 +28,7 @@ impl TestCluster {
     }
 
     /// Starts a node on an empty disk; the old data is kept aside.
-    async fn empty(&mut self, place: usize) {
+    pub async fn empty(&mut self, place: usize) {
         let aside = self.configs[place].data.join("aside");
         let _ = std::fs::remove_dir_all(&aside);
         std::fs::rename(self.closed_store(place).await, aside).unwrap();
@@ -36,7 +36,7 @@ impl TestCluster {
     }
 
     /// Starts a node on the data that was kept aside.
-    async fn give_back(&mut self, place: usize) {
+    pub async fn give_back(&mut self, place: usize) {
         std::fs::remove_dir_all(self.closed_store(place).await).unwrap();
         std::fs::rename(self.configs[place].data.join("aside"), self.store(place)).unwrap();
         self.start_node(place).await;
@@ -100,7 +100,7 @@ impl Writer {
     }
 }
 
-fn says(node: &CoreNode, part: &str) -> bool {
+pub fn says(node: &CoreNode, part: &str) -> bool {
     node.unready().iter().any(|line| line.contains(part))
 }
 

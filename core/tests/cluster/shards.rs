@@ -7,7 +7,7 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::META_SHARD;
 use throng_raft_store::{NodeStore, StoreOptions};
 
-use crate::emptied::Writer;
+use crate::emptied::{Writer, says};
 use crate::support::{TestCluster, until, until_async};
 
 impl TestCluster {
@@ -99,6 +99,16 @@ async fn a_leading_replica_moves_away_and_back_and_a_learner_gets_a_meta_vote() 
     writer.write(10).await;
     let shard = writer.hall.shard;
     let (inside, outside) = sides(&cluster.until_placed().await, shard);
+    for (from, to, flag) in [
+        (outside[0], outside[0], "--from"),
+        (NodeId(9), outside[0], "--from"),
+        (inside[0], inside[1], "--to"),
+        (inside[0], NodeId(9), "--to"),
+    ] {
+        let change = Some(ShardsChange::Move { shard, from, to });
+        let hindrance = cluster.ask_shards(change, false).await.unwrap_err();
+        assert!(hindrance.what.starts_with(flag), "{hindrance:?}");
+    }
     for (from, to) in [(inside[0], outside[0]), (outside[0], inside[0])] {
         let moved = cluster.change_shards(ShardsChange::Move { shard, from, to });
         tokio::join!(moved, writer.write(50));
@@ -202,4 +212,82 @@ async fn refused_changes_and_dry_runs_leave_the_map_alone() {
     assert_eq!(plan.placement.replicas, Some(3));
     let after = cluster.until_placed().await;
     assert_eq!((after.map, after.placement), (before.map, before.placement));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn two_emptied_replicas_rejoin_nothing_until_a_data_directory_is_back() {
+    let mut cluster = TestCluster::placed(4).await;
+    let mut writer = Writer::new(&cluster).await;
+    let (shard, report) = (writer.hall.shard, cluster.until_placed().await);
+    // One of the two is a learner of the meta shard, which therefore keeps its quorum and could admit both.
+    let (learner, mut inside) = (sides(&report, META_SHARD).1[0], sides(&report, shard).0);
+    inside.retain(|node| *node != learner);
+    if let Some(&from) = inside.get(2) {
+        cluster
+            .change_shards(ShardsChange::Move {
+                shard,
+                from,
+                to: learner,
+            })
+            .await;
+    }
+    writer.write(5).await;
+    let emptied = [inside[0], learner].map(place_of);
+    for place in emptied {
+        cluster.kill(place).await;
+    }
+    // The first finds the second unreachable, and the second finds the first empty.
+    for place in emptied {
+        cluster.empty(place).await;
+        until("the node holds back", || {
+            says(cluster.node(place), "rejoins no shard")
+        })
+        .await;
+    }
+    for place in emptied {
+        let shards = cluster.node(place).status().shards;
+        assert!(shards.iter().all(|status| status.last_log == 0), "{shards:?}");
+    }
+    cluster.kill(emptied[0]).await;
+    cluster.give_back(emptied[0]).await;
+    cluster.ready().await;
+    writer.know_all(&cluster);
+    writer.write(5).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_replacement_by_a_node_that_dies_is_cancelled_and_the_old_node_stays() {
+    let mut cluster = TestCluster::placed(4).await;
+    let old = sides(&cluster.until_placed().await, META_SHARD).1[0];
+    cluster.prepare_another();
+    cluster.start_node(4).await;
+    for status in cluster.node(4).status().shards {
+        if status.shard != META_SHARD {
+            cluster.node(4).stop_replica(status.shard).await.unwrap();
+        }
+    }
+    let new = cluster.new_node(4);
+    let replace = NodesChange::Replace { old, new };
+    until_async("the replacement is accepted", async || {
+        cluster.change(replace.clone(), false).await.is_ok()
+    })
+    .await;
+    until("the old node is leaving", || {
+        says(cluster.node(place_of(old)), "keep it running")
+    })
+    .await;
+    cluster.kill(4).await;
+    until_async("the cancellation is accepted", async || {
+        cluster
+            .change(NodesChange::Remove(NodeId(5)), false)
+            .await
+            .is_ok()
+    })
+    .await;
+    let map = cluster.until_placed().await.map;
+    assert!(map.has(old) && !map.has(NodeId(5)), "{map:?}");
+    cluster.ready().await;
+    Writer::new(&cluster).await.write(3).await;
+    // The old node, a learner, follows the meta shard again.
+    cluster.settled(META_SHARD).await;
 }

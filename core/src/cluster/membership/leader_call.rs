@@ -109,3 +109,10 @@ pub(crate) async fn may_delete(cluster: &Cluster, shard: ShardId) -> bool {
             Ok(NodesReply::Allowed(true))
         )
 }
+
+/// Whether a quorum follows a shard's leader. The leader confirms that before either answer to `MayDelete`, which changes nothing.
+pub(super) async fn has_quorum(cluster: &Cluster, shard: ShardId, fallback: Option<NodeId>) -> bool {
+    let node = cluster.id();
+    let answer = call(cluster, shard, fallback, NodesRequest::MayDelete { shard, node }).await;
+    !matches!(answer, Err(Unanswered::Failed))
+}

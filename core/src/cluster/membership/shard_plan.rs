@@ -147,18 +147,30 @@ impl Survey {
 
     fn move_replica(&self, plan: &mut ShardsReport, shard: ShardId, from: NodeId, to: NodeId) -> Checked {
         self.placement.replicas.ok_or_else(not_balanced)?;
-        if let Some(node) = [from, to].into_iter().find(|node| !self.map.has(*node)) {
-            return Err(self.unknown(node));
+        for (flag, node) in [("--from", from), ("--to", to)] {
+            if !self.map.has(node) {
+                let unknown = self.unknown(node);
+                return Err(hindrance(format!("{flag}: {}", unknown.what), unknown.next));
+            }
         }
         let info = plan.map.shards.iter_mut().find(|info| info.id == shard);
         let voters = &mut info.ok_or_else(|| unknown_shard("shard", shard))?.voters;
         match (voters.iter().position(|node| *node == from), voters.contains(&to)) {
             (Some(index), false) => voters[index] = to,
             (None, true) => return Ok(()),
-            _ => {
+            (None, false) => {
                 return Err(hindrance(
-                    format!("shard {shard} is on {}", named(voters)),
-                    "move it from one of these nodes to a node that is not among them",
+                    format!(
+                        "--from: shard {shard} is not on core-{from}, but on {}",
+                        named(voters)
+                    ),
+                    "move it from one of these nodes",
+                ));
+            }
+            (Some(_), true) => {
+                return Err(hindrance(
+                    format!("--to: shard {shard} is already on core-{to}"),
+                    format!("move it to a node other than {}", named(voters)),
                 ));
             }
         }

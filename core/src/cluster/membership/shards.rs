@@ -166,3 +166,30 @@ fn progress(seen: &Survey, waiting: &mut BTreeMap<ShardId, Instant>, awaits_lead
     plan.map.shards.sort_by_key(|shard| shard.id);
     plan
 }
+
+#[cfg(test)]
+mod tests {
+    use throng_protocol::placement::{ClusterMap, NodeInfo, Placement};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_shard_whose_founder_is_dead_is_abandoned_and_keeps_its_id() {
+        let (id, address, shard) = (NodeId(1), String::new(), ShardId(102));
+        let mut seen = Survey {
+            map: ClusterMap::initial(vec![NodeInfo { id, address }], (1, 1, 1), 1),
+            placement: Placement::default(),
+            nodes: BTreeMap::from([(id, None)]),
+            leaving: Vec::new(),
+            past: None,
+        };
+        seen.placement.forming.insert(shard, vec![id]);
+        seen.placement.last_added = Some(shard);
+        let mut waiting = BTreeMap::new();
+        assert_eq!(progress(&seen, &mut waiting, true).placement, seen.placement);
+        tokio::time::advance(FORMING_TIMEOUT).await;
+        let plan = progress(&seen, &mut waiting, true);
+        assert!(!plan.placement.is_changing() && plan.map.shard(shard).is_none());
+        assert_eq!(plan.placement.last_added, Some(shard));
+    }
+}
