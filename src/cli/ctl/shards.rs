@@ -140,7 +140,7 @@ pub(in crate::cli) async fn await_shards(
             tell::note(format_args!("waiting for {}", names::shards(&pending)));
             (reported, since) = (pending, Instant::now());
         } else if since.elapsed() > STALLED_AFTER {
-            let advice = stall_advice(admin).await;
+            let advice = stall_advice(admin, change).await;
             if advice != advised {
                 tell::note(&advice);
             }
@@ -217,7 +217,7 @@ fn pending(change: &ShardsChange, report: &ShardsReport) -> Vec<ShardId> {
     }
 }
 
-async fn stall_advice(admin: &Admin) -> String {
+async fn stall_advice(admin: &Admin, change: &ShardsChange) -> String {
     let nodes = admin
         .core_nodes()
         .await
@@ -232,9 +232,12 @@ async fn stall_advice(admin: &Admin) -> String {
         return "`throng ctl node list` shows snapshot transfers, and `throng ctl status` failed replicas"
             .to_owned();
     }
+    let alternative = match change {
+        ShardsChange::Add { .. } => "or wait until the new shards on it are abandoned",
+        _ => "choose another with `throng ctl shards move`, or run `throng ctl node replace`",
+    };
     format!(
-        "no answer from {}. If the change waits for such a node, start it, choose another with `throng ctl shards move`, or run \
-         `throng ctl node replace`",
+        "no answer from {}. If the change waits for such a node, start it, {alternative}",
         names::nodes(&silent)
     )
 }

@@ -318,7 +318,7 @@ fn releases(seen: &Seen, level: Option<u16>) -> Option<String> {
     let release = format!("throng {version} (wire {wire}){level}");
     Some(match is_complete {
         true => format!("all run {release}"),
-        false => format!("some nodes run {release}; for the others, see `throng ctl upgrade`"),
+        false => format!("all nodes whose metrics are reachable run {release}"),
     })
 }
 
@@ -382,7 +382,7 @@ mod tests {
         );
         assert_eq!(
             with_core(About::default()),
-            "some nodes run throng 0.1.0 (wire 11), at level 3; for the others, see `throng ctl upgrade`"
+            "all nodes whose metrics are reachable run throng 0.1.0 (wire 11), at level 3"
         );
     }
 }

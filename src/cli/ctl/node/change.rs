@@ -262,16 +262,36 @@ async fn follow(admin: &Admin, mut seen: ClusterNodes, joins: Option<u64>) -> Re
         }
         sleep(PAUSE).await;
         seen = admin.core_nodes().await?;
+        check_not_cancelled(&seen, joins)?;
     }
     Ok(seen)
+}
+
+/// Fails if another command has taken the joining node out of the map.
+fn check_not_cancelled(seen: &ClusterNodes, joins: Option<u64>) -> Result<(), Failure> {
+    let is_member = |id| {
+        seen.nodes
+            .iter()
+            .any(|node| node.node.0 == id && node.address.is_some())
+    };
+    match joins {
+        Some(node) if !is_member(node) => Err(Failure {
+            exit: Exit::Broken,
+            ..Failure::new(
+                "another command has cancelled this change, and the node is not a member",
+                format!("core-{node}"),
+                "check `throng ctl node list`",
+            )
+        }),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_shard_without_a_leader_does_not_make_a_member_look_like_a_joining_node() {
+    fn one_node() -> ClusterNodes {
         let leader = NodeStanding {
             node: NodeId(1),
             address: Some("127.0.0.1:7101".to_owned()),
@@ -280,12 +300,24 @@ mod tests {
             votes: 14,
             leads: 14,
         };
-        let seen = ClusterNodes {
+        ClusterNodes {
             version: 2,
             shards: 15,
             nodes: vec![leader],
             placed: None,
-        };
+        }
+    }
+
+    #[test]
+    fn a_change_fails_once_its_joining_node_has_left_the_map() {
+        assert!(check_not_cancelled(&one_node(), None).is_ok());
+        assert!(check_not_cancelled(&one_node(), Some(1)).is_ok());
+        assert!(check_not_cancelled(&one_node(), Some(2)).is_err());
+    }
+
+    #[test]
+    fn a_shard_without_a_leader_does_not_make_a_member_look_like_a_joining_node() {
+        let seen = one_node();
         assert!(!lacks_vote(14, &seen));
         assert!(lacks_vote(13, &seen));
     }
