@@ -16,7 +16,7 @@ const NODES: u64 = 8;
 /// The message shard that is added, and then lost.
 const ADDED: u64 = 101 + NODES;
 
-struct Cluster<'a>(&'a Path);
+pub struct Cluster<'a>(pub &'a Path);
 
 impl Cluster<'_> {
     fn run(&self, command: &str) -> Output {
@@ -52,6 +52,32 @@ impl Cluster<'_> {
         let output = self.until(command, |output| output.status.code() != Some(2));
         assert!(output.status.success(), "{command}: {output:?}");
         output
+    }
+
+    /// Adds a message shard and closes the others. Returns its id.
+    pub fn add_only_open_shard(&self) -> u64 {
+        let report = parse(&self.change("shards add --message 1 --json"));
+        let message = shards(&report).iter().filter(|shard| shard["plane"] == "message");
+        let added = message
+            .filter_map(|shard| shard["shard"].as_u64())
+            .max()
+            .expect("a shard");
+        for shard in 101..added {
+            self.change(&format!("shards close {shard}"));
+        }
+        // A channel is placed by the map of the group's leader, which may lag.
+        self.until("status --json", |output| {
+            let status = parse(output);
+            let meta: Vec<&Value> = shards(&status)
+                .iter()
+                .filter(|replica| replica["shard"] == 0)
+                .collect();
+            output.status.success()
+                && meta
+                    .windows(2)
+                    .all(|pair| pair[0]["applied"] == pair[1]["applied"])
+        });
+        added
     }
 
     /// The placement, once every shard has a leader.
@@ -153,27 +179,12 @@ fn check_balanced(cluster: &Cluster<'_>) {
 fn add_shard_with_a_channel(cluster: &Cluster<'_>) {
     cluster.text(r#"api PUT /v1/groups/town {"creator":"ann"}"#, 0);
     cluster.text("api PUT /v1/groups/town/channels/kept", 0);
-    cluster.change("shards add --message 1");
-    for shard in 101..ADDED {
-        cluster.change(&format!("shards close {shard}"));
-    }
+    assert_eq!(cluster.add_only_open_shard(), ADDED);
     assert!(
         cluster
             .text(&format!("shards close {ADDED}"), 2)
             .contains("last open")
     );
-    // The channel is placed by the map of the group's leader, which may lag.
-    cluster.until("status --json", |output| {
-        let status = parse(output);
-        let meta: Vec<&Value> = shards(&status)
-            .iter()
-            .filter(|replica| replica["shard"] == 0)
-            .collect();
-        output.status.success()
-            && meta
-                .windows(2)
-                .all(|pair| pair[0]["applied"] == pair[1]["applied"])
-    });
     cluster.text("api PUT /v1/groups/town/channels/lost", 0);
     cluster.text(&send("lost"), 0);
     let opened = parse(&cluster.change("shards open 101 --json"));

@@ -17,6 +17,7 @@ use throng_protocol::message::MarkAllRead;
 use tokio::time::timeout;
 
 use crate::back_end::BackEnd;
+use crate::shards::Cluster;
 use crate::{throng, up};
 
 /// How long a list may take to converge on a busy machine.
@@ -469,4 +470,28 @@ async fn after_random_changes_live_and_stored_lists_equal_a_fresh_one() {
         town.converges().await;
         town.catches_up(&town.phone, stored).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_version_from_before_an_added_shard_gets_its_channels_and_marks_none_of_them_read() {
+    let mut town = Town::start().await;
+    let old = town.fresh().await;
+    let added = Cluster(town.folder.path()).add_only_open_shard();
+    town.create("annex").await;
+    town.send("annex", "one").await;
+    town.converges().await;
+    let version = ListVersion::decode(town.fresh().await.version()).expect("a version");
+    assert!(
+        version.shards.keys().any(|shard| u64::from(shard.0) == added),
+        "{version:?}"
+    );
+    town.catches_up(&town.phone, old.clone()).await;
+
+    town.phone.mark_all_read(&old).await.expect("read");
+    town.send("annex", "two").await;
+    let unread = |list: &ChannelList, name| list.get(&self::town(), &channel(name)).map(|row| row.unread);
+    town.until(|list| unread(list, "hall") == Some(0) && unread(list, "annex") == Some(2))
+        .await;
+    town.converges().await;
+    town.catches_up(&town.phone, old).await;
 }
