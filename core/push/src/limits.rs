@@ -97,6 +97,10 @@ pub const RETRY_AFTER_MS_MAX: u64 = 10 * 60 * 1_000;
 /// The longest delay after a failed read. Elections are short.
 pub const READ_BACKOFF_MS_MAX: u64 = 4_000;
 
+/// Rounds continue without a message shard whose polls have failed for this long. Its messages then wait for a later round, so this
+/// outlasts elections.
+pub const SHARD_OUTAGE_MS: u64 = 10_000;
+
 /// The interval of polls, of saves, and of reading the policies.
 pub const TICK: Duration = Duration::from_secs(1);
 

@@ -26,7 +26,7 @@ pub(crate) use self::quota::day_of;
 use self::rechecks::Rechecks;
 use self::throttle::Throttle;
 pub(crate) use self::throttle::{Allowance, Peers};
-use crate::limits::{BACKLOG_WAIT_MS_MAX, RECHECK_ATTEMPTS_MAX, TURNS_MAX};
+use crate::limits::{BACKLOG_WAIT_MS_MAX, RECHECK_ATTEMPTS_MAX, SHARD_OUTAGE_MS, TURNS_MAX};
 use crate::{Failure, Push, Target};
 
 /// A provider's position in the list that was given to [`Scheduler::new`].
@@ -81,6 +81,8 @@ pub struct Scheduler {
     providers: Vec<ProviderState>,
     by_app: BTreeMap<AppId, Vec<ProviderId>>,
     dropped: BTreeMap<&'static str, u64>,
+    /// The message shards whose polls fail, each with the time of the first failure.
+    failing_since: BTreeMap<ShardId, u64>,
 }
 
 #[derive(Debug)]
@@ -241,6 +243,15 @@ impl Scheduler {
         })
     }
 
+    /// Records the outcome of a poll.
+    pub(crate) fn polled(&mut self, shard: ShardId, has_succeeded: bool, now_ms: u64) {
+        if has_succeeded {
+            self.failing_since.remove(&shard);
+        } else {
+            self.failing_since.entry(shard).or_insert(now_ms);
+        }
+    }
+
     /// Merges a channel's new entries into the waiting rounds of its app's providers.
     pub fn observe(&mut self, shard: ShardId, activity: &ChannelActivity, now_ms: u64) {
         let span = Span {
@@ -399,7 +410,8 @@ impl Scheduler {
         now_ms: u64,
     ) {
         if let Work::Recheck { attempt, .. } = turn.work {
-            let has_waited = *end == End::Yielded || self.providers[id].health.error().is_some();
+            let has_waited = matches!(end, End::Yielded | End::ReadFailed(_))
+                || self.providers[id].health.error().is_some();
             self.add_rechecks(id, turn, rest, attempt + u8::from(!has_waited), now_ms);
         }
     }
@@ -436,7 +448,14 @@ impl Scheduler {
         }
         match turn.work {
             Work::Walk(_) => {
-                provider.rounds[turn.key.kind as usize].end(&turn.key, end, provider.sent, now_ms)
+                let queue = &mut provider.rounds[turn.key.kind as usize];
+                if let End::ReadFailed(_) = end {
+                    queue.set_aside(&turn.key, |span| {
+                        let since_ms = self.failing_since.get(&span.shard);
+                        since_ms.is_some_and(|since_ms| since_ms + SHARD_OUTAGE_MS <= now_ms)
+                    });
+                }
+                queue.end(&turn.key, end, provider.sent, now_ms);
             }
             Work::Recheck { .. } => provider.rechecks.end(),
         }

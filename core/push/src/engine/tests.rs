@@ -265,3 +265,23 @@ async fn a_provider_that_rejects_everything_is_reported_until_it_accepts() {
     assert_eq!(pushed(&script).await.len(), 2);
     assert_eq!(error(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn rounds_and_rechecks_outlast_a_long_outage_of_the_session_shards() {
+    for is_recheck in [false, true] {
+        let (engine, script) = start(Script {
+            are_active: is_recheck,
+            lacks_sessions: !is_recheck,
+            ..Script::of(1)
+        })
+        .await;
+        assert_eq!(pushed(&script).await, []);
+        script.lock().are_active = false;
+        script.lock().lacks_sessions = true;
+        sleep(Duration::from_secs(600)).await;
+        script.lock().lacks_sessions = false;
+        sleep(Duration::from_millis(crate::limits::RECHECK_AFTER_MS)).await;
+        assert_eq!(pushed(&script).await, each_device(1, Some(0)));
+        assert_eq!(engine.counts().dropped, [].into());
+    }
+}

@@ -141,9 +141,7 @@ impl RoundQueue {
                 after: UserNumber(0),
                 due_ms: rounds.opens_ms.max(now_ms),
             });
-            let merged = waiting.spans.entry(channel).or_insert(span);
-            merged.after = merged.after.min(span.after);
-            merged.through = merged.through.max(span.through);
+            add_span(&mut waiting.spans, channel, span);
         }
         true
     }
@@ -246,6 +244,30 @@ impl RoundQueue {
         group.is_some_and(|group| group.failures >= STUCK_FAILURES && group.accepted < accepted)
     }
 
+    /// Avoids head-of-line blocking within a group: the spans of shards that are down move to the waiting round, and all others to the
+    /// running one. A round that has reached users stays whole, since they would be notified twice.
+    pub fn set_aside(&mut self, key: &RoundKey, is_down: impl Fn(&Span) -> bool) {
+        let Some(group) = self.groups.get(key) else { return };
+        let Some(running) = &group.rounds.running else {
+            return;
+        };
+        let Round { after, due_ms, .. } = *running;
+        if after != UserNumber(0) || !group.ahead.is_empty() || !running.spans.values().any(&is_down) {
+            return;
+        }
+        let mut spans = running.spans.clone();
+        for (channel, span) in group.rounds.waiting.iter().flat_map(|round| &round.spans) {
+            add_span(&mut spans, *channel, *span);
+        }
+        let (down, live): (Spans, Spans) = spans.into_iter().partition(|(_, span)| is_down(span));
+        if !live.is_empty()
+            && let Some(GroupRounds { rounds, failures, .. }) = self.change(key)
+        {
+            let round = |spans| Some(Round { spans, after, due_ms });
+            (rounds.running, rounds.waiting, *failures) = (round(live), round(down), 0);
+        }
+    }
+
     pub fn end(&mut self, key: &RoundKey, end: &End, accepted: u64, now_ms: u64) {
         let group = match end {
             End::Finished => self.change(key),
@@ -338,4 +360,10 @@ impl RoundQueue {
             .filter(covering)
             .map(|_| RoundStage::Waiting { in_ms })
     }
+}
+
+fn add_span(spans: &mut Spans, channel: ChannelNumber, span: Span) {
+    let merged = spans.entry(channel).or_insert(span);
+    merged.after = merged.after.min(span.after);
+    merged.through = merged.through.max(span.through);
 }

@@ -283,3 +283,36 @@ fn a_window_outlasts_the_expiry_of_its_messages() {
     post(&mut scheduler, "g", RoundKind::Wide, 2, MESSAGE_AGE_MS_MAX + 2);
     assert_eq!(scheduler.next_due_ms(), Some(MESSAGE_AGE_MS_MAX + 300));
 }
+
+#[test]
+fn a_lost_message_shard_holds_back_only_its_own_channels_unless_the_round_is_partly_sent() {
+    let other = ChannelActivity {
+        app: app(),
+        group: GroupId::new("g").expect("valid"),
+        channel: ChannelNumber(8),
+        after: Seq(0),
+        through: Seq(1),
+        kinds: vec![RoundKind::Named],
+    };
+    let failed = End::ReadFailed("down".to_owned());
+    for (reached, failed_ms, order) in [
+        (0, SHARD_OUTAGE_MS, [other.channel, CHANNEL]),
+        (0, SHARD_OUTAGE_MS - 1, [CHANNEL, other.channel]),
+        (500, SHARD_OUTAGE_MS, [CHANNEL, other.channel]),
+    ] {
+        let mut scheduler = scheduler(&["a"]);
+        post(&mut scheduler, "g", RoundKind::Named, 1, 0);
+        let blocked = scheduler.next_turn(0).expect("due");
+        scheduler.advance(0, &blocked, UserNumber(reached));
+        scheduler.polled(SHARD, false, 0);
+        scheduler.observe(ShardId(102), &other, 1);
+        scheduler.end(0, &blocked, &failed, failed_ms);
+        let now_ms = 2 * SHARD_OUTAGE_MS;
+        for channel in order {
+            let turn = scheduler.next_turn(now_ms).expect("due");
+            assert!(turn.spans.keys().eq([&channel]), "{turn:?}");
+            scheduler.end(0, &turn, &End::Finished, now_ms);
+        }
+        assert_eq!(scheduler.next_turn(now_ms), None);
+    }
+}

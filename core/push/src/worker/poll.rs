@@ -32,6 +32,8 @@ impl Worker {
             }
             loop {
                 let polled = self.poll(shard).await.map_err(|refusal| describe(&refusal));
+                let now_ms = self.now_ms();
+                self.state.lock().scheduler.polled(shard, polled.is_ok(), now_ms);
                 if self.note(shard, polled) != Some(true) {
                     break;
                 }

@@ -25,13 +25,14 @@ impl Worker {
         let end = self.walk(&turn, &mut providers).await.unwrap_or_else(|refusal| {
             let error = format!("group {}: {}", turn.key.group, describe(&refusal));
             tracing::debug!(app = %turn.key.app, error, "push round failed");
+            let end = End::ReadFailed(error);
             if let (Work::Recheck { targets, .. }, [id]) = (&turn.work, &providers[..]) {
                 self.state
                     .lock()
                     .scheduler
-                    .defer(*id, &turn, targets.clone(), self.now_ms());
+                    .postpone(*id, &turn, targets.clone(), &end, self.now_ms());
             }
-            End::ReadFailed(error)
+            end
         });
         providers.into_iter().for_each(|id| self.end(id, &turn, &end));
     }

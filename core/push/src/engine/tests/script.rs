@@ -69,6 +69,8 @@ pub struct Script {
     pub first_batch_delay: Option<Duration>,
     /// If set, all users are active.
     pub are_active: bool,
+    /// If set, the session shard is unavailable.
+    pub lacks_sessions: bool,
     /// The next push to each of these users fails.
     pub failing_users: BTreeSet<u64>,
     /// Every push to these users fails.
@@ -217,6 +219,9 @@ impl Script {
             PushRequest::Members {
                 channels, selection, ..
             } => PushReply::Members(Some(self.page(channels.len(), &selection))),
+            PushRequest::Recipients(_) if self.lacks_sessions => {
+                return Err(refused(Code::Unavailable, "down"));
+            }
             PushRequest::Recipients(request) if request.users.len() > self.recipients_max => {
                 return Err(refused(Code::MessageTooLarge, "request fewer"));
             }
