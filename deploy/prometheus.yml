@@ -20,6 +20,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           description: "Run throng ctl status: it lists each problem with a suggested fix."
+      - alert: ThrongShardUnavailable
+        expr: |-
+          max by (job) (throng_core_unavailable_remote_shards) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "core nodes of {{ $labels.job }} reach no leader of {{ $value }} shards"
+          description: "Run throng ctl status: it names the shards and their nodes. Start those nodes, or fix the network to them."
       - alert: ThrongReplicaStopped
         expr: |-
           throng_core_failed_shards > 0

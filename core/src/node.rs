@@ -34,7 +34,7 @@ use crate::clock::{SharedClock, SystemClock};
 use crate::cluster::Cluster;
 use crate::cluster::rate_limits::Demand;
 use crate::dispatch::push::hosted::HostedPush;
-use crate::dispatch::{Context, forward};
+use crate::dispatch::{Context, forward, outage};
 use crate::limits::SWEEP_INTERVAL;
 use crate::refusal::refused;
 use crate::settings::CoreSettings;
@@ -201,18 +201,30 @@ impl CoreNode {
         self.cluster.heartbeats.received()
     }
 
-    /// Why the node is not ready to serve, a line for each reason; empty if it is.
+    /// Why the node cannot serve every shard of the cluster, a line for each reason; empty if it can.
     pub fn unready(&self) -> Vec<String> {
-        Readiness::of(&self.cluster).missing()
+        let readiness = Readiness::of(&self.cluster);
+        let mut reasons = readiness.missing();
+        reasons.extend(readiness.degraded());
+        reasons
     }
 
-    /// Waits until the cluster has a map and every shard of this node has a leader that a quorum follows, and has caught up with
-    /// it. Replicas that have stopped are not waited for.
+    /// Waits until the cluster has a map and every shard has a leader that a quorum follows, and this node has caught up.
+    /// Replicas that have stopped are not waited for.
     pub async fn ready(&self) {
+        self.until(Readiness::all_shards_led).await;
+    }
+
+    /// [`Self::ready`] for the shards that this node holds. An outage of other shards does not delay it.
+    pub async fn serving(&self) {
+        self.until(Readiness::own_shards_led).await;
+    }
+
+    async fn until(&self, holds: fn(&Readiness) -> bool) {
         let mut metadata = self.cluster.metadata.subscribe();
         // Fails only if the node is gone, which `self` rules out.
         let _ = metadata.wait_for(Option::is_some).await;
-        while !Readiness::of(&self.cluster).all_shards_led() {
+        while !holds(&Readiness::of(&self.cluster)) {
             tokio::time::sleep(READY_PAUSE).await;
         }
     }
@@ -326,6 +338,11 @@ impl BackEnds {
             true => cluster.leads(),
             false => Vec::new(),
         }
+    }
+
+    /// Whether a shard has no leader, and too few live nodes to elect one.
+    pub fn is_down(&self, shard: ShardId) -> bool {
+        outage::is_down(&self.ctx, shard)
     }
 
     /// The node's clock, in Unix milliseconds.

@@ -180,7 +180,7 @@ async fn run_core(
         reason = repair::due(&file, &node, known) => damage = Some(reason),
         () = repair::resync_due(&file, &node) => stale = Some(config.data.clone()),
         never = repair::tidy(&config.data, &node) => match never {},
-        never = say_ready(args.supervised, node.ready()) => match never {},
+        never = say_ready(args.supervised, node.serving()) => match never {},
         never = reload::keep(hangups, running) => match never {},
     }
     tokio::select! {

@@ -11,7 +11,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use throng_core::BackEnds;
 use throng_protocol::cluster::{Answer, Refusal, Request};
-use throng_protocol::ids::{AppId, GroupId};
+use throng_protocol::ids::{AppId, GroupId, ShardId};
 use throng_server_api::{Cluster, Key};
 use throng_transport::tcp::{TcpPort, TcpTls};
 use throng_transport::{BindError, Certificate};
@@ -52,6 +52,10 @@ struct OfNode(BackEnds);
 impl Cluster for OfNode {
     fn ask(&self, request: Request) -> BoxFuture<'_, Answer> {
         async move { self.0.ask(&request).await }.boxed()
+    }
+
+    fn is_down(&self, shard: ShardId) -> bool {
+        self.0.is_down(shard)
     }
 
     fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {

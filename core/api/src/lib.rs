@@ -74,7 +74,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, Refusal, Reply, Request};
 use throng_protocol::code::Code;
-use throng_protocol::ids::{AppId, GroupId};
+use throng_protocol::ids::{AppId, GroupId, ShardId};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -97,6 +97,11 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// not limited.
     fn admit_call(&self, _app: &AppId, _group: Option<&GroupId>) -> Result<(), Refusal> {
         Ok(())
+    }
+
+    /// Whether a shard is known to have an outage, as opposed to an election.
+    fn is_down(&self, _shard: ShardId) -> bool {
+        false
     }
 }
 

@@ -203,7 +203,7 @@ async fn numbers(api: &Api, app: &AppId, named: &[UserId]) -> Result<Vec<UserNum
 }
 
 /// The shards for a signal without a channel: the recipients' session shards, or all shards that may hold
-/// channels of the group.
+/// channels of the group. Of the latter, those that are down are left out, unless all are.
 async fn places(
     api: &Api,
     app: &AppId,
@@ -235,6 +235,8 @@ async fn places(
             .map(|(shard, users)| place(shard, users))
             .collect());
     }
-    let shards = map.shards.iter().filter(|shard| shard.plane == Plane::Message);
-    Ok(shards.map(|shard| place(shard.id, users.clone())).collect())
+    let all = map.shard_ids(Plane::Message);
+    let (down, up): (Vec<_>, Vec<_>) = all.partition(|shard| api.cluster.is_down(*shard));
+    let shards = if up.is_empty() { down } else { up }.into_iter();
+    Ok(shards.map(|shard| place(shard, users.clone())).collect())
 }

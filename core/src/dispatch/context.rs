@@ -6,6 +6,7 @@ use futures_util::future::BoxFuture;
 use throng_protocol::cluster::{Answer, GroupLimits, Refusal, Request};
 use throng_protocol::ids::ShardId;
 use throng_protocol::placement::Plane;
+use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
 use super::admission::Attempts;
@@ -23,6 +24,8 @@ use crate::shard::replica::Replica;
 #[derive(Debug)]
 pub(crate) struct Context {
     pub cluster: Arc<Cluster>,
+    /// When the node started; it knows nothing of earlier heartbeats.
+    pub started: Instant,
     pub feeds: Arc<FeedRegistry>,
     pub presence: Presence,
     pub list_notifier: ListNotifier,

@@ -1,8 +1,8 @@
 //! Changes that must propagate to message shards as fences: kicks, mutes, roles, archiving, retention and access.
 //!
 //! A change applies to new grants from its commit, and on a message shard from the moment that shard applies the fence. The reply
-//! waits for all shards, up to a timeout. It then names the channels of the late shards, to which the outbox keeps resending
-//! the fence.
+//! waits for all shards that are not down, up to a timeout. It then names the channels of the late shards, to which the outbox keeps
+//! resending the fence.
 
 use throng_planted::planted;
 use throng_protocol::cluster::{AccessChange, Answer, FenceRequest, PENDING_CHANNELS_MAX, Refusal, Reply};
@@ -13,7 +13,7 @@ use throng_state::command::{Command, ManagementCommand, RemoveMembers, RoleChang
 use throng_state::{Outgoing, Reply as StateReply, query};
 
 use super::upgrade::settled_level;
-use super::{Context, list_notifier};
+use super::{Context, list_notifier, outage};
 use crate::limits::FENCE_TIMEOUT;
 use crate::refusal::{refused, unexpected};
 use crate::shard::replica::Replica;
@@ -60,7 +60,11 @@ pub(super) async fn execute(ctx: &Context, app: AppId, group: GroupId, request: 
     if waits.is_empty() {
         waits = replica.read(|view| query::fence_waits(view, &app, &group, version))?;
     }
-    let late = await_acks(&replica, waits).await?;
+    let (down, waits): (Vec<_>, _) = waits
+        .into_iter()
+        .partition(|wait| outage::is_down(ctx, wait.target));
+    let mut late = await_acks(&replica, waits).await?;
+    late.extend(down.iter().map(|wait| wait.target));
     list_notifier::notify(ctx, &app, &affected_users);
     let (pending, more) = late_channels(ctx, &replica, &app, &group, of_member, &late)?;
     Ok(match removed {

@@ -15,12 +15,12 @@ use throng_protocol::ids::{NodeId, ShardId};
 use throng_protocol::placement::{META_SHARD, PlacementKey};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::Context;
+use super::{Context, outage};
 use crate::cluster::peers::PeerError;
 use crate::dispatch;
 use crate::limits::{
     BACK_END_ATTEMPT_TIMEOUT, BACK_END_TIMEOUT, CALL_ATTEMPT_TIMEOUT, CALL_MISSED_HEARTBEATS,
-    CALL_RETRY_PAUSE, CALL_TIMEOUT,
+    CALL_RETRY_PAUSE, CALL_TIMEOUT, OUTAGE_REFUSAL_DELAY,
 };
 use crate::refusal::refused;
 
@@ -75,7 +75,17 @@ pub(crate) async fn for_back_end(ctx: &Context, request: &Request) -> Answer {
 }
 
 /// Executes a request of an app's back end at the leader of `shard`.
+///
+/// It fails fast during an outage: waiting requests would use up the connections and push turns that other shards need.
 pub(super) async fn call_for_back_end(ctx: &Context, shard: ShardId, request: &Request) -> Answer {
+    if outage::is_down(ctx, shard) {
+        sleep(OUTAGE_REFUSAL_DELAY).await;
+        // If this node was the one that stalled, heartbeats have arrived by now.
+        if outage::is_down(ctx, shard) {
+            let text = format!("shard {shard} is down: a majority of its replicas does not respond");
+            return Err(refused(Code::Unavailable, text));
+        }
+    }
     call_as(ctx, Caller::BackEnd, shard, request).await
 }
 

@@ -13,7 +13,7 @@ use throng_state::query::{self, Standing};
 use throng_state::{Reply as StateReply, outbox::Delivery};
 
 use super::joins::{self, Joining};
-use super::{Context, list_notifier};
+use super::{Context, list_notifier, outage};
 use crate::dispatch::grant;
 use crate::limits::{CHANNEL_OPEN_TIMEOUT, OUTBOX_BATCH};
 use crate::refusal::{refused, unexpected};
@@ -257,12 +257,7 @@ pub(super) async fn create_channel(
     private: bool,
 ) -> Answer {
     let replica = ctx.cluster.group_replica(&app, &group)?;
-    let state = ctx.cluster.state()?;
-    let target = state
-        .map
-        .shard_for_new_channel(&state.placement, &app, &group, &channel);
-    let target =
-        target.ok_or_else(|| refused(Code::Unavailable, "no message shard is open for new channels"))?;
+    let target = place_channel(ctx, &app, &group, &channel)?;
     let of = GroupRef {
         app: &app,
         group: &group,
@@ -287,6 +282,30 @@ pub(super) async fn create_channel(
         StateReply::Channel { info, .. } => await_open(&replica, info).await,
         other => Err(unexpected(&other)),
     }
+}
+
+/// The message shard for a new channel. One that is down is chosen only if all open shards of the tenant's pool are.
+fn place_channel(
+    ctx: &Context,
+    app: &AppId,
+    group: &GroupId,
+    channel: &ChannelId,
+) -> Result<ShardId, Refusal> {
+    let state = ctx.cluster.state()?;
+    let preferred = state
+        .map
+        .shard_for_new_channel(&state.placement, app, group, channel);
+    let preferred =
+        preferred.ok_or_else(|| refused(Code::Unavailable, "no message shard is open for new channels"))?;
+    if !outage::is_down(ctx, preferred) {
+        return Ok(preferred);
+    }
+    let (mut placement, shards) = (state.placement.clone(), state.map.shard_ids(Plane::Message));
+    placement
+        .closed
+        .extend(shards.filter(|shard| outage::is_down(ctx, *shard)));
+    let available = state.map.shard_for_new_channel(&placement, app, group, channel);
+    Ok(available.unwrap_or(preferred))
 }
 
 /// A channel by name; like creation, answers when its log is open.

@@ -49,10 +49,12 @@ async fn readyz(State(monitored): State<Arc<Monitored>>) -> Response {
     let readiness = Readiness::of(&monitored.ctx.cluster);
     let mut reasons = readiness.missing();
     reasons.extend(readiness.clock_skew());
-    if reasons.is_empty() {
-        return "ready\n".into_response();
-    }
-    (StatusCode::SERVICE_UNAVAILABLE, reasons.join("\n") + "\n").into_response()
+    let (status, mut lines) = match reasons.is_empty() {
+        true => (StatusCode::OK, vec!["ready".to_owned()]),
+        false => (StatusCode::SERVICE_UNAVAILABLE, reasons),
+    };
+    lines.extend(readiness.degraded());
+    (status, lines.join("\n") + "\n").into_response()
 }
 
 /// The engine takes its workers' locks and visits all their rounds, which must not delay the node's tasks.

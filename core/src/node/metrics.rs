@@ -43,6 +43,7 @@ pub(super) struct Metrics {
     /// The replicas of the last scrape.
     exported_shards: parking_lot::Mutex<BTreeSet<ShardId>>,
     halted: Gauge,
+    unavailable_remote_shards: Gauge,
     stalled_shards: Gauge,
     push_unserved_shards: Gauge,
     ready: Gauge,
@@ -169,10 +170,13 @@ impl Metrics {
             .set(i64::try_from(shards).unwrap_or(i64::MAX));
     }
 
-    /// Sets whether the node can serve, and whether it has halted.
+    /// Sets whether the node can serve, whether it has halted, and how many shards of other nodes it misses.
     pub fn observe_readiness(&self, readiness: &Readiness) {
         self.ready.set(readiness.missing().is_empty().into());
         self.halted.set(readiness.halted.is_some().into());
+        let unavailable = i64::try_from(readiness.remote_leaderless.len());
+        self.unavailable_remote_shards
+            .set(unavailable.unwrap_or(i64::MAX));
     }
 
     /// A registry with everything in it.
@@ -435,6 +439,11 @@ impl Metrics {
             "throng_core_halted",
             "Whether the node has stopped serving because its data must not be served: 1 or 0",
             self.halted.clone(),
+        );
+        r.register(
+            "throng_core_unavailable_remote_shards",
+            "Shards that this node does not hold and of which it knows no leader",
+            self.unavailable_remote_shards.clone(),
         );
         r.register(
             "throng_core_push_unserved_shards",

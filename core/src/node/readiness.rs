@@ -2,6 +2,8 @@
 //!
 //! A node can serve a shard if it knows a leader that has a quorum, on this node or another, and its own replica advances. An
 //! ordinary election does not affect readiness; see [`crate::limits::LEASES_WITHOUT_LEADER`].
+//!
+//! An unavailable shard that the node does not hold only degrades it. Otherwise a load balancer would drop every node at once.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +37,10 @@ pub(crate) struct Readiness {
     pub waiting: BTreeMap<String, Vec<ShardId>>,
     /// The shards on which this node lags far behind, and the largest lag in entries.
     pub behind: (Vec<ShardId>, u64),
-    /// The remaining shards that have no leader with a quorum.
+    /// The remaining shards of this node that have no leader with a quorum.
     pub leaderless: Vec<ShardId>,
+    /// The shards of other nodes that have none.
+    pub remote_leaderless: Vec<ShardId>,
     /// How many shards there are.
     pub shards: usize,
     /// The peers whose heartbeats are overdue.
@@ -68,7 +72,7 @@ impl Readiness {
             ..Self::default()
         };
         let is_lost = |shard: &ShardId| cluster.is_remote(*shard) && cluster.leader_of(*shard).is_none();
-        readiness.leaderless.extend(shards.into_iter().filter(is_lost));
+        readiness.remote_leaderless = shards.into_iter().filter(is_lost).collect();
         for replica in replicas {
             match replica.failure() {
                 Some(failure) => {
@@ -95,7 +99,6 @@ impl Readiness {
             let shards = cluster.replicas().map(|replica| replica.shard());
             readiness.waiting.insert(reason, shards.collect());
         }
-        readiness.leaderless.sort_unstable();
         readiness.is_placed = cluster
             .state()
             .is_ok_and(|state| state.placement.replicas.is_some());
@@ -110,9 +113,20 @@ impl Readiness {
         self.waiting.entry(reason.to_owned()).or_default().push(shard);
     }
 
-    /// Whether every shard that this node can serve is led.
-    pub fn all_shards_led(&self) -> bool {
+    /// Whether every running replica of this node has a leader and has caught up.
+    pub fn own_shards_led(&self) -> bool {
         self.has_map && self.waiting.is_empty() && self.leaderless.is_empty()
+    }
+
+    /// Whether the shards of other nodes have leaders too.
+    pub fn all_shards_led(&self) -> bool {
+        self.own_shards_led() && self.remote_leaderless.is_empty()
+    }
+
+    /// The line about unavailable shards of other nodes, if there are any and this node takes part in the cluster.
+    pub fn degraded(&self) -> Option<String> {
+        let applies = !self.remote_leaderless.is_empty() && self.halted.is_none() && !self.removed;
+        applies.then(|| format!("degraded: {}", self.no_leader(&self.remote_leaderless)))
     }
 
     /// What is missing, a line for each reason; empty if the node can serve.
@@ -160,7 +174,7 @@ impl Readiness {
                 }),
         );
         if !self.leaderless.is_empty() {
-            reasons.push(self.no_leader());
+            reasons.push(self.no_leader(&self.leaderless));
         }
         let (behind, lag) = &self.behind;
         if !behind.is_empty() {
@@ -174,14 +188,14 @@ impl Readiness {
         reasons
     }
 
-    fn no_leader(&self) -> String {
-        let (leaderless, shards) = (self.leaderless.len(), self.shards);
+    fn no_leader(&self, ids: &[ShardId]) -> String {
+        let (leaderless, shards) = (ids.len(), self.shards);
         let which = if leaderless == shards {
             format!("none of the {shards} shards has a leader")
         } else {
             format!(
                 "{leaderless} of {shards} shards have no leader ({})",
-                list(&self.leaderless, NAMED_MAX)
+                list(ids, NAMED_MAX)
             )
         };
         let majority = match self.is_placed {

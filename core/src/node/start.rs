@@ -121,6 +121,7 @@ pub(super) async fn start(
 
 fn dispatch_context(cluster: Arc<Cluster>, feeds: Arc<FeedRegistry>) -> Context {
     Context {
+        started: Instant::now(),
         backups: TaskTracker::new(),
         attempts: Attempts::default(),
         push_engine: EngineSlot::default(),

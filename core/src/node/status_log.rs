@@ -1,6 +1,7 @@
 //! Logs changes of the node's status: readiness, the shards it leads, and unreachable peers. One line per event, not per shard.
 
 use std::collections::BTreeSet;
+use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use throng_protocol::ids::{NodeId, ShardId};
@@ -22,7 +23,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct StatusLog {
     /// The readiness last logged, and when; initially `None` and the start time.
-    last_logged: (Option<bool>, Instant),
+    last_logged: (Option<Discriminant<Line>>, Instant),
     unreachable: BTreeSet<NodeId>,
     leads: BTreeSet<ShardId>,
     /// What it leads since when, told or not.
@@ -33,6 +34,7 @@ pub(crate) struct StatusLog {
 #[derive(Debug, PartialEq, Eq)]
 enum Line {
     Ready,
+    Degraded(String),
     NotReady(String),
     Unreachable(NodeId),
     Reachable(NodeId),
@@ -55,6 +57,7 @@ impl StatusLog {
         for line in self.lines(now, readiness, leads) {
             match line {
                 Line::Ready => tracing::info!(leads = count, shards, "ready: every shard has a leader"),
+                Line::Degraded(text) => tracing::warn!("{text}"),
                 Line::NotReady(missing) => tracing::warn!("not ready: {missing}"),
                 Line::Unreachable(node) => tracing::warn!("core node {node} does not answer"),
                 Line::Reachable(node) => tracing::info!("core node {node} answers"),
@@ -111,17 +114,18 @@ impl StatusLog {
 
     fn readiness(&mut self, now: Instant, readiness: &Readiness) -> Option<Line> {
         let missing = readiness.missing();
+        let line = match missing.is_empty() {
+            true => readiness.degraded().map_or(Line::Ready, Line::Degraded),
+            false => Line::NotReady(missing.join("; ")),
+        };
         let (last_logged, at) = self.last_logged;
         let due = match last_logged {
-            None => missing.is_empty() || now - at >= STARTUP_GRACE,
-            Some(ready) => ready != missing.is_empty() || (!ready && now - at >= REPEAT_INTERVAL),
+            None => line == Line::Ready || now - at >= STARTUP_GRACE,
+            Some(last) => last != discriminant(&line) || (line != Line::Ready && now - at >= REPEAT_INTERVAL),
         };
         due.then(|| {
-            self.last_logged = (Some(missing.is_empty()), now);
-            match missing.is_empty() {
-                true => Line::Ready,
-                false => Line::NotReady(missing.join("; ")),
-            }
+            self.last_logged = (Some(discriminant(&line)), now);
+            line
         })
     }
 }

@@ -173,9 +173,13 @@ impl Feed {
     fn ask_head(&self) -> BoxFuture<'static, Option<Page>> {
         let (channels, channel) = (Arc::clone(&self.channels), Arc::clone(&self.channel));
         Box::pin(async move {
+            let (upstream, info) = (&channels.upstream, channel.info());
+            // The channels of a lost shard must not use up the permits of the others.
+            if upstream.is_down(info.shard) {
+                return None;
+            }
             // Never closed.
             let _asking = channels.heads.acquire().await;
-            let (upstream, info) = (&channels.upstream, channel.info());
             let led = |node| upstream.led_by(info.shard, node, HEAD_INTERVAL_LED);
             if channel.source().is_some_and(led) {
                 return None;

@@ -126,10 +126,12 @@ impl Requests {
             .await
     }
 
-    /// All message shards: any may hold channels of a group.
+    /// All message shards, since any may hold channels of a group. Those that are down are left out, unless all are.
     async fn message_shards(&self, users: &[UserNumber], by: Deadline) -> Result<Vec<Recipients>, Refused> {
-        // Any message shard may hold channels of a group.
-        let shards = self.shared.upstream.shards_of(Plane::Message, by).await?;
+        let upstream = &self.shared.upstream;
+        let all = upstream.shards_of(Plane::Message, by).await?;
+        let (down, up): (Vec<_>, Vec<_>) = all.into_iter().partition(|shard| upstream.is_down(*shard));
+        let shards = if up.is_empty() { down } else { up };
         Ok(shards.into_iter().map(|shard| (shard, users.to_vec())).collect())
     }
 

@@ -29,6 +29,7 @@ const GAUGES: &[&str] = &[
     "throng_core_stalled_shards",
     "throng_core_store_size_bytes",
     "throng_core_store_size_max_bytes",
+    "throng_core_unavailable_remote_shards",
     "throng_gateway_certificate_end_timestamp_seconds",
     "throng_gateway_channels",
     "throng_gateway_connections",

@@ -49,11 +49,23 @@ async fn a_shard_without_a_leader_does_not_block_a_signal(world: &World) {
     );
 }
 
+async fn a_signal_skips_shards_that_are_down_unless_all_are(world: &World) {
+    *world.cluster.leaderless.lock() = Some(ShardId(101));
+    for (shard, expected) in [(101, 200), (102, 503)] {
+        world.cluster.down.lock().push(ShardId(shard));
+        let (status, _) = world.ask("POST", "/v1/groups/town/signals", json!({})).await;
+        assert_eq!(status.as_u16(), expected);
+    }
+    world.cluster.down.lock().clear();
+    *world.cluster.leaderless.lock() = None;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_exceeded_limit_is_a_429_and_spares_moderation() {
     let world = World::start().await;
     world.town().await;
     a_shard_without_a_leader_does_not_block_a_signal(&world).await;
+    a_signal_skips_shards_that_are_down_unless_all_are(&world).await;
     let (_, spam) = world.send("bob", "spam", "1").await;
     let spam = format!(
         "/v1/groups/town/channels/hall/messages/{}",

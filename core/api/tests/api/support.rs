@@ -32,6 +32,8 @@ pub struct OfNode {
     asked: Mutex<Vec<Request>>,
     /// A shard that answers as if it had no leader.
     pub leaderless: Mutex<Option<ShardId>>,
+    /// The shards that are reported as down.
+    pub down: Mutex<Vec<ShardId>>,
 }
 
 impl OfNode {
@@ -48,6 +50,10 @@ impl Cluster for OfNode {
             return std::future::ready(Err(Refusal::NotLeader { leader: None })).boxed();
         }
         async move { self.back_ends.ask(&request).await }.boxed()
+    }
+
+    fn is_down(&self, shard: ShardId) -> bool {
+        self.down.lock().contains(&shard)
     }
 
     fn admit_call(&self, app: &AppId, group: Option<&GroupId>) -> Result<(), Refusal> {
@@ -110,6 +116,7 @@ impl World {
         let cluster = Arc::new(OfNode {
             back_ends: node.back_ends(),
             asked: Mutex::default(),
+            down: Mutex::default(),
             leaderless: Mutex::default(),
         });
         let world = Self {

@@ -1,0 +1,124 @@
+//! A cluster that has lost a message shard and its session shard.
+
+use futures_util::FutureExt as _;
+use throng_protocol::cluster::{
+    FenceRequest, GroupRequest, Refusal, Reply, Request, ShardRequest, ShardsChange,
+};
+use throng_protocol::code::Code;
+use throng_protocol::ids::{ChannelId, NodeId, ShardId};
+use tokio::time::timeout;
+
+use crate::support::{
+    PATIENCE, TestCluster, app, channel, group, http, message_of, metric, until_async, user,
+};
+
+const LOST: ShardId = ShardId(101);
+const SESSION: ShardId = ShardId(201);
+
+/// Five nodes. The two shards are on nodes 3 to 5, and the others on nodes 1 to 3.
+async fn divided() -> TestCluster {
+    let cluster = TestCluster::placed(5).await;
+    let map = cluster.ask_shards(None, false).await.unwrap().map;
+    for info in &map.shards[1..] {
+        let shard = info.id;
+        let wanted = match shard {
+            LOST | SESSION => [3, 4, 5].map(NodeId),
+            _ => [1, 2, 3].map(NodeId),
+        };
+        let sources = info.voters.iter().filter(|node| !wanted.contains(node));
+        let targets = wanted.iter().filter(|node| !info.voters.contains(node));
+        for (&from, &to) in sources.zip(targets) {
+            cluster
+                .change_shards(ShardsChange::Move { shard, from, to })
+                .await;
+        }
+    }
+    cluster
+}
+
+async fn until_done(cluster: &TestCluster, request: Request) -> Reply {
+    let (back_ends, mut reply) = (cluster.node(0).back_ends(), None);
+    until_async("the request succeeds", async || {
+        reply = back_ends.ask(&request).await.ok();
+        reply.is_some()
+    })
+    .await;
+    reply.unwrap()
+}
+
+/// Waits until a node refuses requests for the lost shard without looking for its leader.
+async fn until_down(cluster: &TestCluster, place: usize) {
+    let back_ends = cluster.node(place).back_ends();
+    let request = ShardRequest::Unread { groups: Vec::new() }.to(LOST);
+    until_async("the node fails fast", async || {
+        let answer = timeout(PATIENCE / 30, back_ends.ask(&request)).await;
+        matches!(answer, Ok(Err(Refusal::Code { code: Code::Unavailable, text })) if text.contains("is down"))
+    })
+    .await;
+}
+
+async fn only_holders_are_unready(cluster: &TestCluster) {
+    let [other, holder] = [0, 2].map(|place| cluster.node(place).observe_address().unwrap());
+    until_async("the node is degraded", async || {
+        let (status, text) = http(other, "/readyz").await;
+        status.contains("200")
+            && text.starts_with("ready\ndegraded: 2 of 6 shards have no leader (101, 201)")
+            && metric(other, "throng_core_ready").await == 1
+            && metric(other, "throng_core_unavailable_remote_shards").await == 2
+    })
+    .await;
+    assert!(cluster.node(0).ready().now_or_never().is_none());
+    assert!(http(holder, "/readyz").await.0.contains("503"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_node_restarts_and_manages_groups_while_shards_of_other_nodes_are_down() {
+    let mut cluster = divided().await;
+    let edge = cluster.edge();
+    let (map, ann) = (edge.map().await, edge.create_group("town", "ann").await);
+    let names = (0..).map(|number| format!("c{number}"));
+    let mut names = names.filter(|name| message_of(&map, "town", name) == LOST);
+    let old = edge.create_channel("town", &names.next().unwrap(), ann).await;
+    let (bob, number) = (user("bob"), edge.user("bob").await);
+    for place in [3, 4, 0] {
+        cluster.kill(place).await;
+    }
+    cluster.start_node(0).await;
+    timeout(PATIENCE, cluster.node(0).serving()).await.unwrap();
+    for place in 0..3 {
+        until_down(&cluster, place).await;
+    }
+    only_holders_are_unready(&cluster).await;
+
+    let (app, town) = (app(), group("town"));
+    let create = GroupRequest::CreateChannel {
+        private: false,
+        channel: channel(&names.next().unwrap()),
+        by: None,
+    };
+    let created = until_done(&cluster, create.of(&app, &town)).await;
+    assert!(matches!(created, Reply::Channel { info, .. } if info.shard == ShardId(102)));
+    let join = GroupRequest::Join {
+        user: bob.clone(),
+        number,
+    };
+    until_done(&cluster, join.of(&app, &town)).await;
+    let kick = FenceRequest::Kick {
+        user: bob,
+        number,
+        by: None,
+        since: None,
+    }
+    .of(&app, &town);
+    until_pending(&cluster, &kick, &[old.channel]).await;
+
+    cluster.start_node(3).await;
+    until_pending(&cluster, &kick, &[]).await;
+}
+
+async fn until_pending(cluster: &TestCluster, kick: &Request, channels: &[ChannelId]) {
+    until_async("the kick names the channels that lack its fence", async || {
+        matches!(until_done(cluster, kick.clone()).await, Reply::Fenced { pending, .. } if pending == channels)
+    })
+    .await;
+}
