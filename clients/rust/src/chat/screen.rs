@@ -4,11 +4,13 @@
 //! updates, the second loads entries that must be visible but were left out, and the third refreshes stale messages.
 
 use std::convert::Infallible;
+use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{FutureExt, join};
+use futures_util::future::{FutureExt, maybe_done};
 use parking_lot::Mutex;
 use throng_protocol::code::Class;
 use throng_protocol::ids::{ChannelId, Epoch, GroupId, Position, Seq};
@@ -17,7 +19,7 @@ use throng_protocol::session::client::Audience;
 use throng_protocol::sort::sort_by;
 use throng_protocol::timeline::{Shown, Timeline};
 use tokio::sync::{Notify, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
 use crate::driver::Key;
@@ -31,6 +33,9 @@ const TOGETHER_MAX: usize = 300;
 /// Between two attempts at something that cannot be done for the moment. Each of them has waited for long already, unless too much else is
 /// asked for.
 const AGAIN: Duration = Duration::from_secs(1);
+
+/// How long an open subscription waits for the hidden set. Its shard may be down while the channel's shard works.
+const HIDDEN_WAIT: Duration = Duration::from_millis(1_500);
 
 /// The pause between two refreshes of a channel that skips.
 const REFRESH_PAUSE: Duration = Duration::from_secs(1);
@@ -160,20 +165,38 @@ impl Screen {
 
     /// Runs one subscription, and returns why it has ended.
     async fn run(&self) -> RequestError {
-        let entries = match self.open().await {
+        let mut hidden = pin!(maybe_done(self.hidden()));
+        let opened = tokio::select! {
+            biased;
+            opened = self.open() => opened,
+            never = hidden.as_mut().then(|()| pending::<Infallible>()) => match never {},
+        };
+        let entries = match opened {
             Ok(entries) => entries,
             Err(error) => return error,
         };
+        let mut hiding = pin!(
+            async {
+                hidden.as_mut().await;
+                // Once more: the timeline and the store may have held another epoch when these answers came.
+                for (epoch, seqs) in hidden.as_mut().take_output().unwrap_or_default() {
+                    self.client.keep_hidden(&self.group, &self.channel, epoch, &seqs);
+                }
+            }
+            .fuse()
+        );
+        let _ = timeout(HIDDEN_WAIT, hiding.as_mut()).await;
         self.redraw();
         self.may_be_missing.notify_one();
         tokio::select! {
             error = self.receive(entries) => error,
             never = self.load_missing() => match never {},
             never = self.refresh_stale() => match never {},
+            never = hiding.then(|()| pending::<Infallible>()) => match never {},
         }
     }
 
-    /// Subscribes, and reads what the user has hidden meanwhile.
+    /// Subscribes, with retries.
     async fn open(&self) -> Result<Subscription, RequestError> {
         let (group, channel) = (&self.group, &self.channel);
         loop {
@@ -181,12 +204,7 @@ impl Screen {
             let resumed = self
                 .client
                 .resume_held(group, channel, &mut held, Reader::Chat, options);
-            let (entries, hidden) = join(resumed, self.hidden()).await;
-            // Once more: the timeline and the store may have held another epoch when these answers came.
-            for (epoch, seqs) in hidden {
-                self.client.keep_hidden(group, channel, epoch, &seqs);
-            }
-            match entries {
+            match resumed.await {
                 Ok(entries) => return Ok(entries),
                 Err(error) if error.class == Class::Retryable => sleep(AGAIN).await,
                 Err(error) => return Err(error),
@@ -323,14 +341,18 @@ impl Screen {
             .await
     }
 
-    /// What the user has hidden. A cluster that cannot hide messages has none.
+    /// Reads the hidden set, however long its shard is unavailable. A cluster that cannot hide messages has none.
     async fn hidden(&self) -> Vec<(Epoch, Vec<Seq>)> {
         let (mut all, mut after) = (Vec::new(), Some(Seq(0)));
-        while let Some(place) = after
-            && let Ok(hidden) = self.client.hidden(&self.group, &self.channel, place).await
-        {
-            after = hidden.seqs.last().copied().filter(|_| hidden.more);
-            all.push((hidden.epoch, hidden.seqs));
+        while let Some(place) = after {
+            match self.client.hidden(&self.group, &self.channel, place).await {
+                Ok(hidden) => {
+                    after = hidden.seqs.last().copied().filter(|_| hidden.more);
+                    all.push((hidden.epoch, hidden.seqs));
+                }
+                Err(error) if error.class == Class::Retryable => sleep(AGAIN).await,
+                Err(_) => break,
+            }
         }
         all
     }

@@ -176,3 +176,24 @@ async fn a_list_read_that_has_failed_is_retried() {
     world.refuses_lists.store(false, Ordering::SeqCst);
     until_shown(&chat, 2).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_chat_receives_messages_while_the_hidden_set_is_unavailable() {
+    let (world, (group, channel)) = (World::new(), names());
+    world.append(&group, &channel, 3, 10);
+    world.hidden.lock().unwrap().push(Seq(1));
+    world.refuses_hidden.store(true, Ordering::SeqCst);
+    world.refuses_lists.store(true, Ordering::SeqCst);
+    let net = Net::new(&world);
+    let (address, _edge) = net.edge("edge-1", 20);
+    let client = Client::connect(client_of(&net, &[&address], 7)).await.unwrap();
+    let chat = client.chat(&group, &channel).unwrap();
+    for_seconds(1, || ()).await;
+    world.append(&group, &channel, 1, 10);
+    timeout(Duration::from_secs(2), until_shown(&chat, 4))
+        .await
+        .unwrap();
+    for_seconds(120, || ()).await;
+    world.refuses_hidden.store(false, Ordering::SeqCst);
+    until_shown(&chat, 3).await;
+}
